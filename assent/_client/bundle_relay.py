@@ -11,6 +11,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import partial
 
+from assent._client.boards import catch_up
 from assent._client.session import ClientSession
 from assent._client.wallets import shown_wallet
 from assent.node import Node
@@ -67,6 +68,8 @@ class Relay:
     def through_client(cls, client: ClientSession) -> Relay:
         """Return a relay that opens its own connection to the coordinators, using the keys of `client`."""
         party = client.party
+        catch_up(client)  # a signer may have joined, or its name may have passed to a successor
+        party.load_roster()
         return cls(
             party.datadir,
             board_of(board_copy(party.need_board())),

@@ -8,6 +8,7 @@ fingerprint that the users compare.
 from __future__ import annotations
 
 from hashlib import sha256
+from typing import get_args
 
 from msgspec import Struct
 
@@ -45,8 +46,29 @@ class ParticipantEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_f
     said: bytes
 
 
-Content = BundleEnvelope | AnswerEnvelope | ServerEnvelope | ParticipantEnvelope
-_KINDS: tuple[type[Content], ...] = (BundleEnvelope, AnswerEnvelope, ServerEnvelope, ParticipantEnvelope)
+class InvitationEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """An inviter's message to an air-gapped device that joins a running cluster. `meeting` is the invitation's id."""
+
+    meeting: Bytes32
+    heard: bytes
+
+
+class NewcomerEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """An air-gapped newcomer's message to its inviter."""
+
+    said: bytes
+
+
+Content = (
+    BundleEnvelope
+    | AnswerEnvelope
+    | ServerEnvelope
+    | ParticipantEnvelope
+    | InvitationEnvelope
+    | NewcomerEnvelope
+)
+_KINDS: tuple[type[Content], ...] = get_args(Content)
+"""The position of a kind is its byte in the encoding."""
 
 
 def wrap(content: Content) -> bytes:

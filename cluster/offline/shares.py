@@ -19,6 +19,10 @@ _HOLDS: dict[str, str] = {
     Hold.FROZEN: "this device does not deal while the wallet is frozen here; see `assent thaw`",
     Hold.DISTRUSTED: "this device deals to no node that is suspended here or removed",
     Hold.UNCONFIRMED: "this device does nothing while its records may be rolled back; bring it a bundle",
+    Hold.FORGOT: (
+        "this device was recovered or rolled back, so it needs a new seed phrase to receive a share; on an online "
+        "node, run `assent member replace NAME --new-words --air-gapped`"
+    ),
     Hold.NO_WALLET: "this device gets the wallet from the dealers; bring it another bundle once they have dealt",
     Hold.NO_DEALERS: "this device receives its share once the dealers are complete; bring it another bundle then",
 }

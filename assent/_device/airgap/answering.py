@@ -27,6 +27,7 @@ from cluster.offline.owner import Owner
 from cluster.offline.round_trip import OfflineRun, VerifiedBundle
 from cluster.process.offline_node import premises
 from cluster.process.party import Party, opened
+from cluster.process.pending import enter_roster, load_pending, still_pending
 from cluster.records.log import Body
 from cluster.storage.datadir import DataDir
 from cluster.wallets.charter import Charter
@@ -135,6 +136,7 @@ def answer_bundle(
     the charters that the owner approved during set-up, and need not be asked about again.
     """
     with opened(datadir, "node") as party:
+        _enter_roster(party, bundle, progress)
         _follow_links(party, bundle, progress)
         verified = VerifiedBundle.read(bundle, party.need_roster(), party.part.identity)
         with premises(party, party.keys(unlock(party.datadir)), [verified.header.sender]) as loaded:
@@ -151,6 +153,20 @@ def answer_bundle(
     return BundleResult(
         state, answer, party.config.name, verified.header.request_id, len(run.signed), addresses
     )
+
+
+def _enter_roster(party: Party, bundle: SignedMessage, progress: Progress) -> None:
+    """Make a newcomer a member by the bundle's links. Raise Waiting if they do not add it."""
+    if not party.datadir.pending_file.exists():
+        return
+    pending = load_pending(party.datadir)
+    if pending is not None:
+        board = pending.plan.board(party.part.identity)
+        follow_links(bundle, board, board.apply)
+        if enter_roster(party, pending, board):
+            progress(NodeNotice(f"this device is now a member, in epoch {board.history.current.number}"))
+            return
+    raise still_pending(party.datadir)
 
 
 def _follow_links(party: Party, bundle: SignedMessage, progress: Progress) -> None:

@@ -37,7 +37,14 @@ from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private
 from policy.linting.offline import offline
 
-__all__ = ["PairingAnswer", "answer_pairing", "participant_file"]
+__all__ = [
+    "PairingAnswer",
+    "StoredOpening",
+    "answer_pairing",
+    "load_opening",
+    "participant_file",
+    "store_opening",
+]
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +55,7 @@ class PairingAnswer:
     message: bytes
 
 
-class _StoredOpening(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class StoredOpening(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """The secret random value that an air-gapped signer committed to during pairing, as stored on disk.
 
     `sealed` is the encrypted value, and `meeting` is the pairing's id. `heard` is the server's message with the
@@ -63,6 +70,21 @@ class _StoredOpening(Struct, array_like=True, frozen=True, forbid_unknown_fields
 def participant_file(datadir: DataDir) -> Path:
     """Return the path of the file where an air-gapped signer keeps its secret random value during pairing."""
     return datadir.path / "joining-seat"
+
+
+def load_opening(datadir: DataDir, meeting: bytes) -> StoredOpening | None:
+    """Return what this device has stored for the pairing or invitation with this id, or None."""
+    file = participant_file(datadir)
+    try:
+        stored = decode(read_private(file), StoredOpening) if file.exists() else None
+    except ValueError as error:
+        raise StateError(f"{file} is malformed: {error}", code="malformed-progress") from None
+    return stored if stored is not None and stored.meeting == meeting else None
+
+
+def store_opening(datadir: DataDir, stored: StoredOpening) -> None:
+    """Replace what this device has stored for any pairing or invitation."""
+    write_private(participant_file(datadir), encode(stored))
 
 
 def answer_pairing(
@@ -99,9 +121,8 @@ class _RoundTrip:
         self._device, self._bundle, self._owner, self._report = device, bundle, owner, report
         keys = device.seed.keys(device.datadir.network)
         self._vault = Vault(keys.secrets, keys.sealing_key())
-        self._file = participant_file(device.datadir)
         self._progress = progress
-        self._opening = self._stored_opening() or self._new_opening()
+        self._opening = load_opening(device.datadir, bundle.meeting) or self._new_opening()
 
     def answer(self) -> bytes:
         """Return the answer for the pairing server, after saving the state that the next bundle will need."""
@@ -168,14 +189,7 @@ class _RoundTrip:
         participant.yes = b"" if self._progress.agreed is None else self._progress.agreed.yes
         return Pairing(participant, self._progress, is_revealed=bool(stored.heard))
 
-    def _stored_opening(self) -> _StoredOpening | None:
-        try:
-            stored = decode(read_private(self._file), _StoredOpening) if self._file.exists() else None
-        except ValueError as error:
-            raise StateError(f"{self._file} is malformed: {error}", code="malformed-progress") from None
-        return stored if stored is not None and stored.meeting == self._bundle.meeting else None
-
-    def _new_opening(self) -> _StoredOpening:
+    def _new_opening(self) -> StoredOpening:
         """Generate and store the secret random value that this device commits to in a new pairing.
 
         An old value is never reused, because it may already have been revealed.
@@ -187,8 +201,8 @@ class _RoundTrip:
             )
         self._store(replace(self._progress, agreed=None))
         pairing_id = self._bundle.meeting
-        stored = _StoredOpening(pairing_id, self._vault.seal(pairing_id, os.urandom(32), os.urandom(32)))
-        write_private(self._file, encode(stored))
+        stored = StoredOpening(pairing_id, self._vault.seal(pairing_id, os.urandom(32), os.urandom(32)))
+        store_opening(self._device.datadir, stored)
         return stored
 
     def _pin_plan(self) -> None:
@@ -200,7 +214,7 @@ class _RoundTrip:
         matching codes.
         """
         self._opening = replace(self._opening, heard=self._bundle.heard)
-        write_private(self._file, encode(self._opening))
+        store_opening(self._device.datadir, self._opening)
 
     def _check_needs_no_clock(self, plan: CheckedPlan) -> None:
         if any(offline(plan.profiles[plan.place])):

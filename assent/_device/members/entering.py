@@ -32,7 +32,7 @@ from cluster.process.relay import IDLE_S
 from cluster.storage.datadir import DataDir
 from cluster.transport import is_onion, listening_at
 
-__all__ = ["Applicant", "EnterOptions", "NewcomerOwner", "applicant_at", "enter_cluster"]
+__all__ = ["Applicant", "EnterOptions", "NewcomerOwner", "applicant_at", "enter_cluster", "offered"]
 
 FIRST_REPLY_S = 20.0
 ONION_S = 120.0
@@ -112,7 +112,7 @@ def enter_cluster(
     with _line(invitation, options) as line:
         welcome = _await_welcome(line, invitation)
         check_network(welcome.network, options.network)
-        report(_offered(welcome))
+        report(offered(welcome))
         datadir = DataDir.locate(options.root, welcome.network)
         if not datadir.pending_file.exists():
             setup_datadir(options.root, welcome.network)
@@ -164,7 +164,8 @@ def _await_welcome(line: Line, invitation: MemberInvitation) -> Welcome:
     return read_welcome(reply)
 
 
-def _offered(welcome: Welcome) -> Offered:
+def offered(welcome: Welcome) -> Offered:
+    """Return the event that shows an offer."""
     seats = tuple(f"{seat.kind} {showable(seat.name, '')}".strip() for seat in welcome.seats)
     return Offered(showable(welcome.inviter, "a member"), welcome.network, seats)
 

@@ -13,6 +13,7 @@ from typing import Protocol
 
 from msgspec.structs import replace
 
+from assent._device.members.carried import carried
 from assent._device.members.codes import CodeReader, compare
 from assent._device.members.line import Line, calling, relayed
 from assent._device.members.voters import Voter
@@ -57,6 +58,9 @@ class Host(CodeReader, Protocol):
     def show_invitation(self, invitation: MemberInvitation, seats: Sequence[Seat]) -> None:
         """Show how the newcomer for these seats joins."""
 
+    def show_bundles(self, seats: Sequence[Seat]) -> None:
+        """Show how the air-gapped newcomer for these seats joins."""
+
     def show_arrival(self, seats: Sequence[Seat], awaited: int) -> None:
         """Show that a newcomer has answered, and how many have not. The codes come when all have."""
 
@@ -85,7 +89,8 @@ class _Meeting:
 
     inviter: Inviter
     line: Line
-    invitation: MemberInvitation
+    invitation: MemberInvitation | None
+    """None for an air-gapped newcomer."""
     keep_open: Callable[[], None]
 
 
@@ -103,6 +108,7 @@ class Inviting:
     open_voter: Callable[[], AbstractContextManager[Voter]]
     unlock: Callable[[DataDir], Seed]
     accepts_unreviewed: bool = False
+    is_air_gapped: bool = False
 
     def run(self, host: Host) -> Plan:
         """Agree on the proposal with every newcomer, sign it, and return a plan. Until then nothing is stored."""
@@ -110,7 +116,10 @@ class Inviting:
             meetings = [stack.enter_context(self._meeting(*pair)) for pair in self._inviters()]
             try:
                 for meeting in meetings:
-                    host.show_invitation(meeting.invitation, meeting.inviter.seats)
+                    if meeting.invitation is None:
+                        host.show_bundles(meeting.inviter.seats)
+                    else:
+                        host.show_invitation(meeting.invitation, meeting.inviter.seats)
                 self._drive(meetings, host)
             except BaseException:
                 meetings[0].inviter.cancel()
@@ -151,7 +160,7 @@ class Inviting:
                     compare(inviter, comparison, host)
                 case Propose(edits):
                     self._propose(inviter, edits)
-                    deadline = time.monotonic() + STORED_S
+                    deadline = time.monotonic() + (0 if self.is_air_gapped else STORED_S)
                 case Abort(error):
                     raise error
                 case Proposed():
@@ -177,6 +186,12 @@ class Inviting:
     @contextmanager
     def _meeting(self, inviter: Inviter, secret: bytes) -> Iterator[_Meeting]:
         config, message = read_config(self.datadir), inviter.message
+        if self.is_air_gapped:
+            with carried(
+                self.datadir, inviter.seats[0].name, Invitation("", secret).meeting, message
+            ) as line:
+                yield _Meeting(inviter, line, None, lambda: None)
+            return
         if endpoint := next((seat.endpoint for seat in inviter.seats if seat.endpoint), ""):
             invitation = Invitation(endpoint.removeprefix("tcp://"), secret)
             with calling(invitation, config.socks, message) as line:

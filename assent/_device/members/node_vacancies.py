@@ -40,6 +40,7 @@ class NodeOptions:
     policy: Texts | None = None
     listen: str = ""
     has_client: bool = True
+    is_air_gapped: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -63,7 +64,7 @@ def node_addition(voter: Voter, names: Sequence[str], options: NodeOptions) -> O
             code="node-not-addable",
         )
     cluster.check_trusted(origins, "holder-suspended")
-    source = _source(voter, board)
+    source = _source(voter, board, options)
     choices = {name: source.choose(name, None, options.policy) for name in names}
     places = tuple(
         Place((Seat("node", name, (name,)), *_new_client(board, name, options)), choice.policies)
@@ -100,7 +101,7 @@ def node_replacement(
             f"`assent member replace {' '.join(m.name for m in beside[hosts[0]])} --listen HOST:PORT`",
             code="conflicting-options",
         )
-    endpoint, source = listen_endpoint(options.listen, is_needed=bool(hosts)), _source(voter, board)
+    endpoint, source = listen_endpoint(options.listen, is_needed=bool(hosts)), _source(voter, board, options)
     choices, places = {}, []
     for node in old:
         name, parties = successor or node.name, beside[node.name] if options.has_client else []
@@ -165,8 +166,9 @@ def _own_place(voter: Voter, cluster: Cluster, node: NodeEntry, *, keeps_client:
     return Place((_node_seat(node, node.name), *(_seat(client, "") for client in clients)), policies)
 
 
-def _source(voter: Voter, board: Board) -> PolicySource:
-    return PolicySource(voter.node if isinstance(voter, NodeVoter) else None, board)
+def _source(voter: Voter, board: Board, options: NodeOptions) -> PolicySource:
+    node = voter.node if isinstance(voter, NodeVoter) else None
+    return PolicySource(node, board, is_air_gapped=options.is_air_gapped)
 
 
 def _node_seat(predecessor: NodeEntry, name: str) -> Seat:

@@ -20,7 +20,7 @@ from assent._device.policies import difference_lines
 from assent._device.profile_files import profile_of
 from assent.node import Node
 from cluster.admin.pending import Difference
-from cluster.errors import ClusterError, UsageError
+from cluster.errors import ClusterError, ConfigError, UsageError, one_line
 from cluster.joining.admission.policies import Policies, StartingPolicy
 from cluster.joining.earlier_policies import EARLIER_POLICIES
 from cluster.joining.set_ups import SPARE, ready_policy
@@ -30,9 +30,10 @@ from cluster.members.board import Board
 from cluster.records.log import NO_WALLET
 from cluster.roster.roster import NodeEntry
 from policy.comparing.diff import Direction, compare
+from policy.linting.offline import offline
 from policy.profile.profile import Profile
 
-__all__ = ["Choice", "PolicySource", "own_policies", "policy_lines", "profile_in"]
+__all__ = ["Choice", "PolicySource", "check_needs_no_clock", "own_policies", "policy_lines", "profile_in"]
 
 _FOR_NEWCOMERS = {
     "solo": "solo",
@@ -71,6 +72,16 @@ def profile_in(policy: StartingPolicy) -> Profile:
     return profile_of(Texts(policy.text, policy.base, policy.payees), "the policy")
 
 
+def check_needs_no_clock(policies: Policies) -> None:
+    """Raise ConfigError if a policy has a rule that an air-gapped signer cannot enforce."""
+    for remark in (remark for policy in policies for remark in offline(profile_in(policy))):
+        raise ConfigError(
+            f"the new node's policy does not suit an air-gapped signer ({one_line(remark.path)} {remark.text}); "
+            "invite it with --policy and a file that passes `assent policy lint --offline`",
+            code="policy-needs-clock",
+        )
+
+
 def policy_lines(policies: Policies, wallets: Mapping[bytes, str]) -> Iterator[str]:
     """Yield each policy's digest, rescue address and number of payee files. `wallets` has names by wallet id."""
     for policy in policies:
@@ -84,7 +95,8 @@ def policy_lines(policies: Policies, wallets: Mapping[bytes, str]) -> Iterator[s
 class PolicySource:
     """The policies that an inviter knows. `node` is its running node, or None on an approver's device."""
 
-    def __init__(self, node: Node | None, board: Board) -> None:
+    def __init__(self, node: Node | None, board: Board, *, is_air_gapped: bool = False) -> None:
+        self._is_air_gapped = is_air_gapped
         self._node, self._board, self._network = node, board, board.roster.network
         self._own = () if node is None else own_policies(node, board)
         self._me = board.roster.name_of(board.me)
@@ -155,6 +167,8 @@ class PolicySource:
         kind = next(
             (_FOR_NEWCOMERS.get(kind) for kind, text in self._ready(self._me) if [text] == texts), None
         )
+        if self._is_air_gapped and kind != "couple-spare":  # as at set-up
+            kind = SPARE
         if kind is None:
             copies = (starting_policy(_texts(own, name), self._network, own.wallet_id) for own in self._own)
             return Choice(tuple(copies), f"a copy of {self._me}'s policy")

@@ -17,7 +17,7 @@ from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.storage.datadir import DataDir
 
-__all__ = ["enter", "show_again"]
+__all__ = ["TerminalNewcomer", "enter", "show_again"]
 
 _FIRST_COMMAND = {
     "person": "`assent requests` lists the payments to approve",
@@ -36,16 +36,17 @@ _NODE_STOPPED = (
 )
 
 
-class _TerminalNewcomer(TerminalOwner, TerminalCodes):
+class TerminalNewcomer(TerminalOwner, TerminalCodes):
     """The prompts of a set-up, and the screen with the codes. Implements `NewcomerOwner`."""
 
     def accepts(self, plan: NodePlan, board: Board) -> bool:
+        """Show a new node's terms, and return True if the owner accepts them."""
         return accepts_terms(self._call, plan, board)
 
 
 def enter(call: Call, invitation: MemberInvitation, options: EnterOptions) -> None:
     """Answer an invitation, and show the fingerprint that the other approvers ask for."""
-    _show(call.output, enter_cluster(invitation, options, _TerminalNewcomer(call), call.output.report))
+    _show(call.output, enter_cluster(invitation, options, TerminalNewcomer(call), call.output.report))
 
 
 def show_again(call: Call, datadir: DataDir) -> None:

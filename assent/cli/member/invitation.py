@@ -69,6 +69,17 @@ class TerminalHost(TerminalCodes):
             talk(f"On a phone, scan or open this link instead:\n\n    {link}\n\n{qr_text(link)}")
         talk("It works once, while this command runs, for up to 24 hours. Waiting for the newcomer...")
 
+    def show_bundles(self, seats: Sequence[Seat]) -> None:
+        """Print the commands that carry the invitation to an air-gapped newcomer."""
+        name = seats[0].name
+        self._call.output.talk(
+            f"\nLeave this command running, and make three round trips to {name}, which needs Assent 0.7 or later:\n\n"
+            f"    assent offline export --to {name}   (once, in another terminal here)\n"
+            f"    assent offline join to-{name}.bundle   (on the new device)\n"
+            f"    assent offline import from-{name}.bundle   (here; it writes the next bundle)\n\n"
+            "The new device shows its code when it reads the third bundle. Waiting for the newcomer..."
+        )
+
     def show_arrival(self, seats: Sequence[Seat], awaited: int) -> None:
         """Say who has answered, if others have not."""
         if awaited:

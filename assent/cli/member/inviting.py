@@ -37,6 +37,11 @@ def _newcomer_options(command: Callable[..., None]) -> Callable[..., None]:
             help="Like --phone, on a device without the gateway. LINK is what `assent phone link` shows there.",
         ),
         click.option(
+            "--air-gapped",
+            is_flag=True,
+            help="The new node is an air-gapped signer, and joins by files or QR codes.",
+        ),
+        click.option(
             "--policy",
             type=click.Path(path_type=Path),
             metavar="FILE",
@@ -80,6 +85,7 @@ def add(
     listen: str,
     phone: bool,
     phone_link: str,
+    air_gapped: bool,
     policy: Path | None,
     threshold: int,
     accept_unreviewed: bool,
@@ -108,11 +114,19 @@ def add(
     link = phone_link or ("" if phone else None)
     if added_as == "node":
         _refuse({"--role": roles, "--person": person}, "is not for a node, whose role is its name")
-        options = _node_options(call, threshold, policy, listen, link)
-        how = InviteOptions(spares, listen, link, accept_unreviewed)
+        options = _node_options(call, threshold, policy, listen, link, air_gapped=air_gapped)
+        how = InviteOptions(spares, listen, link, accept_unreviewed, is_air_gapped=air_gapped)
         invite_nodes(call, lambda voter: node_addition(voter, names, options), how)
         return
-    _refuse({"--threshold": threshold, "--policy": policy, "a second name": names[1:]}, "is only for nodes")
+    _refuse(
+        {
+            "--threshold": threshold,
+            "--policy": policy,
+            "--air-gapped": air_gapped,
+            "a second name": names[1:],
+        },
+        "is only for nodes",
+    )
     vacancy = addition(names[0], added_as, roles, person, listen)
     invite(call, lambda shown: vacancy, spares, listen=listen, phone_link=link)
 
@@ -124,13 +138,17 @@ def _refuse(options: Mapping[str, object], why: str) -> None:
 
 
 def _node_options(
-    call: Call, t: int, policy: Path | None, listen: str, phone_link: str | None
+    call: Call, t: int, policy: Path | None, listen: str, phone_link: str | None, *, air_gapped: bool
 ) -> NodeOptions:
     from assent._device.members.node_vacancies import NodeOptions
     from assent._device.profile_files import read_profile_files
 
+    if air_gapped:
+        _refuse({"--listen": listen, "--phone": phone_link is not None}, "does not go with --air-gapped")
     texts = None if policy is None else read_profile_files(policy, None, call.locate().network)
-    return NodeOptions(t, texts, listen, has_client=phone_link is None)
+    return NodeOptions(
+        t, texts, listen, has_client=phone_link is None and not air_gapped, is_air_gapped=air_gapped
+    )
 
 
 @click.command()
@@ -165,6 +183,7 @@ def replace(
     listen: str,
     phone: bool,
     phone_link: str,
+    air_gapped: bool,
     policy: Path | None,
     threshold: int,
     accept_unreviewed: bool,
@@ -183,6 +202,7 @@ def replace(
     Examples:
       assent member replace phone --lost --phone
       assent member replace home --lost --listen 192.168.1.30:7711
+      assent member replace spare --lost --air-gapped
       assent member replace home --new-words
       assent member replace ben --with cara
       assent member replace home-coordinator home-client --listen 192.168.1.30:7711
@@ -196,12 +216,16 @@ def replace(
     from assent.cli.member.new_nodes import InviteOptions, invite_nodes
     from assent.cli.member.theft import answer_theft
     from assent.events import Level
+    from cluster.members.nodes import Exit
 
     datadir, link = call.locate(), phone_link or ("" if phone else None)
     board = known_board(datadir)
     if new_words or any(node_named(board, name) for name in names):
         way = exit_of(lost=lost, stolen=stolen)
-        renewed = renewed_node(datadir, board, names) if new_words else None
+        if new_words and air_gapped:  # the old data directory still deals, and a new one joins
+            _refuse({"--lost": lost, "--stolen": stolen}, "does not go with --new-words --air-gapped")
+            way = Exit.RENEWED
+        renewed = renewed_node(datadir, board, names) if new_words and not air_gapped else None
         others = [name for name in names if renewed is None or name != renewed.name]
         if not others:
             alone = {"--lost": lost, "--stolen": stolen, "--policy": policy, "--phone": link is not None}
@@ -210,15 +234,17 @@ def replace(
         def offer_of(voter: Voter) -> Offer:
             if stolen:  # first, since nothing may hold up the freeze
                 answer_theft(call, voter, others)
-            options = _node_options(call, threshold, policy, listen, link)
+            options = _node_options(call, threshold, policy, listen, link, air_gapped=air_gapped)
             keeps = datadir.beside("client").seed_file.exists()
             return node_replacement(
                 voter, others, way, options, successor=successor, renewed=renewed, keeps_client=keeps
             )
 
-        invite_nodes(call, offer_of, InviteOptions(spares, listen, link, accept_unreviewed, kdf_memory))
+        invite_nodes(
+            call, offer_of, InviteOptions(spares, listen, link, accept_unreviewed, kdf_memory, air_gapped)
+        )
         return
-    _refuse({"--threshold": threshold, "--policy": policy}, "is only for nodes")
+    _refuse({"--threshold": threshold, "--policy": policy, "--air-gapped": air_gapped}, "is only for nodes")
 
     def vacancy_of(shown: MembersShown) -> Vacancy:
         vacancy = replacement(shown, names, successor, listen)

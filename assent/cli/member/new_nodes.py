@@ -16,7 +16,7 @@ from assent._device.locating import SUCCESSOR
 from assent._device.members.inviting import Inviting, phone_gateway
 from assent._device.members.node_vacancies import Offer
 from assent._device.members.reviewing import absent_nodes, review
-from assent._device.members.starting_policies import policy_lines
+from assent._device.members.starting_policies import check_needs_no_clock, policy_lines
 from assent._device.members.voters import DELIVERY_S, Voter
 from assent._device.processes import in_background, stop_device
 from assent._device.system_services.installing import is_installed
@@ -64,6 +64,7 @@ class InviteOptions:
     phone_link: str | None = None
     accept_unreviewed: bool = False
     kdf_memory_mib: int | None = None
+    is_air_gapped: bool = False
 
 
 def invite_nodes(call: Call, offer_of: Callable[[Voter], Offer], options: InviteOptions) -> None:
@@ -74,6 +75,8 @@ def invite_nodes(call: Call, offer_of: Callable[[Voter], Offer], options: Invite
     open_voter = partial(as_voter, call, needs_coordinator=not options.listen)
     with open_voter() as voter:
         offer = offer_of(voter)
+        for choice in offer.choices.values() if options.is_air_gapped else ():
+            check_needs_no_clock(choice.policies)
         shown, board = voter.shown(), voter.board()
         gateway = None if options.phone_link is None else phone_gateway(datadir, options.phone_link)
         vacancy = dataclasses.replace(offer.vacancy, spares=spare_keys(shown, options.spares))
@@ -85,7 +88,14 @@ def invite_nodes(call: Call, offer_of: Callable[[Voter], Offer], options: Invite
         vacancy = _with_successor(call, datadir, vacancy, options)
     if vacancy.places:
         inviting = Inviting(
-            datadir, board, vacancy, shown.older_coordinators, open_voter, call.unlock, is_accepted
+            datadir,
+            board,
+            vacancy,
+            shown.older_coordinators,
+            open_voter,
+            call.unlock,
+            is_accepted,
+            options.is_air_gapped,
         )
         plan = inviting.run(TerminalHost(call, gateway, is_several=len(vacancy.places) > 1, is_of_nodes=True))
         proposal_id, advice = plan.proposal_id, next_steps(plan.proposal.edits)
@@ -97,6 +107,10 @@ def invite_nodes(call: Call, offer_of: Callable[[Voter], Offer], options: Invite
         voter.wait(lambda shown: shown.delivered, DELIVERY_S)
         report_outcome(call, voter, proposal_id.hex(), "proposed")
     call.output.talk(advice)
+    for name in offer.choices if options.is_air_gapped else ():
+        call.output.talk(
+            f"once `assent member list` waits for {name} to receive, run: assent offline export --to {name}"
+        )
     if vacancy.own is not None:
         _finish_renewal(call, datadir, board, proposal_id)
 

@@ -70,6 +70,8 @@ def export(
     if pairing_relay.is_open(call.locate()):
         pairing_relay.export(call, giving)
         return
+    if not prefix and not drill and pairing_relay.export_invitation(call, giving, to):
+        return
     if prefix:
         check_request_wanted(call, prefix)
     with open_relay(call) as relay:

@@ -13,7 +13,7 @@ from assent.cli.offline.transfer import Giving, Taking, giving_options, take, ta
 from cluster.errors import UsageError
 from cluster.members.holders import LIMIT
 from cluster.messages.kinds import SignedMessage
-from cluster.offline.envelope import AnswerEnvelope, ParticipantEnvelope, unwrap
+from cluster.offline.envelope import AnswerEnvelope, NewcomerEnvelope, ParticipantEnvelope, unwrap
 
 
 @click.command("import", short_help="Read the signer's answer and finish the payment (online device).")
@@ -44,6 +44,8 @@ def take_answer(call: Call, *, taking: Taking, giving: Giving) -> None:
                 with open_relay(call) as relay:
                     bundle = next_keygen_bundle(relay, signer)
                 give_bundle(call, giving, bundle, is_keygen=True)
+        case NewcomerEnvelope(said=reply):
+            pairing_relay.hand_in_newcomer(call, giving, reply)
         case _:
             raise UsageError(
                 "this bundle is addressed to the air-gapped signer; read it there with `assent offline sign`",

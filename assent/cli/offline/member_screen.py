@@ -29,9 +29,7 @@ def show_change(output: Output, change: MemberChange, review: ChangeReview) -> N
         return
     for row in () if change.delay is None else _delay_rows(change.delay, review):
         output.talk(f"  {row}")
-    show_review(output, Review(change.lines, review.wallets, ()))
-    for note in () if review.nodes is None else review.nodes.notes():
-        output.talk(one_line(note), Level.WARNING)
+    show_review(output, Review(change.lines, review.wallets, (), review.nodes))
     if review.harm:
         output.talk(one_line(review.harm), Level.WARNING)
     elif review.words:

@@ -24,7 +24,7 @@ def members(call: Call) -> None:
     import FILE` before it, and `assent member export FILE` after it.
     """
     output = call.output
-    with open_signer(call.locate(), call.unlock, output.report) as signer:
+    with open_signer(call.locate(may_be_pending=True), call.unlock, output.report) as signer:
         shown = answer_changes(signer, OwnerPrompts(output, signer), output.report)
     if shown.changes or shown.unacknowledged:
         output.talk("To pass your answers on, run: assent member export FILE")
@@ -44,7 +44,7 @@ def suspend(call: Call, *, names: tuple[str, ...]) -> None:
     Example:
       assent offline suspend home home-client home-coordinator
     """
-    with open_signer(call.locate(), call.unlock, call.output.report) as signer:
+    with open_signer(call.locate(may_be_pending=True), call.unlock, call.output.report) as signer:
         shown, board = suspend_members(signer, names), signer.premises.node.members.board
     if others := companions(shown, board, names):
         call.output.talk(

@@ -1,13 +1,16 @@
-"""Exchange pairing messages with an air-gapped signer that is joining a new wallet.
+"""Exchange pairing messages with an air-gapped signer that is joining a new or running wallet.
 
-`assent offline export` and `import` use this module on the device that ran `assent start`.
+`assent offline export` and `import` use this module on the device that runs `assent start`, or invites the signer.
 """
 
 from __future__ import annotations
 
 from assent._device.joining.relay import PairingBundle, SignerPaired, export_bundle, import_answer, is_pairing
+from assent._device.members import carried
 from assent.cli.call import Call
 from assent.cli.offline.transfer import Giving, give
+from cluster.errors import UsageError
+from cluster.offline.envelope import wrap
 from cluster.storage.datadir import DataDir
 
 
@@ -32,6 +35,35 @@ def hand_in(call: Call, giving: Giving, message: bytes) -> bytes | None:
         return result.identity
     _output(call, giving, result)
     return None
+
+
+def export_invitation(call: Call, giving: Giving, name: str) -> bool:
+    """Output the inviter's message for the newcomer `name`, or for the only one. Return False if none is invited."""
+    invitations = [found for found in carried.open_invitations(call.locate()) if name in {"", found.name}]
+    if len(invitations) > 1:
+        listed = ", ".join(found.name for found in invitations)
+        raise UsageError(f"choose the newcomer with --to: {listed}", code="missing-option")
+    for invitation in invitations:
+        _output_invitation(call, giving, invitation)
+    return bool(invitations)
+
+
+def hand_in_newcomer(call: Call, giving: Giving, message: bytes) -> None:
+    """Pass a newcomer's answer to the inviting command, and output that command's next message, if any."""
+    invitation = carried.hand_in(call.locate(), message)
+    if invitation is not None:
+        _output_invitation(call, giving, invitation)
+        return
+    call.output.give(
+        {"state": "agreed"},
+        "the newcomer has agreed; the inviting command proposes the change once all codes are typed there",
+    )
+
+
+def _output_invitation(call: Call, giving: Giving, invitation: carried.OpenInvitation) -> None:
+    call.output.talk(f"Next, on the new air-gapped signer {invitation.name}: assent offline join")
+    facts = give(call, giving, wrap(invitation.envelope), file_for((invitation.name,)))
+    call.output.give({"state": "joining", **facts}, "")
 
 
 def file_for(offline: tuple[str, ...]) -> str:

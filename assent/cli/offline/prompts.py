@@ -176,7 +176,8 @@ class OwnerPrompts:
         approved = _decision(f"{question} you approve", "yes", "no")
         if approved and review.nodes is not None and review.nodes.unreviewed:
             self.tell(review.nodes.unreviewed, Level.WARNING)
-            return confirmed_by_user("Do you accept that risk? Type yes") or None
+            typed = click.prompt('To go on with real money, type "unreviewed"', "later", err=True)
+            return typed.lower().strip(' "') == "unreviewed" or None
         return approved
 
     def _print_question(self, question: ApprovalPrompt) -> None:

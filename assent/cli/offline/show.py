@@ -32,7 +32,7 @@ def address(call: Call, *, wallet: str, shown: str, index: int | None, qr: bool)
     """
     if shown and index is not None:
         raise UsageError("give either ADDRESS or --index, not both", code="conflicting-options")
-    datadir = call.locate()
+    datadir = call.locate(may_be_pending=True)
     script = script_of(shown, datadir.network, "ADDRESS") if shown else None
     with open_signer(datadir, call.unlock, call.output.report) as signer:
         derived = (
@@ -61,7 +61,7 @@ def backup(call: Call, *, wallet: str, file: Path) -> None:
 
     With this backup and a device's seed phrase, `assent recover` restores that device.
     """
-    with open_signer(call.locate(), call.unlock, call.output.report) as signer:
+    with open_signer(call.locate(may_be_pending=True), call.unlock, call.output.report) as signer:
         name = signer.export_backup(wallet, file)
     call.output.give({"wallet": name, "file": str(file)}, str(file))
 
@@ -74,7 +74,7 @@ def status(call: Call) -> None:
 
     For each wallet, this also shows how many pre-generated signing nonces are left.
     """
-    with open_signer(call.locate(), call.unlock, call.output.report) as signer:
+    with open_signer(call.locate(may_be_pending=True), call.unlock, call.output.report) as signer:
         current = signer.status()
     changes = [change_id.hex() for change_id in current.pending_changes]
     rows = [

@@ -10,7 +10,7 @@ import click
 from assent._device.airgap.answering import answer_bundle, policy_proposal
 from assent._device.profile_files import read_profile_files
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.offline.participant import take_part
+from assent.cli.offline.participant import take_invitation, take_part
 from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
 from assent.events import Level
@@ -21,6 +21,7 @@ from cluster.offline.attend import RunOptions
 from cluster.offline.envelope import (
     AnswerEnvelope,
     BundleEnvelope,
+    InvitationEnvelope,
     ParticipantEnvelope,
     ServerEnvelope,
     unwrap,
@@ -72,11 +73,13 @@ def sign(
     """
     proposal = None
     if policy is not None:
-        proposal = policy_proposal(read_profile_files(policy, None, call.locate().network), str(policy))
+        proposal = policy_proposal(
+            read_profile_files(policy, None, call.locate(may_be_pending=True).network), str(policy)
+        )
     _read_and_answer(call, taking, giving, RunOptions(proposal, pool or 0, older))
 
 
-@click.command(short_help="Join the wallet that `assent start` began (air-gapped signer).")
+@click.command(short_help="Join a new or running wallet (air-gapped signer).")
 @common
 @passphrase_options
 @taking_options
@@ -90,11 +93,12 @@ def sign(
     ),
 )
 def join(call: Call, *, taking: Taking, giving: Giving, kdf_memory: int | None) -> None:
-    """Join a new wallet as an air-gapped signer.
+    """Join a new or running wallet as an air-gapped signer.
 
-    Joining takes several exchanges with the device that ran `assent start`. Run `assent offline export` there,
-    and give the resulting file or QR images to this command as SOURCE. Carry the answer back to `assent offline
-    import`, which outputs the next file. The signer may be switched off between steps.
+    Joining takes several exchanges with the device that runs `assent start`, or `assent member add` or `replace` with
+    --air-gapped. Run `assent offline export` there, and give the resulting file or QR images to this command as
+    SOURCE. Carry the answer back to `assent offline import`, which outputs the next file. The signer may be switched
+    off between steps.
     """
     _read_and_answer(call, taking, giving, RunOptions(), kdf_memory)
 
@@ -110,6 +114,8 @@ def _read_and_answer(
             call.output.talk("Next, take the answer to the first device and run: assent offline import")
             facts = give(call, giving, wrap(ParticipantEnvelope(reply)), f"from-{name}.bundle")
             call.output.give({"state": "joining", **facts}, "")
+        case InvitationEnvelope() as envelope:
+            take_invitation(call, giving, envelope, kdf_memory)
         case _:
             raise UsageError(
                 "this is an air-gapped signer's answer; read it with `assent offline import` on an online device",
@@ -120,7 +126,12 @@ def _read_and_answer(
 def _answer(call: Call, giving: Giving, bundle: SignedMessage, wishes: RunOptions) -> None:
     output = call.output
     result = answer_bundle(
-        call.locate(), call.unlock, bundle, wishes, partial(OwnerPrompts, output), output.report
+        call.locate(may_be_pending=True),
+        call.unlock,
+        bundle,
+        wishes,
+        partial(OwnerPrompts, output),
+        output.report,
     )
     facts: dict[str, object] = {
         "state": result.state,

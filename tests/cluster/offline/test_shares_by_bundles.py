@@ -227,3 +227,15 @@ def test_bundles_and_answers_name_no_share_epoch_before_the_first_resharing(worl
     answer = unwrap(world.visit(bundle, pool=1)).answer
     messages = (unwrap(bundle).bundle, answer, *body(answer).letters)
     assert {header_of(message.letter).session_id for message in messages} == {NO_ID}
+
+
+def test_a_signer_that_takes_a_new_seed_phrase_deals_with_the_old_one_and_is_not_waited_for(world):
+    world.stop("node1")
+    successors = (world.new_node("new1", replaces="node1"), world.new_node("new2", replaces=SPARE))
+    world.approves(world.node_edits("node0", *successors, node1=Exit.LOST, node2=Exit.RENEWED))
+    assert "has dealt its share" in world.trip()
+    world.admit_node("new1", POLICY)
+    world.admit_air_gapped("new2")
+    world.trip("new2")
+    assert world.holders("node0", world.wallet) == (2, ("node0", "new1", "new2"))
+    assert world.is_final("node0", world.wallet)

@@ -1,0 +1,121 @@
+"""An air-gapped node's side of an invitation to a running cluster, one bundle at a time.
+
+As at set-up, the device may be switched off between bundles, so it stores its opening, encrypted, and reveals it
+only for the first plan that it receives.
+"""
+
+from __future__ import annotations
+
+import os
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from assent._device.joining.air_gapped import StoredOpening, load_opening, store_opening
+from assent._device.joining.prepare import begin_setup, setup_datadir
+from assent._device.members.codes import compare
+from assent._device.members.entering import Applicant, NewcomerOwner, applicant_at, offered
+from assent._device.members.new_device import EnterOptions, NewDevice
+from assent._device.members.starting_policies import check_needs_no_clock
+from assent.events import Progress
+from cluster.errors import ClusterError, Refused
+from cluster.joining.admission.messages import (
+    InviterMessage,
+    NodeWelcome,
+    already_used,
+    read_inviter_message,
+    seat_keys,
+)
+from cluster.joining.admission.newcomer import Done, Newcomer
+from cluster.joining.admission.steps import Compare, Review
+from cluster.joining.pairing import Abort, Send, check_network
+from cluster.judge.first_policies import adopt_first
+from cluster.keys.seed import Keys
+from cluster.node.vault import Vault
+from cluster.offline.envelope import InvitationEnvelope
+from cluster.process.config import read_config
+from cluster.process.party import read_own_part
+from cluster.process.pending import store_pending
+from cluster.storage.datadir import DataDir
+
+__all__ = ["InvitationAnswer", "answer_invitation"]
+
+
+@dataclass(frozen=True, slots=True)
+class InvitationAnswer:
+    """The message to carry back to the inviter, after `step` of three.
+
+    `applicant` is set once this device has agreed, and `refusal` if its owner has rejected the code or the terms.
+    """
+
+    name: str
+    message: bytes
+    step: int
+    applicant: Applicant | None = None
+    refusal: ClusterError | None = None
+
+
+def answer_invitation(
+    bundle: InvitationEnvelope, options: EnterOptions, owner: NewcomerOwner, report: Progress
+) -> InvitationAnswer:
+    """Answer one of an inviter's bundles, first creating this device's seed and data directory if needed."""
+    heard = read_inviter_message(bundle.heard)
+    welcome = heard.welcome
+    if not isinstance(welcome, NodeWelcome) or [seat.kind for seat in welcome.seats] != ["node"]:
+        raise Refused("an air-gapped device can join only as a node", code="pairing-conflict")
+    check_network(welcome.network, options.network)
+    datadir = DataDir.locate(options.root, welcome.network)
+    if not datadir.pending_file.exists():
+        setup_datadir(options.root, welcome.network)
+    if heard.plan and load_opening(datadir, bundle.meeting) is None:
+        raise already_used()
+    report(offered(welcome))
+    with begin_setup(datadir, "join", owner):
+        _, seed = NewDevice(datadir, welcome.seats, options).open(owner)
+        try:
+            newcomer = _restored(datadir, seed.keys(datadir.network), bundle, heard)
+            refusal = _drive(newcomer, datadir, owner)
+            message = newcomer.message
+        finally:
+            seed.wipe()
+    applicant = applicant_at(datadir) if newcomer.is_confirmed and refusal is None else None
+    step = 1 + bool(heard.plan) + bool(heard.opening)
+    return InvitationAnswer(welcome.seats[0].name, message, step, applicant, refusal)
+
+
+def _restored(datadir: DataDir, keys: Keys, bundle: InvitationEnvelope, heard: InviterMessage) -> Newcomer:
+    """Return the state machine that has received the first plan of this invitation, and then the bundle."""
+    vault, meeting = Vault(keys.secrets, keys.sealing_key()), bundle.meeting
+    stored = load_opening(datadir, meeting)
+    if stored is None:
+        stored = StoredOpening(meeting, vault.seal(meeting, os.urandom(32), os.urandom(32)))
+    # An inviter that knew the opening could try out plans until two of them gave matching codes.
+    if heard.plan and not stored.heard:
+        stored = replace(stored, heard=bundle.heard)
+    store_opening(datadir, stored)
+    own = seat_keys(read_own_part(datadir, read_config(datadir)))
+    opening = vault.unseal(meeting, stored.sealed)
+    newcomer = Newcomer(heard.welcome, (own,), keys.identity(), meeting, opening, adopt_first)
+    newcomer.receive(stored.heard)
+    newcomer.receive(bundle.heard)
+    return newcomer
+
+
+def _drive(newcomer: Newcomer, datadir: DataDir, owner: NewcomerOwner) -> ClusterError | None:
+    """Step until there is a message for the inviter. Return the error if the owner has ended the admission."""
+    while True:
+        step = newcomer.step()
+        if step.store is not None:
+            store_pending(datadir, replace(step.store, words=step.store.fingerprint()))
+        match step.action:
+            case Send() | Done():
+                return None
+            case Compare() as comparison:
+                compare(newcomer, comparison, owner)
+            case Review(plan):
+                check_needs_no_clock(plan.policies)
+                (newcomer.accept if owner.accepts(plan, plan.board(b"")) else newcomer.reject)()
+            case Abort(error) if newcomer.is_rejected:
+                return error
+            case Abort(error):
+                raise error
