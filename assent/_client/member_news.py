@@ -38,7 +38,7 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
         return
     if shown.removed:
         is_needed = any(shown.me in (*r.not_dealt, *r.unacknowledged) for r in shown.resharings)
-        do = "keep it running until `assent member list` says done" if is_needed else "use another device"
+        do = "keep it running, and see `assent member list`" if is_needed else "use another device"
         yield News("device-removed", f"{shown.me} has been removed from the cluster", do)
         return
     for change in shown.changes:

@@ -155,11 +155,19 @@ def _change(change: Change, board: Board, node: AtNode | None) -> MemberChange:
         in_force=board.linked(change.id) is not None,
         waits_for=tuple(_waits(change, board, approved, signed, standing, asks_again)),
         answer=_ANSWERS[answer],
-        needs_answer=board.may_vote(board.me) and not void and (answer is Answer.NONE or asks_again),
+        needs_answer=_is_asked(change, board) and not void and (answer is Answer.NONE or asks_again),
         void=void,
         delay=None if standing is None or node is None else _delay(standing, node.wall_ms),
         nodes=node_change(board, edits),
     )
+
+
+def _is_asked(change: Change, board: Board) -> bool:
+    """Return False for a change that only waits for new shares, unless this device is one of its dealers."""
+    if change.body.edits.wallets and board.linked(change.id) and not board.short_wallets(change):
+        attempts = board.dealings.attempts.values()
+        return any(change.id in attempt.changes and board.me in attempt.dealers for attempt in attempts)
+    return board.may_vote(board.me)
 
 
 def _delay(standing: Standing, wall_ms: int) -> MemberDelay:
@@ -177,7 +185,8 @@ def _waits(
     standing: Standing | None,
     asks_again: bool,
 ) -> Iterator[str]:
-    nodes = [node.identity for node in board.roster.nodes]
+    gone = {*change.body.edits.lost, *change.body.edits.stolen} - set(approved)
+    nodes = [node.identity for node in board.roster.nodes if node.identity not in gone]
     silent = [key for key in nodes if key not in approved]
     lacking = _quorum(board) - (len(nodes) - len(silent))
     unsigned = [key for key in nodes if key in approved and key not in signed and key != board.me]

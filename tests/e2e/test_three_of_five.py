@@ -97,7 +97,6 @@ def test_a_2_of_3_becomes_a_3_of_5_and_both_newcomers_sign_for_the_same_address(
 ) -> None:
     descriptor = owners.types("descriptor", "home")["descriptor"]
     screen = approve(owners, invite(owners))
-    print(screen)
     assert HOLDERS in screen and LIMIT in screen and "NOT KNOWN" not in screen
     owners.let_pass(2 * DAY_S - HOUR_S)
     assert resharing(owners)["stage"] == "approving"
@@ -131,7 +130,6 @@ def test_a_2_of_3_becomes_a_3_of_5_and_both_newcomers_sign_for_the_same_address(
 
     theft = owners.begins("member remove shop --stolen --yes", "office")
     assert theft.end() == 0, theft.screen
-    print(theft.screen)
     assert (
         "FROZEN at home, office" in theft.screen
         and f"assent rescue --wallet savings --to {RESCUE}" in theft.screen

@@ -147,6 +147,11 @@ def _nodes_named(cluster: Cluster, names: Sequence[str], way: Exit) -> list[Node
                 "replaced with it, and any other member in a separate change",
                 code="conflicting-options",
             )
+        if way is Exit.RETIRED:
+            raise UsageError(
+                f"say what happened to {name}: give --lost if nobody else can use it, and otherwise --stolen",
+                code="node-not-replaceable",
+            )
         if node.identity == cluster.board.me and way >= Exit.LOST:
             raise UsageError(
                 f"{name} is this node; report its loss or theft on another device, or give --new-words",

@@ -203,7 +203,8 @@ def approve(call: Call, *, typed_id: str, words: str, accept_unreviewed: bool, y
     prefix = _prefix(typed_id)
     with as_voter(call) as voter:
         shown = voter.shown()
-        check_changeable(shown)
+        if not any(shown.me in resharing.not_dealt for resharing in shown.resharings):
+            check_changeable(shown)  # a node that has left the roster may still have to deal
         change, changes = change_with(shown, prefix), voter.board().open
         call.output.talk(change_text(change, with_advice=False, with_limit=False))
         if change.void or (proposal := changes.get(bytes.fromhex(change.id))) is None:

@@ -10,6 +10,7 @@ from worlds.members import HOUR_MS
 from worlds.nodes import OPEN, NodeWorld, started
 
 from assent._device.members.node_changes import exit_of, refreshment, removal_of
+from assent._device.members.node_vacancies import NodeOptions, node_replacement
 from assent._device.members.reviewing import companions, with_newcomers
 from assent.cli.member import voting
 from assent.cli.member.screens import change_text, members_text
@@ -179,6 +180,15 @@ def test_bad_arguments_have_stable_codes(unchanged):
         (lambda: refreshment(cluster, "other"), "unknown-wallet"),
     ):
         assert code_of(act) == code
+
+
+def test_replacing_a_node_needs_lost_or_stolen(unchanged):
+    cluster = cluster_at(unchanged)
+    voter = SimpleNamespace(
+        board=lambda: cluster.board, shown=lambda: cluster.shown, origins=lambda: cluster.origins
+    )
+    way = exit_of(lost=False, stolen=False)
+    assert code_of(lambda: node_replacement(voter, ["node1"], way, NodeOptions())) == "node-not-replaceable"
 
 
 def test_a_lost_node_cannot_be_removed_if_too_few_could_deal():

@@ -1,6 +1,8 @@
 """What the devices say at each stage of a resharing, and that following their advice ends each wait."""
 
+import inspect
 import re
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import pytest
@@ -11,6 +13,7 @@ from worlds.nodes import OPEN, started
 
 from assent._client.member_news import member_news
 from assent._device.members.node_changes import refreshment, removal_of
+from assent.cli.member import commands
 from assent.cli.member.screens import members_text
 from assent.service.members import MemberFollower
 from cluster.admin.member_replies import MembersShown
@@ -176,3 +179,33 @@ def test_a_successor_is_told_from_the_node_whose_name_it_has(world):
     assert [(m.identity, m.left) for m in view.former] == [(world.key("node1").hex(), "lost")]
     assert removal_of(cluster_at(world), ["node1 (old)"], Exit.STOLEN).stolen == (world.key("node1"),)
     assert removal_of(cluster_at(world), ["node1"], Exit.STOLEN).stolen == (world.key("new1"),)
+
+
+def test_a_stolen_node_is_not_waited_for_and_a_newcomer_is_not_asked_about_its_own_change(world):
+    world.stop("node1")
+    nodes = world.new_node("new1", replaces="node1"), world.new_node("office")
+    change = propose(world, world.node_edits("node0", *nodes, node1=Exit.STOLEN))
+    assert shown(world).changes[0].waits_for[0].endswith("owners: node2")
+    world.vote(change, "node2")
+    world.wait(15 * DAY_MS)
+    world.admit_node("new1", OPEN)
+    assert [change.needs_answer for change in shown(world, "new1").changes] == [False]
+
+
+def test_a_node_that_has_left_the_roster_can_still_approve_in_order_to_deal(monkeypatch):
+    world = started(3, 3)
+    carry_out(world, removal_of(cluster_at(world), ["node2"], t=2), "node1")
+    [change] = shown(world, "node2").changes
+    assert shown(world, "node2").removed and change.needs_answer
+    voter = SimpleNamespace(
+        shown=lambda: shown(world, "node2"),
+        board=lambda: world.board("node2"),
+        answer=lambda proposal_id, yes: world.vote(proposal_id, "node2"),
+    )
+    monkeypatch.setattr(commands, "as_voter", lambda call: nullcontext(voter))
+    monkeypatch.setattr(commands, "report_outcome", lambda *args: None)
+    command = SimpleNamespace(output=SimpleNamespace(talk=lambda *args: None))
+    approve = inspect.unwrap(commands.approve.callback)
+    approve(command, typed_id=change.id, words="", accept_unreviewed=False, yes=True)
+    world.settle(20_000)
+    assert (newest(world).stage, newest(world).holders.after) == ("done", ("node0", "node1"))
