@@ -10,7 +10,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from msgspec.structs import replace
+
+from cluster.audit.budget_model import layers
 from cluster.audit.members import check_members
+from cluster.audit.nonces import signed_subject
 from cluster.audit.record_logs import Entry, RecordLog
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
@@ -28,7 +32,8 @@ from cluster.records.log import NO_WALLET
 from cluster.requests.approvals import check_person_about, conditions_of, read_approval, read_person
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed, Subject
-from policy.quorum import Seat
+from policy.profile.later_nodes import with_later_roles
+from policy.quorum import Conditions, Seat
 
 Transaction = tuple[bytes, tuple[tuple[bytes, ...], ...], tuple[int, ...], bytes]
 
@@ -42,7 +47,7 @@ class _State:
 
     requests: set[bytes] = field(default_factory=set)
     judged: dict[bytes, JudgedRecord] = field(default_factory=dict)
-    policies: dict[bytes, bytes] = field(default_factory=dict)
+    policies: dict[bytes, PolicyRecord] = field(default_factory=dict)
 
 
 def every_approval(run: Run) -> Result:
@@ -80,8 +85,8 @@ def _apply_entry(run: Run, chain: RecordLog, entry: Entry, state: _State, result
                 state.requests.add(request_id)
         case JudgedRecord() as judged:
             state.judged[judged.request_id] = judged
-        case PolicyRecord(digest=digest):
-            state.policies[entry.wallet_id] = digest
+        case PolicyRecord() as policy:
+            state.policies[entry.wallet_id] = policy
         case ApproverReplyRecord(word=word, at_ms=at_ms):
             _check_reply(run, chain, entry, word.letter, at_ms, result)
         case _:
@@ -138,8 +143,8 @@ def _check_signing_record(
         result.findings.append(Finding(chain.name, chain.file, text, entry.height, record.request_id))
 
     judged = state.judged.get(record.request_id)
-    active_digest = state.policies.get(entry.wallet_id, state.policies.get(NO_WALLET, b""))
-    subject = run.subject(record.request_id)
+    policy = state.policies.get(entry.wallet_id) or state.policies.get(NO_WALLET)
+    subject = signed_subject(run, chain, entry, record)
     if record.request_id not in state.requests or isinstance(subject, str):
         broken("signed without first storing a valid request")
         return True
@@ -149,18 +154,25 @@ def _check_signing_record(
         broken("signed a request that it had not approved")
     elif (judged.spend_id, judged.policy_digest) != (record.spend_id, record.policy_digest):
         broken("signed for a different spend or policy than it had approved")
-    elif record.policy_digest != active_digest:
+    elif record.policy_digest != (b"" if policy is None else policy.digest):
         broken("signed under a policy that was not active")
     order = run.letters.orders.get(record.order_digest)
     if order is None:
         return False
-    fault = _order_fault(run, chain, order[0], record, subject)
+    fault = _order_fault(run, chain, order[0], record, subject, policy)
     if fault:
         broken(fault)
     return True
 
 
-def _order_fault(run: Run, chain: RecordLog, order: Order, record: SignedRecord, subject: Subject) -> str:
+def _order_fault(
+    run: Run,
+    chain: RecordLog,
+    order: Order,
+    record: SignedRecord,
+    subject: Subject,
+    policy: PolicyRecord | None,
+) -> str:
     """Check that the coordinator's instruction to sign carried a quorum of valid approvals. Return the fault, or ""."""
     charter = subject.wallet.charter
     seats, ids, mine = [], [], None
@@ -179,8 +191,20 @@ def _order_fault(run: Run, chain: RecordLog, order: Order, record: SignedRecord,
         return "signed although the signing order's signers are not a valid quorum"
     if mine is None:
         return "signed although the signing order does not list it as a signer"
-    lacks = [text for _, text in conditions_of(mine.verdict).faults(tuple(seats))]
+    conditions = _with_later_roles(run, conditions_of(mine.verdict), policy)
+    lacks = [text for _, text in conditions.faults(tuple(seats))]
     return f"signed although the signers do not meet its policy: {lacks[0]}" if lacks else ""
+
+
+def _with_later_roles(run: Run, conditions: Conditions, policy: PolicyRecord | None) -> Conditions:
+    """Add to `never_only` the roles of later nodes that the policy puts there, in case the verdict left them out."""
+    roles = run.roster.later_roles
+    profile = run.profile(policy) if policy and roles and conditions.never_only else None
+    if profile is None:
+        return conditions
+    quorums = (tier.quorum for layer in layers(with_later_roles(profile, roles)) for tier in layer.tiers)
+    everywhere = roles.intersection(*(never for quorum in quorums if quorum for never in quorum.never_only))
+    return replace(conditions, never_only=tuple(never | everywhere for never in conditions.never_only))
 
 
 def _check_finals(run: Run, signed: Signers, result: Result) -> None:
@@ -211,12 +235,16 @@ def _final_fault(run: Run, record: FinalRecord, signed: Signers, here: set[bytes
         return f"stored a transaction that does not verify: {bad}"
     if transaction != record.transaction:
         return "stored a transaction that does not match the signatures stored with it"
-    members = subject.wallet.charter.members
-    nodes = {members[i].identity for i in record.signers if i < len(members)} & here
-    if not any(nodes <= who for who in signed.get(record.request_id, {}).values()):
-        names = ", ".join(sorted(run.roster.name_of(node) for node in nodes))
-        return f"stored a transaction whose signers ({names}) have no record of signing it together"
-    return ""
+    # A transaction does not say in which share epoch its signers are numbered.
+    wallets, signers = run.sharings.ever(subject.wallet.wallet_id), frozenset(record.signers)
+    fitting = [wallet for wallet in wallets if wallet.routes[subject.route.name].admits(signers)]
+    for wallet in fitting or wallets:
+        members = wallet.charter.members
+        nodes = {members[i].identity for i in signers if i < len(members)} & here
+        if (fitting and not nodes) or any(nodes <= who for who in signed.get(record.request_id, {}).values()):
+            return ""
+    names = ", ".join(sorted(run.roster.name_of(node) for node in nodes))
+    return f"stored a transaction whose signers ({names}) have no record of signing it together"
 
 
 def _check_verdicts(run: Run, result: Result) -> None:

@@ -73,7 +73,11 @@ def check_orders(run: Run, result: Result) -> None:
             given = orders.get((record.drill_id, record.round, record.session_id))
             if given is None and (record.drill_id, record.round) not in rounds:
                 result.gaps.append(f"{chain.name}: a drill's signing order is in no transcript")
-            elif given is None or not given.answers(chain.identity, record):
+            elif (
+                given is None
+                or given.wallet not in run.sharings.at(chain, entry, given.wallet.wallet_id)
+                or not given.answers(chain.identity, record)
+            ):
                 text = "a drill record does not match its signing order: wrong session, nonces or signature"
                 result.findings.append(Finding(chain.name, chain.file, text, entry.height, record.drill_id))
 
@@ -84,13 +88,11 @@ def _sessions(run: Run) -> dict[Session, _Ordered]:
     for spoken in run.letters.of(Kind.DRILL_ORDER):
         header, order = spoken.letter.header, spoken.letter.body
         assert isinstance(order, DrillOrder)
-        wallet = run.wallets.get(header.wallet_id)
-        if wallet is None:
-            continue
-        signers = tuple(_signers(wallet, order))
-        task = challenge(wallet, header.request_id, order.round)
-        session_id = wallet.session_id(round_id(header.request_id, order.round), signers, (task,))
-        sessions[header.request_id, order.round, session_id] = _Ordered(wallet, task, signers)
+        for wallet in run.sharings.ever(header.wallet_id):
+            signers = tuple(_signers(wallet, order))
+            task = challenge(wallet, header.request_id, order.round)
+            session_id = wallet.session_id(round_id(header.request_id, order.round), signers, (task,))
+            sessions[header.request_id, order.round, session_id] = _Ordered(wallet, task, signers)
     return sessions
 
 

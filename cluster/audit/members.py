@@ -8,9 +8,11 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
+from cluster.audit.dealing import Steps, check_dealing
 from cluster.audit.record_logs import Entry, RecordLog
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
+from cluster.audit.sharings import fits
 from cluster.members.board import Board
 from cluster.members.epoch import Epoch
 from cluster.members.history import id_of
@@ -20,7 +22,15 @@ from cluster.messages.members import Link
 from cluster.records.clocks import RecoveredRecord
 from cluster.records.heads import QuarantineRecord
 from cluster.records.journal import SignedRecord, WalletRecord
-from cluster.records.members import LinkRecord, LinkSigned, ProposalAnswered, ProposalSeen, Resumed, Suspended
+from cluster.records.members import (
+    LinkRecord,
+    LinkSigned,
+    ProposalAnswered,
+    ProposalSeen,
+    Resumed,
+    StatementRecord,
+    Suspended,
+)
 
 
 @dataclass(slots=True)
@@ -33,7 +43,7 @@ class _Known:
 
 
 def check_members(run: Run, result: Result) -> None:
-    """Add to `result` what the logs show about roster links, and about signatures for parties that had left."""
+    """Add to `result` what the logs show about links and dealing, and about signatures for parties that had left."""
     for chain in run.chains:
         for entry, record in chain.of(LinkRecord):
             result.checked += 1
@@ -42,20 +52,24 @@ def check_members(run: Run, result: Result) -> None:
                 result.findings.append(Finding(chain.name, chain.file, text, entry.height))
     for chain in run.of_role("node"):
         known = _Known(Board(run.history.first, chain.identity))
+        steps = Steps()
         for entry in chain.entries:
-            if fault := _fault(run, entry, known):
+            if fault := steps.fault(entry, known.board) or _fault(run, entry, known):
                 request_id = entry.body.request_id if isinstance(entry.body, SignedRecord) else b""
                 result.findings.append(Finding(chain.name, chain.file, fault, entry.height, request_id))
             _apply(run, entry, known)
         _check_own_signatures(run, chain, known, result)
     _check_forks(run, result)
+    check_dealing(run, result)
 
 
 def _apply(run: Run, entry: Entry, known: _Known) -> None:
     match entry.body:
         case LinkRecord(link=link) if link not in run.false_links:
-            if link.parent in known.board.history.epochs:
+            if fits(known.board.history, link):
                 known.board.apply(entry.body)
+        case StatementRecord(statement=statement) if run.statement(statement) is not None:
+            known.board.apply(entry.body)
         case WalletRecord() if wallet := run.wallets.get(entry.wallet_id):
             known.board.apply(WalletRecord(0, encode(wallet.charter), b""))
         case Suspended(member=member):

@@ -72,13 +72,22 @@ def every_nonce(run: Run) -> Result:
     return result
 
 
-def session_of(run: Run, order: Order, request_id: bytes) -> tuple[Subject, tuple[Signer, ...], bytes] | str:
-    """Recompute a session from the coordinator's instruction to sign. Return (request, signers, id) or an error
-    text.
-    """
-    subject = run.subject(request_id)
+def signed_subject(run: Run, chain: RecordLog, entry: Entry, record: SignedRecord) -> Subject | str:
+    """Return the request of a signing record in the share epoch that the node was in, or an error text."""
+    subject = run.subject(record.request_id)
     if isinstance(subject, str):
         return subject
+    subjects = [subject.with_wallet(w) for w in run.sharings.at(chain, entry, subject.wallet.wallet_id)]
+    order = run.letters.orders.get(record.order_digest)
+    for candidate in subjects[1:]:
+        session = "" if order is None else session_of(candidate, order[0])
+        if not isinstance(session, str) and session[1] == record.session_id:
+            return candidate
+    return subjects[0]
+
+
+def session_of(subject: Subject, order: Order) -> tuple[tuple[Signer, ...], bytes] | str:
+    """Recompute a session from the coordinator's instruction to sign. Return (signers, id) or an error text."""
     inside = []
     for entry in order.entries:
         try:
@@ -93,7 +102,7 @@ def session_of(run: Run, order: Order, request_id: bytes) -> tuple[Subject, tupl
     quorum = frozenset((*(signer.participant for signer in inside), *order.outsiders))
     signers = (*inside, *subject.outside(quorum))
     try:
-        return subject, signers, subject.session_id(signers)
+        return signers, subject.session_id(signers)
     except BadRequest as bad:
         return str(bad)
 
@@ -101,10 +110,10 @@ def session_of(run: Run, order: Order, request_id: bytes) -> tuple[Subject, tupl
 def _check(run: Run, chain: RecordLog, entry: Entry, record: SignedRecord, result: Result) -> None:
     """Check that a node's logged signature used the session and nonces that the coordinator told it to use."""
     order, _ = run.letters.orders[record.order_digest]
-    session = session_of(run, order, record.request_id)
-    if isinstance(session, str):
-        return  # an invalid request is reported under N6
-    subject, signers, session_id = session
+    subject = signed_subject(run, chain, entry, record)
+    if isinstance(subject, str) or isinstance(session := session_of(subject, order), str):
+        return  # an invalid request or order is reported under N6
+    signers, session_id = session
     me = subject.wallet.charter.participant(chain.identity)
     mine = next((signer for signer in signers if signer.participant == me), None)
     text = ""
@@ -133,9 +142,12 @@ def _answered(run: Run, uses: _NonceUses) -> None:
     """Add to `uses` the nonce behind each valid partial signature that a node sent, whether or not it was logged."""
     sessions: dict[bytes, tuple[Subject, tuple[Signer, ...]]] = {}
     for order, spoken in run.letters.orders.values():
-        session = session_of(run, order, spoken.letter.header.request_id)
-        if not isinstance(session, str):
-            sessions[session[2]] = session[:2]
+        asked = run.subject(spoken.letter.header.request_id)
+        if isinstance(asked, str):
+            continue
+        for subject in map(asked.with_wallet, run.sharings.ever(asked.wallet.wallet_id)):
+            if not isinstance(session := session_of(subject, order), str):
+                sessions[session[1]] = subject, session[0]
     for spoken in run.letters.of(Kind.PARTIAL_SIGNATURES):
         header, body = spoken.letter.header, spoken.letter.body
         assert isinstance(body, PartialSignatures)

@@ -9,12 +9,15 @@ from msgspec.structs import replace
 
 from cluster.audit.messages import Messages
 from cluster.audit.record_logs import ChainFile, RecordLog, entries_of, heads_of
+from cluster.audit.sharings import Sharings
 from cluster.audit.wallets import complete_wallets
 from cluster.members.copies import all_time_roster, verified_history
 from cluster.members.history import History
+from cluster.members.statements import Body as StatementBody
+from cluster.members.statements import read_statement
 from cluster.messages.codec import BadMessage, decode, header_of, open_inner
 from cluster.messages.kinds import Kind, SignedMessage
-from cluster.messages.members import Link
+from cluster.messages.members import Link, Statement
 from cluster.messages.transcripts import Transcript
 from cluster.records.clocks import BootRecord
 from cluster.records.heads import PeerDoubted, PeerHeads, QuarantineRecord
@@ -23,6 +26,7 @@ from cluster.records.journal import (
     ComplaintRecord,
     FinalRecord,
     KeygenStarted,
+    PolicyRecord,
     RequestRecord,
     RosterRecord,
     SignedRecord,
@@ -56,7 +60,8 @@ class SpokenFile:
 class Run:
     """All the data that the audit rules examine.
 
-    `roster` has everybody who was ever a member. `false_links` says what is wrong with each invalid roster link.
+    `roster` has everybody who was ever a member, and `wallets` each wallet as it was made. `false_links` says what
+    is wrong with each invalid link.
     """
 
     roster: Roster
@@ -70,11 +75,41 @@ class Run:
     _messages_of: dict[bytes, list[SignedMessage]] = field(default_factory=dict)
     _subjects: dict[tuple[bytes, int, int], Subject | str] = field(default_factory=dict)
     _used: dict[bytes, tuple[int, int]] = field(default_factory=dict)
+    _sharings: Sharings | None = None
+    _profiles: dict[tuple[str, str], Profile | None] = field(default_factory=dict)
+    _statements: dict[Statement, StatementBody | None] = field(default_factory=dict)
 
     @property
     def history(self) -> History:
-        """The valid roster links of all logs."""
+        """The valid links of all logs."""
         return self._history or verified_history(self.roster.first)
+
+    @property
+    def sharings(self) -> Sharings:
+        """The wallets in their share epochs."""
+        if self._sharings is None:
+            self._sharings = Sharings(self.history, self.wallets, self.false_links)
+        return self._sharings
+
+    def profile(self, kept: PolicyRecord) -> Profile | None:
+        """Return the parsed profile of a record, or None if it no longer parses."""
+        key = (kept.text, kept.base)
+        if key not in self._profiles:
+            try:
+                self._profiles[key] = self.read_texts(*key)
+            except ValueError:
+                self._profiles[key] = None
+        return self._profiles[key]
+
+    def statement(self, statement: Statement) -> StatementBody | None:
+        """Return the body of a stored statement, or None if it is malformed or its author did not sign it."""
+        if statement not in self._statements:
+            try:
+                is_authentic = self.history.signatures.is_authentic(statement)
+                self._statements[statement] = read_statement(statement) if is_authentic else None
+            except ValueError:
+                self._statements[statement] = None
+        return self._statements[statement]
 
     @classmethod
     def of(cls, chains: Iterable[ChainFile], transcripts: Iterable[SpokenFile], read_texts: ReadTexts) -> Run:
@@ -85,7 +120,7 @@ class Run:
         history, false_links = _history(
             _roster(bodies), [b.link for _, b in bodies if isinstance(b, LinkRecord)]
         )
-        roster = all_time_roster(history)
+        roster = _with_distinct_names(all_time_roster(history))
         messages = Messages(roster)
         for transcript in spoken:
             messages.receive(transcript.file, transcript.transcript.frames)
@@ -220,6 +255,18 @@ def _roster(bodies: list[tuple[str, Body]]) -> Roster:
             text = "contain different rosters for the same cluster, so at least one is false"
             raise Unreadable(f"{file} and {other_file} {text}; leave out the database with the false one")
     return first
+
+
+def _with_distinct_names(roster: Roster) -> Roster:
+    """Return the roster with the start of its key after the name of each node that a later one is also called."""
+    newest = {node.name: node for node in roster.nodes}
+    nodes = (
+        node
+        if newest[node.name] is node
+        else replace(node, name=f"{node.name} (old, {node.identity.hex()[:8]})")
+        for node in roster.nodes
+    )
+    return replace(roster, nodes=tuple(nodes))
 
 
 def _history(first: Roster, links: list[Link]) -> tuple[History, dict[Link, str]]:

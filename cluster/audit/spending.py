@@ -20,6 +20,7 @@ from cluster.audit.window_totals import RuleTotals
 from cluster.records.clocks import HourRecord, RecoveredRecord
 from cluster.records.journal import AnswerRecord, FinalRecord, PolicyRecord, SignedRecord, UsedRecord
 from cluster.records.log import NO_WALLET
+from cluster.records.members import NodeJoined
 from cluster.records.sources import ChainFactsRecord, UnrequestedSpend
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
@@ -40,6 +41,8 @@ class _Book:
     unheard: set[bytes] = field(default_factory=set)
     heights: dict[bytes, int] = field(default_factory=dict)
     exhausted_ms: int | None = None
+    exhausted_by: str = "a recovery"
+    signed_in: dict[bytes, Wallet] = field(default_factory=dict)
     ahead_ms: int = 0
     booked: set[tuple[bytes, bytes]] = field(default_factory=set)
     totals: dict[tuple[bytes, Velocity], RuleTotals] = field(default_factory=dict)
@@ -75,46 +78,30 @@ class _Book:
 def every_budget(run: Run) -> Result:
     """Check rule N4: spending stayed within the policies' limits."""
     result = Result("N4", "spends signed")
-    profiles = _Profiles(run)
     books: dict[bytes, _Book] = {}
     for chain in run.of_role("node"):
-        books[chain.identity] = _node(run, chain, profiles, result)
-    for wallet in run.wallets.values():
-        _check_wallet_limits(wallet, books, profiles, run, result)
+        books[chain.identity] = _node(run, chain, result)
+    for wallet_id in run.wallets:
+        _check_wallet_limits(run.sharings.ever(wallet_id), books, run, result)
     result.gaps += [f"no database of {name}" for name in run.missing("node")]
     return result
 
 
-class _Profiles:
-    """A cache of the stored profiles, so that each is parsed once."""
-
-    def __init__(self, run: Run) -> None:
-        self._run = run
-        self._read: dict[tuple[str, str], Profile | None] = {}
-
-    def of(self, kept: PolicyRecord) -> Profile | None:
-        """Return the parsed profile of a record, or None if it no longer parses."""
-        key = (kept.text, kept.base)
-        if key not in self._read:
-            try:
-                self._read[key] = self._run.read_texts(*key)
-            except ValueError:
-                self._read[key] = None
-        return self._read[key]
-
-
-def _node(run: Run, chain: RecordLog, profiles: _Profiles, result: Result) -> _Book:
+def _node(run: Run, chain: RecordLog, result: Result) -> _Book:
     book = _Book()
     for entry in chain.entries:
         match entry.body:
             case PolicyRecord() as kept:
                 book.policies[entry.wallet_id] = kept
-                profile = profiles.of(kept)
+                profile = run.profile(kept)
                 if profile is None or profile.digest != kept.digest:
                     text = "a stored profile is invalid or does not match its digest"
                     result.findings.append(Finding(chain.name, chain.file, text, entry.height))
             case RecoveredRecord(at_ms=at_ms, confirmed=confirmed):
                 book.exhausted_ms = at_ms if confirmed else max(book.exhausted_ms or 0, at_ms)
+                book.exhausted_by = book.exhausted_by if confirmed else "a recovery"
+            case NodeJoined(at_ms=at_ms):
+                book.exhausted_ms, book.exhausted_by = max(book.exhausted_ms or 0, at_ms), "joining"
             case HourRecord(ahead_ms=ahead_ms):
                 book.ahead_ms = ahead_ms
             case AnswerRecord(spend_id=spend_id, yes=yes):
@@ -125,7 +112,7 @@ def _node(run: Run, chain: RecordLog, profiles: _Profiles, result: Result) -> _B
                 book.unheard.add(spent.txid)
                 book.add(entry.wallet_id, _from_chain(spent))
             case SignedRecord() as kept:
-                _check_signed(run, chain, entry, kept, book, profiles, result)
+                _check_signed(run, chain, entry, kept, book, result)
                 _note_used(book, entry.wallet_id, kept)
             case FinalRecord() | UsedRecord() as kept:
                 _note_used(book, entry.wallet_id, kept)
@@ -145,7 +132,6 @@ def _check_signed(
     entry: Entry,
     record: SignedRecord,
     book: _Book,
-    profiles: _Profiles,
     result: Result,
 ) -> None:
     spends = book.spends.setdefault(entry.wallet_id, [])
@@ -171,15 +157,16 @@ def _check_signed(
         broken("a spend is dated before the previous one: the policy clock ran backwards")
     book.add(entry.wallet_id, spend)
     policy = book.policies.get(entry.wallet_id) or book.policies.get(NO_WALLET)
-    wallet = run.wallets.get(entry.wallet_id)
-    profile = None if policy is None else profiles.of(policy)
-    if profile is None or wallet is None:
+    wallets = run.sharings.at(chain, entry, entry.wallet_id)
+    profile = None if policy is None else run.profile(policy)
+    if profile is None or not wallets:
         broken(
             "signed without an active policy"
             if policy is None
             else "signed with an invalid profile or for an unverified wallet"
         )
         return
+    book.signed_in[record.spend_id] = wallets[0]
     if book.yes.get(record.spend_id) and (_is_rescue(run, record, profile) or _is_refund(run, record)):
         book.rescues.add(record.spend_id)
         return
@@ -188,8 +175,10 @@ def _check_signed(
         if book.exhausted_ms is not None and (
             start_ms is None or start_ms <= book.exhausted_ms - book.ahead_ms
         ):
-            broken(f"signed after a recovery, before the limit's window ({rule.window}) had passed")
-        part = {key: _part(limit, layer, wallet) for key, limit in limits(rule).items()}
+            broken(f"signed after {book.exhausted_by}, before the limit's window ({rule.window}) had passed")
+        part = {
+            key: max(_part(limit, layer, wallet) for wallet in wallets) for key, limit in limits(rule).items()
+        }
         for breach in book.breaches(entry.wallet_id, rule, part):
             broken(f"exceeded its share of a spending limit: {breach}")
 
@@ -236,11 +225,17 @@ def _spend(run: Run, record: SignedRecord, used: tuple[int, int]) -> Spend | str
             return f"the signed spend's request is missing or invalid: {subject}"
         for reads_proofs in (True, False):  # release 1 recorded a swap under its address
             spend = _from_request(
-                subject, record.budget_ms, run.roster.name_of(subject.client), reads_proofs=reads_proofs
+                subject, record.budget_ms, _name_of(run, subject.client), reads_proofs=reads_proofs
             )
             if spend == _from_record(record):
                 return spend
     return "the recorded amounts, coins or recipients differ from the client's signed request"
+
+
+def _name_of(run: Run, client: bytes) -> str:
+    """Return the name under which a node books a party's spends. The audit's roster marks a replaced node's name."""
+    node = run.history.nodes.get(client) if run.roster.node(client) else None
+    return run.roster.name_of(client) if node is None else node.name
 
 
 def _from_request(subject: Subject, at_ms: int, initiator: str, *, reads_proofs: bool) -> Spend:
@@ -280,18 +275,31 @@ def _from_chain(spent: UnrequestedSpend) -> Spend:
 
 
 def _check_wallet_limits(
-    wallet: Wallet, books: dict[bytes, _Book], profiles: _Profiles, run: Run, result: Result
+    wallets: Sequence[Wallet], books: dict[bytes, _Book], run: Run, result: Result
 ) -> None:
-    """Check the wallet's total spending against the limits that were in every node's policy for the whole audit."""
-    members = [member.identity for member in wallet.charter.members]
-    if any(identity not in books for identity in members):
-        return
-    common = _common([books[identity] for identity in members], wallet.wallet_id, profiles)
-    signed = _complete(wallet, {identity: books[identity] for identity in members})
-    for rule in common:
-        if over := _first_excess(rule, signed):
-            text = f"its nodes together exceeded the wallet's spending limit: {'; '.join(over)}"
-            result.findings.append(Finding(f"wallet {wallet.charter.name}", "all databases", text))
+    """Check a wallet's total spending in each share epoch.
+
+    A new threshold changes each node's part, so honest nodes can together exceed a limit in a window that spans it.
+    """
+    name, before = f"wallet {wallets[0].charter.name}", len(result.findings)
+    for wallet in wallets:
+        for over in _excesses((wallet,), books, run):
+            text = f"its nodes together exceeded the wallet's spending limit: {over}"
+            result.findings.append(Finding(name, "all databases", text))
+    if len(wallets) > 1 and len(result.findings) == before:
+        for over in _excesses(wallets, books, run):
+            result.notes.append(f"{name}: across a change of nodes, its spending exceeded a limit: {over}")
+
+
+def _excesses(wallets: Sequence[Wallet], books: dict[bytes, _Book], run: Run) -> Iterator[str]:
+    """Yield how the spends of these share epochs exceed the limits that were always in every holder's policy."""
+    members = dict.fromkeys(member.identity for wallet in wallets for member in wallet.charter.members)
+    if members.keys() <= books.keys():
+        own = [books[identity] for identity in members]
+        signed = _complete(wallets, own)
+        for rule in _common(own, wallets[0].wallet_id, run):
+            if over := _first_excess(rule, signed):
+                yield "; ".join(over)
 
 
 def _first_excess(rule: Velocity, signed: Sequence[tuple[tuple[int, ...], Spend]]) -> list[str]:
@@ -325,20 +333,20 @@ def _first_excess(rule: Velocity, signed: Sequence[tuple[tuple[int, ...], Spend]
     return []
 
 
-def _common(books: Iterable[_Book], wallet_id: bytes, profiles: _Profiles) -> list[Velocity]:
+def _common(books: Iterable[_Book], wallet_id: bytes, run: Run) -> list[Velocity]:
     """Return the spending limits found in every node's policy. Return [] if any node's policy was ever changed."""
     per_node: list[set[Velocity]] = []
     for book in books:
         record = book.policies.get(wallet_id) or book.policies.get(NO_WALLET)
-        profile = profiles.of(record) if record is not None and record.version == 1 else None
+        profile = run.profile(record) if record is not None and record.version == 1 else None
         if profile is None:
             return []
         per_node.append({rule for _, rule in _rules(profile) if rule.per is None})
     return sorted(set.intersection(*per_node), key=lambda rule: str(rule.plain())) if per_node else []
 
 
-def _complete(wallet: Wallet, books: dict[bytes, _Book]) -> list[tuple[tuple[int, ...], Spend]]:
-    """Return each spend that a full quorum of nodes signed, with the time at which each node counted it.
+def _complete(wallets: Sequence[Wallet], books: Iterable[_Book]) -> list[tuple[tuple[int, ...], Spend]]:
+    """Return each spend that a full quorum signed in these share epochs, with the time at which each node counted it.
 
     A rescue (emergency sweep) is left out only if all its signers treat it as one, so that a single node cannot
     exempt a spend from the limits.
@@ -346,17 +354,23 @@ def _complete(wallet: Wallet, books: dict[bytes, _Book]) -> list[tuple[tuple[int
     times: dict[bytes, list[int]] = {}
     spends: dict[bytes, Spend] = {}
     counted: set[bytes] = set()
-    for book in books.values():
-        for spend in book.by_the_hour(wallet.wallet_id):
+    fewest: dict[bytes, int] = {}
+    for book in books:
+        for spend in book.by_the_hour(wallets[0].wallet_id):
             if spend.spend_id in book.unheard:
                 continue  # other nodes signed it, and it is counted for them
+            wallet = book.signed_in.get(spend.spend_id, wallets[0])
+            if wallet not in wallets:
+                continue
+            fewest[spend.spend_id] = min(route.approvals for route in wallet.routes.values())
             times.setdefault(spend.spend_id, []).append(spend.at_ms)
             spends[spend.spend_id] = spend
             if spend.spend_id not in book.rescues:
                 counted.add(spend.spend_id)
-    fewest = min(route.approvals for route in wallet.routes.values())
     return [
-        (tuple(times[key]), spends[key]) for key in spends if key in counted and len(times[key]) >= fewest
+        (tuple(times[key]), spends[key])
+        for key in spends
+        if key in counted and len(times[key]) >= fewest[key]
     ]
 
 

@@ -2,14 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from cluster.audit.messages import Messages
 from cluster.audit.record_logs import RecordLog
+from cluster.members.dealing_statements import WalletCopy
+from cluster.members.statements import read_statement
 from cluster.messages.codec import decode
 from cluster.messages.kinds import KeygenFinal, Kind
 from cluster.records.held import WalletHeld
 from cluster.records.journal import WalletComplete, WalletRecord
+from cluster.records.members import StatementRecord
 from cluster.wallets.charter import Charter
 from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
@@ -30,6 +33,10 @@ def complete_wallets(chains: Iterable[RecordLog], messages: Messages) -> dict[by
             data.setdefault(entry.wallet_id, {})[held.recovery_data] = None
         for entry, complete in chain.of(WalletComplete):
             acks.setdefault(entry.wallet_id, {})[complete.acks] = None
+        for wallet_id, copy in _copies(chain):
+            charters.setdefault(wallet_id, {})[copy.charter] = None
+            data.setdefault(wallet_id, {})[copy.recovery_data] = None
+            acks.setdefault(wallet_id, {})[copy.acks] = None
     for spoken in messages.of(Kind.KEYGEN_FINAL):
         assert isinstance(spoken.letter.body, KeygenFinal)
         wallet_id = spoken.letter.header.wallet_id
@@ -42,6 +49,16 @@ def complete_wallets(chains: Iterable[RecordLog], messages: Messages) -> dict[by
             if wallet is not None and wallet.wallet_id == wallet_id:
                 wallets[wallet_id] = wallet
     return wallets
+
+
+def _copies(chain: RecordLog) -> Iterator[tuple[bytes, WalletCopy]]:
+    """Yield the wallets that dealers passed on to newcomers, with their ids. None is verified."""
+    for _, record in chain.of(StatementRecord):
+        try:
+            if isinstance(body := read_statement(record.statement), WalletCopy):
+                yield decode(body.charter, Charter).wallet_id, body
+        except ValueError:
+            continue
 
 
 def _proven(

@@ -169,6 +169,14 @@ def wallet_in(history: History, wallet: Wallet) -> Wallet:
     )
 
 
+def wallets_ever(history: History, wallet: Wallet) -> tuple[Wallet, ...]:
+    """Return a wallet in each share epoch of `history`, rivals included, beginning with its first."""
+    origin = origin_of(wallet) if history.shares else None
+    chain = None if origin is None else history.shares.get(origin.key_id)
+    later = () if chain is None else (epoch.holders for epoch in chain.epochs.values() if epoch.parent)
+    return tuple(with_holders(wallet, holders) for holders in (None, *later))
+
+
 def newest_roster(backup: Backup) -> Roster:
     """Return the roster of a backup's wallet in the backup's epoch. Raises like `history_of`."""
     history = history_of(backup)

@@ -154,7 +154,10 @@ class Subject:
 
     def as_in(self, roster: Roster) -> Subject:
         """Return this request with the members and threshold that its wallet has in a roster."""
-        wallet = as_in(roster, self.wallet)
+        return self.with_wallet(as_in(roster, self.wallet))
+
+    def with_wallet(self, wallet: Wallet) -> Subject:
+        """Return this request for the same wallet in another share epoch."""
         return (
             self
             if wallet is self.wallet

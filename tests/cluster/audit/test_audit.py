@@ -213,7 +213,8 @@ def test_a_data_directory_stands_for_its_one_network(
     shutil.copy(files(place, ".sqlite3")[0], tmp_path / "party" / "regtest" / "records.sqlite3")
     said = []
     for more in ("", "regtest"):
-        code = run(["audit", *files(place, ".transcript"), str(tmp_path / "party" / more)])
+        original = files(place, ".sqlite3")[0]  # so that a note names the copy
+        code = run(["audit", *files(place, ".transcript"), original, str(tmp_path / "party" / more)])
         said.append((code, capsys.readouterr()))
     assert said[0] == said[1]
     assert str(tmp_path / "party" / "regtest" / "records.sqlite3") in said[0][1].out
