@@ -29,7 +29,10 @@ class Exit(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class Departure:
-    """A node that has left, the last proposal that removed it, and the identity key of any successor."""
+    """A node that has left, the identity key of any successor, and the proposal that named that successor.
+
+    Without a successor, `proposal_id` is the last proposal that removed the node.
+    """
 
     entry: NodeEntry
     exit: Exit
@@ -72,9 +75,9 @@ class Nodes:
         for key, entry in leaving.items():
             before = departed.get(key, Departure(entry, Exit.RETIRED, proposal_id))
             successor = heirs[key].identity if key in heirs else before.successor
-            departed[key] = Departure(
-                entry, max(before.exit, Exit.in_edits(edits, key)), proposal_id, successor
-            )
+            # Dealers must approve the change that filled the seat, whatever is said of the node later.
+            decisive = proposal_id if before.successor is None else before.proposal_id
+            departed[key] = Departure(entry, max(before.exit, Exit.in_edits(edits, key)), decisive, successor)
         seated = (heirs.get(key) if key in leaving else entry for key, entry in self.present.items())
         present = {e.identity: e for e in (*seated, *(new.entry for new in edits.nodes)) if e is not None}
         if len(present) < min(2, len(self.present)):

@@ -56,11 +56,12 @@ def suffices_with(charter: Charter, link: Link, parent: Epoch, edits: Edits) -> 
     """Return True if a link has enough signatures with this wallet as proof.
 
     Newcomers that never take their shares would raise the majority for good. So a change that only removes the
-    nodes outside a wallet needs no more signatures than before they joined.
+    nodes outside a wallet needs no more signatures than before they joined. Nor does removing some of a wallet's
+    members raise the quorum for the others.
     """
     members, nodes = {member.identity for member in charter.members}, parent.nodes.present.keys()
     is_undoing = not (edits.added or edits.nodes) and set(edits.removed) == nodes - members
-    epochs = parent.line() if is_undoing else (parent,)
+    epochs = parent.line() if is_undoing or nodes <= members else (parent,)
     of_all = next((epoch for epoch in epochs if epoch.nodes.present.keys() == members), None)
     count = sum(signed.node in members and signed.node in nodes for signed in link.signatures)
     return of_all is not None and count >= quorum_of(charter, of_all.roster)

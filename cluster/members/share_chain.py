@@ -82,9 +82,10 @@ class ShareEpoch:
     def proposal_for(self, target: Target) -> ReshareProposal | None:
         """Return what is signed to deal from this epoch to `target`, or None if the target is not newer.
 
+        It is also None if the target has threshold 1 and this epoch, which a rival led to, a higher one.
         The number also rises with the parent's, so that a dealer can deal again after learning of a late link.
         """
-        if target.number <= self.target.number:
+        if target.number <= self.target.number or target.t == 1 < self.target.t:
             return None
         number = target.number << 32 | self.target.number
         return ReshareProposal(self.id, number, target.id, target.t, target.hostpubkeys)

@@ -105,9 +105,11 @@ class DealingHandler:
         self._acknowledge_all(turn)
 
     def check(self, edits: Edits) -> None:
-        """Raise ValueError if a change misdescribes a wallet of this node."""
+        """Raise ValueError if a change misdescribes a wallet of this node, or gives its name to another key."""
+        names = {wallet.charter.name for wallet in self._keygen.wallets.values()}
         for origin in (wallet.origin for wallet in edits.wallets):
-            if origin.wallet_id in self._keygen.wallets and self._wallet_of(origin) is None:
+            is_known = origin.wallet_id in self._keygen.wallets or origin.name in names
+            if is_known and self._wallet_of(origin) is None:
                 raise ValueError(
                     f"the change's key of wallet {origin.name} is not the one that this node has"
                 )

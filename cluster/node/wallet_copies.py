@@ -7,9 +7,11 @@ from dataclasses import dataclass
 
 from cluster.members.board import Board
 from cluster.members.dealing_statements import WalletCopy
+from cluster.members.epoch import with_members
 from cluster.messages.codec import decode
 from cluster.node.wallet_proposals import SIGNED, WalletProposal
-from cluster.wallets.charter import Charter
+from cluster.roster.roster import Roster
+from cluster.wallets.charter import Charter, check_charter
 from cluster.wallets.origin import Origin, origin_of
 from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, read_wallet
@@ -34,14 +36,17 @@ def copy_of(wallet: Wallet, plan: WalletProposal, target_id: bytes) -> WalletCop
 
 def received(board: Board, origin: Origin) -> Received | None:
     """Return the wallet that a change names as `origin`, or None if the board has no valid copy of it."""
-    copies = [copy for _, copy in board.dealings.copies(origin.key_id) if _is_valid(copy, origin)]
-    if not copies:
+    history = board.history
+    ever = with_members(history.first, (), history.nodes.values())
+    valid = [pair for pair in board.dealings.copies(origin.key_id) if _is_valid(pair[1], origin, ever)]
+    if not valid:
         return None
-    used = (
-        _highest_plausible(indexes)
-        for indexes in zip(*((c.next_receive, c.next_change) for c in copies), strict=True)
-    )
-    next_receive, next_change = used
+    copies = [copy for _, copy in valid]
+    reports = [(copy.next_receive, copy.next_change) for copy in copies]
+    epoch = history.shares[origin.key_id].current
+    if len({author for author, _ in valid}) < (epoch.parent or epoch).target.t:
+        reports.append((0, 0))  # every honest dealer's copy may have been withheld
+    next_receive, next_change = map(_highest_plausible, zip(*reports, strict=True))
     return Received(copies[0], (next_receive, next_change), min(copy.made_ms for copy in copies))
 
 
@@ -56,11 +61,12 @@ def has_conflict(origin: Origin, plans: Iterable[WalletProposal]) -> bool:
     )
 
 
-def _is_valid(copy: WalletCopy, origin: Origin) -> bool:
+def _is_valid(copy: WalletCopy, origin: Origin, roster: Roster) -> bool:
     try:
         charter = decode(copy.charter, Charter)
         if not origin.describes(charter):
             return False
+        check_charter(charter, roster)
         wallet = read_wallet(charter, copy.recovery_data, {})
     except (ValueError, KeygenError):
         return False
