@@ -14,6 +14,10 @@ _REACH = "start a computer, open and unlock a phone, or take a bundle to an air-
 
 _HOLDS = {
     "unapproved": "{node} deals only after its owner's `assent member approve`, and its own delay",
+    "unseen": (
+        "changes add up to holders that the owner of {node} has not approved; check them, and approve a change again "
+        "there with `assent member approve ID`, or run `assent wallet refresh --wallet {wallet}`"
+    ),
     "outnumbered": "{node} took part in a rival change; start anew: `assent wallet refresh --wallet {wallet}`",
     "frozen": "{node} does not deal while wallet {wallet} is frozen; end the freeze there with `assent thaw`",
     "unconfirmed": "{node} waits for its peers to confirm that it lost no records; start them, and see `assent doctor`",

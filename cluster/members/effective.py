@@ -63,7 +63,12 @@ class _Signers:
         return min(max(0, t - len(signers & holders)) for holders, t in self.sharings)
 
     def missing_to_remove(self, signers: frozenset[bytes]) -> int:
-        return min(max(0, t - len(signers & self.admitted)) for _, t in self.sharings)
+        missing, later = [], frozenset[bytes]()
+        for holders, t in self.sharings:
+            # An earlier, lower threshold gives no power to the nodes that came with a later one.
+            missing.append(max(0, t - len((signers & self.admitted) - (later - holders))))
+            later |= holders
+        return min(missing)
 
 
 def missing_signatures(history: History, proposal_id: bytes, edits: Edits, first: Charter) -> int:

@@ -41,6 +41,8 @@ class Hold(StrEnum):
 
     UNAPPROVED = "unapproved"
     """It has not signed every change that the attempt carries out."""
+    UNSEEN = "unseen"
+    """Several changes add up to holders and a threshold that its owner has not seen together."""
     OUTNUMBERED = "outnumbered"
     """It has taken part in a rival with a number at least as high."""
     DISTRUSTED = "distrusted"
@@ -143,6 +145,8 @@ class DealingHandler:
         target, wallet = attempt.target, self._wallet_of(attempt.target.origin)
         if not all(map(self._members.has_signed, attempt.changes)):
             return Hold.UNAPPROVED
+        if not self.book.has_approved_holders(attempt):
+            return Hold.UNSEEN
         if not self.book.is_open_to(target.key_id, attempt.proposal):
             return Hold.OUTNUMBERED
         if not (self._board.history.removed | self._judge.suspensions.keys).isdisjoint(target.holders):

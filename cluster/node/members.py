@@ -28,6 +28,7 @@ from cluster.peers.ages import witnessed_age
 from cluster.peers.heartbeats import BeatHandler
 from cluster.records.log import Body
 from cluster.records.members import (
+    HoldersApproved,
     LinkRecord,
     LinkSigned,
     ProposalAnswered,
@@ -225,6 +226,8 @@ class MemberHandler:
         if change.id not in self._seen:
             self._begin(change, turn)
         turn.store(ProposalAnswered(turn.now.wall_ms, change.id, yes, False))
+        if yes:
+            self._note_holders(change, turn)
         for key in change.body.edits.removed if yes else ():
             # A node that still works may be needed until the new shares count.
             works = self.board.roster.node(key) and Exit.in_edits(change.body.edits, key) < Exit.LOST
@@ -232,6 +235,16 @@ class MemberHandler:
                 self.suspend(key, turn)
         if yes and not self.standing(change, turn.now).wait_ms:
             turn.store(ProposalAnswered(turn.now.wall_ms, change.id, yes, True))
+
+    def _note_holders(self, change: Change, turn: Turn) -> None:
+        """Store the holders that an approval showed. Other changes may alter them before this node deals."""
+        current, edits = self.board.history.current, change.body.edits
+        is_shown_as_made = self.board.linked(change.id) or not edits.wallets
+        for target in (current if is_shown_as_made else current.after(change.id, edits)).targets.values():
+            if change.id in target.changes:
+                turn.store(
+                    HoldersApproved(turn.now.wall_ms, change.id, target.key_id, target.t, target.holders)
+                )
 
     def suspend(self, key: bytes, turn: Turn) -> None:
         """Void a member's requests and approvals at this node, at once. A repeat changes nothing."""

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from cluster.members.attempt import Attempt
 from cluster.members.share_chain import ShareChain
 from cluster.records.clocks import RecoveredRecord
 from cluster.records.heads import QuarantineRecord
 from cluster.records.log import Body
-from cluster.records.members import ShareCertified, ShareDealt
+from cluster.records.members import HoldersApproved, ShareCertified, ShareDealt
 from frost.reshare import ReshareProposal
 
 
@@ -18,12 +19,15 @@ class ShareBook:
         self._highest: dict[bytes, tuple[int, bytes]] = {}
         self._certified: set[bytes] = set()
         self._dealt: set[bytes] = set()
+        self._approved: list[HoldersApproved] = []
         self.has_forgotten = False
         """True if records may have been lost. The node then deals and pays, but signs and acknowledges no change."""
 
     def apply(self, entry: Body) -> None:
         """Update the book from a new or replayed record."""
-        if isinstance(entry, ShareDealt | ShareCertified):
+        if isinstance(entry, HoldersApproved):
+            self._approved.append(entry)
+        elif isinstance(entry, ShareDealt | ShareCertified):
             step = (int.from_bytes(entry.number, "big"), entry.proposal_id)
             self._highest[entry.key_id] = max(step, self._highest.get(entry.key_id, step))
             (self._dealt if isinstance(entry, ShareDealt) else self._certified).add(entry.proposal_id)
@@ -31,6 +35,17 @@ class ShareBook:
             isinstance(entry, RecoveredRecord) and not entry.confirmed
         ):
             self.has_forgotten = True
+
+    def has_approved_holders(self, attempt: Attempt) -> bool:
+        """Return True if the owner has seen each new holder in an approval, under a threshold that was no higher.
+
+        Changes that were approved separately add up. One might lower the threshold, and another add enough nodes.
+        """
+        target = attempt.target
+        approvals = (
+            a for a in self._approved if a.key_id == target.key_id and a.proposal_id in attempt.changes
+        )
+        return set(target.holders) <= {key for a in approvals if a.t <= target.t for key in a.holders}
 
     def has_dealt(self, proposal: ReshareProposal) -> bool:
         """Return True if this node has dealt for a proposal."""

@@ -16,6 +16,7 @@ from cluster.offline.round_trip import SignerRun
 
 _HOLDS: dict[str, str] = {
     Hold.UNAPPROVED: "this device deals only if you approve the change after its delay",
+    Hold.UNSEEN: "changes add up to holders that you have not approved; run `assent wallet refresh` on a node",
     Hold.FROZEN: "this device does not deal while the wallet is frozen here; see `assent thaw`",
     Hold.DISTRUSTED: "this device deals to no node that is suspended here or removed",
     Hold.UNCONFIRMED: "this device does nothing while its records may be rolled back; bring it a bundle",

@@ -51,6 +51,7 @@ from cluster.records.heads import LineageRecord, PeerDoubted, PeerHeads, PeerTru
 from cluster.records.held import SessionRecord, WalletHeld
 from cluster.records.log import NO_WALLET, Body, Record
 from cluster.records.members import (
+    HoldersApproved,
     LaneRecord,
     LinkRecord,
     LinkSigned,
@@ -363,6 +364,7 @@ KINDS: dict[str, type[Body]] = {
     "proposal-seen": ProposalSeen,
     "proposal-answered": ProposalAnswered,
     "link-signed": LinkSigned,
+    "holders-approved": HoldersApproved,
     "share-dealt": ShareDealt,
     "share-certified": ShareCertified,
     "node-joined": NodeJoined,

@@ -47,6 +47,15 @@ class LinkSigned(Body, frozen=True):
     number: Count
 
 
+class HoldersApproved(Body, frozen=True):
+    """When the owner approved the change `proposal_id`, it showed these holders of a key, with the threshold `t`."""
+
+    proposal_id: Bytes32
+    key_id: Bytes32
+    t: Count
+    holders: tuple[Bytes32, ...]
+
+
 class ShareDealt(Body, frozen=True):
     """This node dealt its share of a key for the resharing proposal with this id and big-endian number."""
 

@@ -374,3 +374,37 @@ def test_a_share_link_without_its_roster_link_is_refused(world):
     world.change_nodes(world.node_edits("node0"), OPEN, "node0", "node1")
     with pytest.raises(RosterError, match="no known change"):
         verified_history(world.roster, world.shares("node0", world.wallet).links.values())
+
+
+# Changes that add up.
+
+
+def test_a_node_does_not_deal_for_a_sum_of_changes_that_its_owner_has_not_seen():
+    world, owners = started(3, 5), ("node0", "node1", "node2", "node3", "node4")
+    lower = world.propose_members("node0", world.node_edits("node0", t=2))
+    adding = world.propose_members(
+        "node1", world.node_edits("node1", world.new_node("x"), world.new_node("y"))
+    )
+    world.vote(lower, *owners[1:])
+    world.vote(adding, "node0", *owners[2:])
+    world.wait(15 * DAY_MS)
+    for seat in ("x", "y"):
+        world.admit_node(seat, OPEN)
+    world.settle(12_000)
+    assert world.epochs() == {3} and "x" not in world.holders("node0", world.wallet)[1]
+    assert all((True, Hold.UNSEEN) in holds(world, seat) for seat in owners)
+    world.vote(next(iter(world.board("node0").open)), *owners[:3])
+    world.settle(12_000)
+    assert world.holders("x", world.wallet) == (2, (*owners, "x", "y"))
+
+
+def test_an_earlier_threshold_gives_later_holders_no_power_to_remove():
+    world, joining = started(people={"ann": ("treasurer",)}), ["a", "b", "c", "d"]
+    world.change_nodes(world.node_edits("node0", *map(world.new_node, joining), t=5), OPEN, "node0", "node1")
+    forger = Forger(world, joining)
+    link = forger.link(
+        forger.proposal("a", world.edits(removed=["ann"])), world.board("node0").history.current
+    )
+    forger.deliver("node0", [replace(link, acknowledgements=())])
+    assert world.epochs("node0") == {3}
+    assert world.node("node0").roster.counts_in(world.key("ann"), world.wallet.wallet_id)
