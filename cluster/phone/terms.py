@@ -10,6 +10,7 @@ from cluster.joining.admission.plan import NodePlan, Plan
 from cluster.joining.admission.policies import StartingPolicy
 from cluster.joining.summary import policy_words
 from cluster.members.describing import lines
+from cluster.records.log import NO_WALLET
 from cluster.settings.files import profile_of_texts
 
 __all__ = ["change_shown", "terms_shown"]
@@ -31,6 +32,7 @@ def change_shown(plan: Plan, me: bytes) -> Facts:
 def terms_shown(plan: NodePlan, me: bytes) -> Facts:
     """Return all that a new node's owner accepts: the change, and the node's `policies`."""
     names = {wallet.origin.wallet_id: wallet.origin.name for wallet in plan.proposal.edits.wallets}
+    names[NO_WALLET] = ""
     policies = [_policy_shown(policy, names) for policy in plan.policies]
     return {**change_shown(plan, me), "policies": policies}
 

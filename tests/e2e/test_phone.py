@@ -28,7 +28,7 @@ def test_a_phone_joins_signs_and_signs_again_after_it_was_closed(tmp_path: Path)
         home = devices.start("--phone", "--page", "http://127.0.0.1:8080/", "--door", gateway)
         link = home.see(r"\n    (http://\S+)\n")[1]
         offline = devices.join("offline")
-        made = joined(owner, link, home, offline)
+        made = _joined(owner, link, home, offline)
         assert {at.see(r"\n(bcrt1\w+)\n")[1] for at in (home, offline)} == {made["address"]}
         assert home.end() == offline.end() == 0
 
@@ -65,7 +65,7 @@ def test_a_phone_joins_signs_and_signs_again_after_it_was_closed(tmp_path: Path)
         devices.close()
 
 
-def joined(owner: PhoneOwner, link: str, home, offline) -> dict:
+def _joined(owner: PhoneOwner, link: str, home, offline) -> dict:
     """Take the phone through pairing to the first address."""
     phone = owner.phone
     found = owner.does(lambda: phone.look(link))

@@ -144,6 +144,7 @@ export async function membership(app, { id }) {
       one.refused.length > 0 && notice("bad", `Refused by ${names(one.refused)}. Ask why before you approve.`),
       one.void && notice("bad", `This phone will not sign it, because ${one.void}.`),
       review.harm && notice("bad", sentence(review.harm)),
+      review.nodes && shown.needs_new_words && !one.removes.includes(shown.me) && notice("bad", newWords(shown.me)),
       review.nodes && terms(review.nodes),
       review.words.length > 0 && card(el("h2", {}, "The fingerprint"), el("p", { class: "words" }, review.words.join(" ")),
         el("p", { class: "soft" }, "Approve only if the newcomer's own screen shows the same words.")),
