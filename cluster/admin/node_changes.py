@@ -64,7 +64,7 @@ def node_change(
         key_holders(board, edits),
         tuple(_newcomer(new, policies) for new in edits.nodes),
         tuple(_left_out(board, edits)),
-        tuple(_warnings(board, edits, suspended)),
+        tuple(_warnings(board, edits, suspended)) if board.knows_holders else (),
         LIMIT,
         UNREVIEWED if needs_acknowledgement(board, edits) else "",
     )

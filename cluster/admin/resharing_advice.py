@@ -23,7 +23,7 @@ _HOLDS = {
     "unconfirmed": "{node} waits for its peers to confirm that it lost no records; start them, and see `assent doctor`",
     "forgot": (
         "{node} was recovered or rolled back, so it can receive a share only with a new seed phrase; run "
-        "`assent member replace {node} --new-words`"
+        "`assent member replace {node} --new-words` there, or replace a phone with `--lost --phone`"
     ),
     "conflict": (
         "{node} has another wallet with the name or index of {wallet}; run `assent member remove {node}`, or "

@@ -85,6 +85,8 @@ class Board:
         """The highest number in any proposal about nodes that this device remembers, even a withdrawn one."""
         self.proposals: dict[bytes, Change] = {}
         """The newest proposal of each author, whether open or not."""
+        self.knows_holders = True
+        """False on a newcomer's board that lacks the share links of earlier changes."""
         self.version = 0
         """A counter that rises with every change of the board."""
         self._votes: dict[bytes, dict[bytes, Signed[Vote]]] = {}

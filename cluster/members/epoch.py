@@ -110,6 +110,9 @@ class Epoch:
                 raise RosterError(f"{node.name} holds a share, so only a change of nodes can remove it")
             if not self.has(key) and not self.has_removed(key):
                 raise RosterError("the change removes a party that was never in the roster")
+        if edits.wallets and any(epoch.edits == edits for epoch in self.line()):
+            # An approval screen would take it for the earlier one, and show the present threshold.
+            raise RosterError("the same change has been made before")
         if not (edits.added or edits.nodes or edits.wallets or any(map(self.has, edits.removed))):
             raise RosterError("the change would leave the roster as it is")
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from cluster.members.board import Board
 from cluster.members.epoch import Epoch
@@ -29,9 +30,10 @@ class KeyHolders(Struct, frozen=True):
     t_after: int
 
     def __str__(self) -> str:
+        now = f" (now {self.t_before} of {', '.join(self.before)})" if self.before else ""
         return (
             f"wallet {self.wallet} will be held by {', '.join(self.after)}; any {self.t_after} of these "
-            f"{len(self.after)} together can spend everything (now {self.t_before} of {', '.join(self.before)})"
+            f"{len(self.after)} together can spend everything{now}"
         )
 
 
@@ -53,7 +55,8 @@ def targets_of(board: Board, edits: Edits) -> Iterator[tuple[Target, Target]]:
 
 def key_holders(board: Board, edits: Edits) -> tuple[KeyHolders, ...]:
     """Return who will hold each key that a change deals. Raises like `epoch_after`."""
-    return tuple(holders_between(before, after) for before, after in targets_of(board, edits))
+    keys = (holders_between(before, after) for before, after in targets_of(board, edits))
+    return tuple(key if board.knows_holders else replace(key, before=()) for key in keys)
 
 
 def holders_between(before: Target, after: Target) -> KeyHolders:

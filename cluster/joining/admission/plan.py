@@ -52,6 +52,7 @@ class Plan(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
             raise RosterError("the roster is not canonically encoded")
         board = Board(first, me)
         accept(board, Offer(acknowledgements_last(self.links)), 0, board.apply)
+        board.knows_holders = not board.history.shares
         return board
 
 

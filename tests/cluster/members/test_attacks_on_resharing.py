@@ -408,3 +408,11 @@ def test_an_earlier_threshold_gives_later_holders_no_power_to_remove():
     forger.deliver("node0", [replace(link, acknowledgements=())])
     assert world.epochs("node0") == {3}
     assert world.node("node0").roster.counts_in(world.key("ann"), world.wallet.wallet_id)
+
+
+def test_an_earlier_change_cannot_be_proposed_again_to_lower_the_threshold_unseen(world):
+    lowering = world.node_edits("node0", t=2)
+    world.change_nodes(lowering, OPEN, "node0", "node1")
+    world.change_nodes(world.node_edits("node0", t=3), OPEN, "node0", "node1")
+    with pytest.raises(RosterError, match="made before"):
+        world.board("node0").check(lowering)

@@ -5,8 +5,11 @@ from worlds.members import DAY_MS, HOUR_MS
 from worlds.nodes import OPEN, started
 from worlds.twins import unlike
 
+from cluster.admin.node_changes import node_change
+from cluster.joining.admission.plan import Plan
 from cluster.members.nodes import Exit
-from cluster.members.statements import Edits
+from cluster.members.statements import Edits, proposal_of
+from cluster.messages.codec import encode
 
 
 @pytest.fixture
@@ -133,3 +136,19 @@ def test_newcomers_that_never_come_can_be_removed_by_the_earlier_quorum(world):
     )
     world.wait(15 * DAY_MS)
     assert world.epochs() == {3} and len(world.node("node0").roster.nodes) == 3
+
+
+def test_a_newcomer_is_not_shown_the_first_holders_as_the_present_ones(world):
+    def shown():
+        links, edits = (
+            tuple(world.board("node0").history.links.values()),
+            world.node_edits("node0", world.new_node("new")),
+        )
+        plan = Plan(
+            encode(world.roster), links, world.key("node0"), proposal_of(1, edits), bytes(32), bytes(32)
+        )
+        return str(node_change(plan.board(world.key("new")), edits).keys[0])
+
+    assert "(now 2 of" in shown()
+    world.change_nodes(world.node_edits("node0", t=3), OPEN, "node0", "node1")
+    assert "any 3 of these 4" in shown() and "now" not in shown()
