@@ -190,6 +190,8 @@ class Device(ABC):
         if self._said_at_ms is None or now_ms - self._said_at_ms >= REPEAT_MS:
             self._said_at_ms = now_ms
             again = tuple(self._repeat(turn))
+            if self.coordinator in self._greetings.awaited:  # it sends no links until it is greeted
+                self._greet(turn)
         step = turn.step(now_ms + REPEAT_MS)
         return replace(step, send=(*step.send, *again))
 

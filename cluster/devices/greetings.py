@@ -11,13 +11,19 @@ class Greetings:
 
     def __init__(self) -> None:
         self._headers: dict[bytes, Header] = {}
+        self.awaited: set[bytes] = set()
+        """The coordinators that have been heard, but have not greeted since they started."""
 
     def heard(self, header: Header) -> bool:
         """Note the header of a coordinator's verified message. Return True if it restarted and has not greeted."""
         if header.kind is Kind.HELLO:
             self._headers[header.sender] = header
-        elif header.sender in self._headers and self._headers[header.sender].boot_id != header.boot_id:
+            self.awaited.discard(header.sender)
+        elif header.sender not in self._headers:
+            self.awaited.add(header.sender)
+        elif self._headers[header.sender].boot_id != header.boot_id:
             del self._headers[header.sender]
+            self.awaited.add(header.sender)
             return True
         return False
 

@@ -155,6 +155,17 @@ def test_a_coordinator_without_the_roster_link_accuses_no_node_that_answers_a_ne
     assert {code for _, code in dropped} >= {"head-stranger", "freeze-stranger"}
 
 
+def test_a_client_whose_greeting_a_rebuilt_coordinator_missed_still_gets_the_links(start):
+    world = start()
+    world.lost.add(("client", Kind.HELLO))
+    world.restart("coord")
+    world.settle(6_000)
+    world.replace("node1", "new1")
+    world.lost = set()
+    world.settle(6_000)
+    assert world.client.roster.shares
+
+
 def test_a_newcomer_obeys_a_freeze_that_began_before_it_had_the_wallet(start):
     world = start()
     world.stop("node1")
