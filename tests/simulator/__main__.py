@@ -1,7 +1,7 @@
 """`make simulate SEEDS=1-1000`: run seeds in two processes and stop at the first violation.
 
 Seeds run in order, so an interrupted range can be resumed from the last number shown. `SEEDS=7` runs one seed.
-The seeds from 100001 on also change the roster.
+The seeds from 100001 on also change the roster, and those from 200001 on change the nodes.
 """
 
 from __future__ import annotations

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from multiprocessing import get_context
 
 import pytest
+from simulator import reshares
 from simulator.seeds import run_seed
 from worlds import once
 
@@ -67,7 +68,7 @@ def tell(seed: int) -> Told:
     """Run one seed."""
     began = time.process_time()
     try:
-        outcome = run_seed(seed)
+        outcome = reshares.run_seed(seed) if reshares.changes_nodes(seed) else run_seed(seed)
     except Exception as error:  # an exception counts as a violation
         return Told(seed, f"it fell over: {type(error).__name__}: {error}", 0, 0, Counter(), 0.0)
     spent = time.process_time() - began

@@ -20,8 +20,11 @@ def log_of(name: str, identity: bytes, records: list[Record]) -> ChainFile:
     return ChainFile(name, tuple(rows), identity=identity)
 
 
-def audit_of(world: World, **disks: list[Record] | None) -> Report:
-    """Audit the nodes and coordinators, with these records in place of a seat's own, or None to leave it out."""
+def audit_of(world: World, *left: ChainFile, **disks: list[Record] | None) -> Report:
+    """Audit the nodes and coordinators, with these records in place of a seat's own, or None to leave it out.
+
+    `left` has further logs, such as disks that were replaced.
+    """
     seats = [world.seats[name] for name in (*world.node_names, *world.coordinator_names)]
     chosen = ((seat, disks.get(seat.name, seat.disk)) for seat in seats)
     logs = [log_of(seat.name, seat.identity.public, disk) for seat, disk in chosen if disk is not None]
@@ -33,7 +36,7 @@ def audit_of(world: World, **disks: list[Record] | None) -> Report:
         for seat in world.seats.values()
         for sent in seat.said
     )
-    return audit(Run.of(logs, [SpokenFile("wire", Transcript(frames, False))], profile_of_texts))
+    return audit(Run.of([*logs, *left], [SpokenFile("wire", Transcript(frames, False))], profile_of_texts))
 
 
 def blamed(report: Report, rule: str = "N6") -> set[tuple[str, str]]:
