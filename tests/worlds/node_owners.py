@@ -15,7 +15,9 @@ from worlds.spends import payment
 from cluster.devices.client_views import SigningView
 from cluster.members.board import Board
 from cluster.members.nodes import Exit
+from cluster.members.statements import Answer
 from cluster.members.targets import Target
+from cluster.node.dealing import Hold
 from cluster.node.owner_commands import (
     ClockConfirmed,
     MembersAnswered,
@@ -115,10 +117,11 @@ class NodeOwners:
     def approve(self, mask: int = -1) -> None:
         """Have the owners whose bits are set in `mask` approve all that is open at their nodes."""
         for position, name in enumerate(self.world.running):
-            board = self.world.board(name)
+            board, duties = self.world.board(name), self.world.node(name).dealing.duties()
+            again = {key for duty in duties if duty.hold is Hold.UNSEEN for key in duty.attempt.changes}
             for change in list(board.open.values()) if mask >> position & 1 else ():
                 vote = board.votes(change.id).get(board.me)
-                if vote is None or vote.body.answer != 1:
+                if vote is None or vote.body.answer is not Answer.YES or change.id in again:
                     self.tell(name, MembersAnswered(change.id, True))
 
     def withdraw(self, pick: int) -> None:
