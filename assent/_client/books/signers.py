@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from assent._client.payment_state.ledger import Ledger
 from assent._client.records import reading_records
+from cluster.members.board import Board
+from cluster.members.effective import chain_of
 from cluster.process.party import Party
 from cluster.records.journal import FinalRecord, read
 from cluster.records.log import Head, Record
+from cluster.roster.roster import Roster
 from cluster.walletdb.database import WalletDb
+from cluster.wallets.charter import Charter
+from cluster.wallets.charter_summary import participant_names
 
-__all__ = ["index_signers", "signers_of"]
+__all__ = ["index_signers", "signer_names", "signers_of"]
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS signer_log (only INTEGER PRIMARY KEY CHECK (only = 1), height INTEGER, hash BLOB) STRICT;
@@ -37,6 +42,21 @@ def signers_of(book: WalletDb, txid: bytes) -> list[int]:
     """Return the participant indexes of those who signed an attempt, or nothing if this client did not ask them."""
     rows = book.rows(_SIGNERS, txid)
     return [participant for request, participant in rows if request == rows[0][0]]
+
+
+def signer_names(first: Charter, roster: Roster, board: Board | None) -> dict[int, str]:
+    """Return the name for each participant index of the wallet with this first charter.
+
+    A signature does not say which share epoch made it, so an index that has had two names is left out.
+    """
+    chain = None if board is None else chain_of(board.history, first)
+    if chain is None or not chain.links:
+        return dict(enumerate(participant_names(first, roster)))
+    names: dict[int, set[str]] = {}
+    for epoch in chain.epochs.values():
+        for index, node in enumerate(epoch.target.nodes):
+            names.setdefault(index, set()).add(node.name)
+    return {index: found.pop() for index, found in names.items() if len(found) == 1}
 
 
 def _index_page(ledger: Ledger, party: Party) -> bool:

@@ -9,14 +9,13 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from assent._client.books.rows import Row, RowKind, RowStatus
-from assent._client.books.signers import signers_of
+from assent._client.books.signers import signer_names, signers_of
 from assent._client.payment_state.address_keys import key_of_address
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.model import SWEEPING, Attempt, Payment, Status
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.records.payments import Origin, PaymentKind, PaymentOutput, StopReason
-from cluster.wallets.charter_summary import participant_names
 from taproot import RECEIVE, WalletPath, script_to_address
 
 __all__ = ["RowMaker", "StoredTx"]
@@ -54,8 +53,8 @@ class RowMaker:
     def __init__(self, wallet: SyncedWallet) -> None:
         self._book, self._index, self._labels = wallet.book, wallet.ledger.index, wallet.labels
         self._tip, party = wallet.book.height, wallet.ledger.party
-        charter = wallet.known.wallet.charter
-        self._participants = () if party is None else participant_names(charter, party.need_roster())
+        first = wallet.known.wallet.first_charter
+        self._names = {} if party is None else signer_names(first, party.need_roster(), party.board)
 
     def of_transaction(self, tx: StoredTx) -> list[Row]:
         """Return the rows of a transaction that the balance counts, or that a pruned backend could not show."""
@@ -192,7 +191,7 @@ class RowMaker:
 
     def _approvers(self, attempt: Attempt) -> tuple[str, ...]:
         """Return those who signed, and then the people who approved."""
-        signers = (self._participants[index] for index in signers_of(self._book, attempt.txid))
+        signers = (self._names[i] for i in signers_of(self._book, attempt.txid) if i in self._names)
         people = (said.node for said in attempt.verdicts if said.approver and said.decision == "approve")
         return (*signers, *people)
 

@@ -5,6 +5,7 @@ from worlds.crossing import CrossingWorld
 from worlds.nodes import OPEN
 from worlds.twins import unlike
 
+from assent._client.books.signers import signer_names
 from cluster.devices.activity import read_activity
 from cluster.members.nodes import Exit
 from cluster.messages.activity import ActivityEntry
@@ -177,6 +178,18 @@ def test_an_approver_counts_receipts_by_the_new_holders(start):
     view = world.person("ann").views[request_id]
     assert len(view.acknowledged_nodes()) == 3 and not view.is_delivered  # the two newcomers could sign
     assert not world.person("ann").trouble
+
+
+def test_the_books_name_only_signers_whose_index_has_had_one_name(start):
+    world = start(2, 4)
+
+    def names():
+        return signer_names(world.wallet.charter, world.client.roster, world.client.board)
+
+    world.replace("node1", "new1")
+    assert list(names().values()) == ["node0", "node1", "node2", "node3"]
+    world.change(world.node_edits("node0", node2=Exit.RETIRED))
+    assert names() == {0: "node0", 1: "node1", 3: "node3"}
 
 
 def test_session_ids_bind_the_share_epoch(start):
