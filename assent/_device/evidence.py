@@ -7,6 +7,7 @@ from pathlib import Path
 
 from assent._device.roster import read_roster
 from cluster.errors import AuthenticationError, StateError, UsageError
+from cluster.evidence.dealing import DealingEvidence
 from cluster.evidence.file import MAX_FILE_BYTES, EvidenceError, read_evidence
 from cluster.evidence.proof import Evidence, Finding, NotProven, prove
 from cluster.messages.codec import encode
@@ -31,7 +32,7 @@ def assess(content: bytes) -> Assessment:
         return Assessment(False, str(error))
 
 
-def verify_evidence_file(file: Path, roster_file: Path | None) -> tuple[Evidence, Finding]:
+def verify_evidence_file(file: Path, roster_file: Path | None) -> tuple[Evidence | DealingEvidence, Finding]:
     """Return the evidence in a file and what it proves.
 
     Raises:
@@ -43,7 +44,7 @@ def verify_evidence_file(file: Path, roster_file: Path | None) -> tuple[Evidence
     except StateError as error:
         raise UsageError(str(error)) from None
     evidence = _parse(content, str(file))
-    if roster_file is not None and encode(read_roster(roster_file).first) != evidence.wallet.roster:
+    if roster_file is not None and encode(read_roster(roster_file).first) != evidence.roster:
         raise AuthenticationError(
             f"{file} proves nothing: its roster differs from {roster_file}", code="evidence-wrong-roster"
         )
@@ -53,7 +54,7 @@ def verify_evidence_file(file: Path, roster_file: Path | None) -> tuple[Evidence
         raise AuthenticationError(f"{file}: not proven: {error}", code="evidence-not-proven") from None
 
 
-def _parse(content: bytes, source: str) -> Evidence:
+def _parse(content: bytes, source: str) -> Evidence | DealingEvidence:
     try:
         return read_evidence(content)
     except EvidenceError as error:

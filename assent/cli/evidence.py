@@ -13,10 +13,13 @@ from assent.cli.output import words_table
 from assent.events import Level
 from assent.node import process_of
 from cluster.errors import UsageError, one_line
+from cluster.members.attempt import LieKind
 from cluster.roster.roster import match_words
 from cluster.storage.files import write_public
 
 __all__ = ["evidence"]
+
+_WITHOUT_ADDRESSES = {kind.code for kind in LieKind if kind is not LieKind.WALLET_COPY_FALSE}
 
 
 @click.group()
@@ -61,11 +64,13 @@ def evidence_export(call: Call, *, id_: str, out: Path) -> None:
     """Export a proof that a member broke the protocol, as a file that anyone can verify.
 
     ID comes from `assent evidence list`. The file contains the request, the roster and the wallet's public
-    data, so it reveals all of the wallet's addresses.
+    data, so it reveals all of the wallet's addresses. Evidence about a change of nodes does not, unless it is a
+    false copy of a wallet.
     """
     facts, content = _fetch(call, id_)
     write_public(out, content, replace=False)
-    call.output.talk("this file reveals every address of the wallet to its readers", Level.WARNING)
+    if facts["code"] not in _WITHOUT_ADDRESSES:
+        call.output.talk("this file reveals every address of the wallet to its readers", Level.WARNING)
     call.output.give({**facts, "file": str(out)}, str(out))
 
 
@@ -89,7 +94,7 @@ def evidence_verify(call: Call, *, file: Path, roster_file: Path | None) -> None
     The exit code is 0 if the evidence is valid, and 7 if it proves nothing.
     """
     proof, finding = verify_evidence_file(file, roster_file)
-    fingerprint, reason = match_words("roster", proof.wallet.roster), one_line(finding.why)
+    fingerprint, reason = match_words("roster", proof.roster), one_line(finding.why)
     if roster_file is None:
         call.output.talk(
             "The evidence is valid for the roster with this fingerprint. Compare it with another member:"
@@ -106,7 +111,7 @@ def evidence_verify(call: Call, *, file: Path, roster_file: Path | None) -> None
             "roster_compared": roster_file is not None,
             "roster_words": list(fingerprint),
         },
-        f"proven: {finding.role} {finding.name}, {proof.kind}: {reason}",
+        f"proven: {finding.role} {finding.name}, {proof.kind}: {reason}\nits key: {finding.culprit.hex()}",
     )
 
 

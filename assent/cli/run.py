@@ -74,8 +74,7 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
 
     def log_notice(notice: Notice) -> None:
         if notice.code:  # an alarm's text names nodes and record counts, never amounts
-            see = "assent member list" if notice.code == "member-change" else "assent status"
-            log.warning("alarm", code=notice.code, what=notice.text, see=see, message=notice.text)
+            _log_alarm(log, notice)
             return
         message = "there is a notice for the owner about a request, a freeze or a policy change"
         log.warning("policy notice", id=notice.subject.hex()[:16], see="assent status", message=message)
@@ -114,6 +113,12 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
             transcript=transcript,
         )
     log_stop(log, signal_number)
+
+
+def _log_alarm(log: Log, notice: Notice) -> None:
+    commands = {"member-change": "assent member list", "lie-proven": "assent evidence list"}
+    see = commands.get(notice.code, "assent status")
+    log.warning("alarm", code=notice.code, what=notice.text, see=see, message=notice.text)
 
 
 def _log_admitted(log: Log, facts: Ready) -> None:

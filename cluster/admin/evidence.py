@@ -5,19 +5,25 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from cluster.admin.replies import EvidenceFile, EvidenceList, EvidenceShown
 from cluster.admin.request_fields import Json
 from cluster.admin.requests import GetEvidence
 from cluster.errors import StateError, UsageError
+from cluster.evidence.collecting import Archive, Caught
 from cluster.evidence.file import write_evidence
 from cluster.evidence.proof import FORKED, MAX_INDEX, Evidence
-from cluster.members.board import Board
-from cluster.members.copies import all_time_roster, verified_history, with_history
+from cluster.members.copies import (
+    all_time_roster,
+    has_changed_nodes,
+    verified_history,
+    with_distinct_names,
+    with_history,
+)
 from cluster.members.history import History
 from cluster.messages.codec import encode, header_of, open_inner
-from cluster.messages.kinds import NO_ID, Kind, SignedMessage
+from cluster.messages.kinds import Kind, SignedMessage
 from cluster.records.heads import PeerDoubted
 from cluster.records.journal import ComplaintRecord, RequestRecord, read
 from cluster.records.log import Record
@@ -57,20 +63,26 @@ class EvidenceHandler:
     def handle(self, request: Json) -> EvidenceList | EvidenceFile:
         """Return the evidence whose id starts with the request's `id`, or the whole list if `id` is empty."""
         prefix = GetEvidence.from_json(request).id
-        complaints = [complaint for complaint in self._complaints() if complaint.evidence]
-        board = Board.of(self._records(), NO_ID)
-        history = verified_history(self._roster.first) if board is None else board.history
-        everybody = all_time_roster(history)
+        archive = Archive(self._roster.first, self._records())
+        everybody = with_distinct_names(all_time_roster(archive.history))
+        found: list[ComplaintRecord | Caught] = [
+            complaint for complaint in self._complaints() if complaint.evidence
+        ]
+        found += archive.lies()
         if not prefix:
-            return EvidenceList([_facts(complaint, everybody) for complaint in complaints])
-        matches = [complaint for complaint in complaints if _id(complaint).startswith(prefix)]
+            return EvidenceList([_facts(one, everybody) for one in found])
+        matches = [one for one in found if _id(one).startswith(prefix)]
         if len(matches) != 1:
             raise UsageError(
                 f"{len(matches)} pieces of evidence have an id that starts with {prefix}; see `assent evidence list`",
                 code="ambiguous-id" if matches else "unknown-id",
             )
-        file = self._file(matches[0], history)
-        return EvidenceFile(**asdict(_facts(matches[0], everybody)), file=file.decode())
+        [match] = matches
+        facts = _facts(match, everybody)
+        evidence = (
+            archive.evidence(match) if isinstance(match, Caught) else self._evidence(match, archive.history)
+        )
+        return EvidenceFile(**asdict(facts), file=write_evidence(evidence, facts.about).decode())
 
     def _complaints(self) -> list[ComplaintRecord]:
         complaints: list[ComplaintRecord] = []
@@ -83,7 +95,7 @@ class EvidenceHandler:
                 complaints.append(ComplaintRecord(entry.at_ms, entry.node, FORKED, messages))
         return complaints
 
-    def _file(self, complaint: ComplaintRecord, history: History) -> bytes:
+    def _evidence(self, complaint: ComplaintRecord, history: History) -> Evidence:
         header = open_inner(complaint.evidence[-1], *Kind).header
         with_backup, messages = self._held(header.wallet_id), tuple(dict.fromkeys(complaint.evidence))
         if complaint.code != FORKED:
@@ -95,10 +107,11 @@ class EvidenceHandler:
             )
         receive, change = (min(index, MAX_INDEX) for index in with_backup.wallet.next_indexes)
         backup = with_backup.backup
-        if not all(history.first.role_of(header_of(signed.letter).sender) for signed in messages):
+        if has_changed_nodes(history):
+            backup = _with_all_epochs(backup, history, with_backup.wallet.wallet_id)
+        elif not all(history.first.role_of(header_of(signed.letter).sender) for signed in messages):
             backup = with_history(backup, history)
-        evidence = Evidence(_kind(complaint), backup, receive, change, messages)
-        return write_evidence(evidence, self._roster.name_of(complaint.about))
+        return Evidence(_kind(complaint), backup, receive, change, messages)
 
     def _request(self, request_id: bytes) -> tuple[SignedMessage, ...]:
         """Return the client's signed request with this id, or an empty tuple if it is not stored."""
@@ -111,13 +124,20 @@ class EvidenceHandler:
         return ()
 
 
-def _facts(complaint: ComplaintRecord, roster: Roster) -> EvidenceShown:
+def _with_all_epochs(backup: Backup, history: History, wallet_id: bytes) -> Backup:
+    """Return a backup with the links to each share epoch of its wallet, since a session may be of one that lost."""
+    chains = (chain for chain in history.shares.values() if chain.origin.wallet_id == wallet_id)
+    every = (*history.links.values(), *(link for chain in chains for link in chain.links.values()))
+    links = tuple(replace(link, acknowledgements=()) for link in every)
+    return backup.with_links(links, verified_history(history.first, links).current.number)
+
+
+def _facts(found: ComplaintRecord | Caught, roster: Roster) -> EvidenceShown:
+    about, code = (
+        (found.lie.liar, found.lie.what.code) if isinstance(found, Caught) else (found.about, _kind(found))
+    )
     return EvidenceShown(
-        id=_id(complaint),
-        about=roster.name_of(complaint.about),
-        role=roster.role_of(complaint.about),
-        code=_kind(complaint),
-        at_ms=complaint.at_ms,
+        id=_id(found), about=roster.name_of(about), role=roster.role_of(about), code=code, at_ms=found.at_ms
     )
 
 
@@ -128,5 +148,9 @@ def _kind(complaint: ComplaintRecord) -> str:
     return _EVIDENCE_CODES.get(open_inner(complaint.evidence[-1], *Kind).header.kind, complaint.code)
 
 
-def _id(complaint: ComplaintRecord) -> str:
-    return tagged_hash("assent/evidence", encode(complaint)).hex()[:16]
+def _id(found: ComplaintRecord | Caught) -> str:
+    if isinstance(found, ComplaintRecord):
+        return tagged_hash("assent/evidence", encode(found)).hex()[:16]
+    lie, epochs = found.lie, (epoch.id for epoch in found.epochs)
+    parts = (lie.liar, *map(encode, lie.proof), *epochs, lie.what.code.encode())
+    return tagged_hash("assent/evidence/lie", *parts).hex()[:16]

@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
-from itertools import combinations
 
 from cluster.audit.record_logs import Entry, RecordLog
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
 from cluster.members.board import Board
 from cluster.members.dealing_statements import Certified, Contributed
+from cluster.members.lies import rival_acknowledgements
 from cluster.members.share_chain import is_share_link
 from cluster.messages.members import Link, NodeSignature
 from cluster.records.clocks import RecoveredRecord
@@ -103,12 +103,9 @@ def _check_certificates(run: Run, result: Result) -> None:
 
 def _check_rival_acknowledgements(run: Run, result: Result) -> None:
     for shares in run.history.shares.values():
-        for one, other in combinations(shares.epochs.values(), 2):
-            both = shares.acknowledgers(one) & shares.acknowledgers(other)
-            if both and not one.follows(other) and not other.follows(one):
-                text = f"acknowledged two rival share epochs of wallet {shares.origin.name}"
-                file = _file_with(run, shares.links[other.id])
-                result.findings += [Finding(run.roster.name_of(node), file, text) for node in sorted(both)]
+        for lie, _, rival in rival_acknowledgements(shares):
+            text, file = f"{lie.what} of wallet {shares.origin.name}", _file_with(run, shares.links[rival.id])
+            result.findings.append(Finding(run.roster.name_of(lie.liar), file, text))
 
 
 def _check_recorded(run: Run, chain: RecordLog, result: Result) -> None:

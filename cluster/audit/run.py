@@ -11,7 +11,7 @@ from cluster.audit.messages import Messages
 from cluster.audit.record_logs import ChainFile, RecordLog, entries_of, heads_of
 from cluster.audit.sharings import Sharings
 from cluster.audit.wallets import complete_wallets
-from cluster.members.copies import all_time_roster, verified_history
+from cluster.members.copies import all_time_roster, verified_history, with_distinct_names
 from cluster.members.history import History
 from cluster.members.statements import Body as StatementBody
 from cluster.members.statements import read_statement
@@ -120,7 +120,7 @@ class Run:
         history, false_links = _history(
             _roster(bodies), [b.link for _, b in bodies if isinstance(b, LinkRecord)]
         )
-        roster = _with_distinct_names(all_time_roster(history))
+        roster = with_distinct_names(all_time_roster(history))
         messages = Messages(roster)
         for transcript in spoken:
             messages.receive(transcript.file, transcript.transcript.frames)
@@ -255,18 +255,6 @@ def _roster(bodies: list[tuple[str, Body]]) -> Roster:
             text = "contain different rosters for the same cluster, so at least one is false"
             raise Unreadable(f"{file} and {other_file} {text}; leave out the database with the false one")
     return first
-
-
-def _with_distinct_names(roster: Roster) -> Roster:
-    """Return the roster with the start of its key after the name of each node that a later one is also called."""
-    newest = {node.name: node for node in roster.nodes}
-    nodes = (
-        node
-        if newest[node.name] is node
-        else replace(node, name=f"{node.name} (old, {node.identity.hex()[:8]})")
-        for node in roster.nodes
-    )
-    return replace(roster, nodes=tuple(nodes))
 
 
 def _history(first: Roster, links: list[Link]) -> tuple[History, dict[Link, str]]:

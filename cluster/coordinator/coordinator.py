@@ -33,6 +33,7 @@ from cluster.coordinator.relays import (
 from cluster.coordinator.signing import SigningHandler
 from cluster.coordinator.wallet_relay import WalletForwarder
 from cluster.machine.complaints import Complaints
+from cluster.machine.lie_watch import LieWatch
 from cluster.machine.member_sync import MemberSync
 from cluster.machine.restoring import replaying
 from cluster.machine.scheduler import SIGNING, HandlerScheduler
@@ -123,6 +124,7 @@ class Coordinator:
         self.people = PeopleHandler(roster, self._presence, self.signing.jobs, self.keygen.kept, mailbox)
         self._rebuilding = RebuildingHandler(HeldWallets(roster, self.keygen.kept), self.signing, self.people)
         self._dealers = DealerChooser(self.board, identity)
+        self._lies = LieWatch(self.board)
         packer = Packer(roster, self._known, self.keygen, self.people, self.policies, self.members)
         self._offline = OfflineHandler(packer, self._presence, self.signing, self._receive_offline)
         self._carriers |= dict.fromkeys((Kind.BUNDLE_ASK, Kind.RESERVED), self._offline)
@@ -211,6 +213,7 @@ class Coordinator:
         self.policies.apply(entry)
         self._known.apply(entry, wallet_id)
         self.board.apply(entry)
+        self._lies.apply(entry)
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
         turn = Turn(now, entropy, self.head, self._message_signer, apply=self._apply)
@@ -233,6 +236,7 @@ class Coordinator:
     def _wake_handlers(self, turn: Turn) -> tuple[int | None, ...]:
         self.members.assemble(self._wallet_proofs, turn)
         dealers_due = self._dealers.tick(turn)
+        self._lies.tick(turn)
         self.members.send(turn, self._older_nodes)
         return (
             dealers_due,

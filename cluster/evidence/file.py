@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+from typing import TypeVar
+
 import msgspec
 from msgspec import Struct
 from msgspec.structs import replace
 
+from cluster.evidence.dealing import KINDS, DealingEvidence
 from cluster.evidence.proof import Evidence
+from cluster.members.share_chain import is_share_link
+from cluster.members.statements import NodeProposal, read_statement
 from cluster.messages.codec import decode, encode
 from cluster.messages.kinds import SignedMessage
-from cluster.messages.members import Link
+from cluster.messages.members import Link, Statement
 from cluster.wallets.backup import Backup
 
 __all__ = ["FORMAT", "MAX_FILE_BYTES", "VERSION", "EvidenceError", "read_evidence", "write_evidence"]
@@ -23,8 +28,13 @@ VERSION = 1
 LINKED_VERSION = 2
 """The format version of a file with roster links."""
 
+RESHARED_VERSION = 3
+"""The format version of a file about resharing, or whose links include a change of nodes."""
+
 MAX_FILE_BYTES = 8 * 1024 * 1024
 """Size limit of a file: more than the largest request and order and the roster links, in hex."""
+
+S = TypeVar("S", bound=Struct)
 
 
 class EvidenceError(ValueError):
@@ -46,11 +56,41 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True)
     links: tuple[str, ...] = ()
 
 
-def write_evidence(evidence: Evidence, about: str) -> bytes:
+class _DealingFile(Struct, frozen=True, forbid_unknown_fields=True):
+    """The JSON form of evidence about resharing. Each statement has its author, body and signature.
+
+    Release 6 names the first unknown field before it looks at the version, hence `upgrade`.
+    """
+
+    format: str
+    version: int
+    upgrade: int = msgspec.field(name="upgrade Assent if it cannot read version")
+    kind: str
+    about: str
+    accused: str
+    roster: str
+    links: tuple[str, ...]
+    parent: str
+    target: str
+    statements: tuple[tuple[str, str, str], ...]
+
+
+class _Head(Struct, frozen=True):
+    format: str
+    version: int
+    kind: str = ""
+
+
+def write_evidence(evidence: Evidence | DealingEvidence, about: str) -> bytes:
     """Serialise evidence as JSON. `about` is the name of the accused."""
-    file = _File(
+    file = _file_of(evidence, about) if isinstance(evidence, Evidence) else _dealing_file_of(evidence, about)
+    return msgspec.json.format(msgspec.json.encode(file), indent=2) + b"\n"
+
+
+def _file_of(evidence: Evidence, about: str) -> _File:
+    return _File(
         FORMAT,
-        LINKED_VERSION if evidence.wallet.links else VERSION,
+        _version_with(evidence.wallet.links),
         evidence.kind,
         about,
         encode(evidence.wallet.with_links(())).hex(),
@@ -60,32 +100,84 @@ def write_evidence(evidence: Evidence, about: str) -> bytes:
         evidence.wallet.epoch,
         tuple(encode(link).hex() for link in evidence.wallet.links),
     )
-    return msgspec.json.format(msgspec.json.encode(file), indent=2) + b"\n"
 
 
-def read_evidence(data: bytes) -> Evidence:
+def _dealing_file_of(evidence: DealingEvidence, about: str) -> _DealingFile:
+    return _DealingFile(
+        FORMAT,
+        RESHARED_VERSION,
+        RESHARED_VERSION,
+        evidence.kind,
+        about,
+        evidence.accused.hex(),
+        evidence.roster.hex(),
+        tuple(encode(link).hex() for link in evidence.links),
+        evidence.parent.hex(),
+        evidence.target.hex(),
+        tuple((one.author.hex(), one.body.hex(), one.signature.hex()) for one in evidence.statements),
+    )
+
+
+def _version_with(links: tuple[Link, ...]) -> int:
+    if any(map(_concerns_nodes, links)):
+        return RESHARED_VERSION
+    return LINKED_VERSION if links else VERSION
+
+
+def _concerns_nodes(link: Link) -> bool:
+    try:
+        return is_share_link(link) or isinstance(read_statement(link.proposal), NodeProposal)
+    except ValueError:
+        return False
+
+
+def read_evidence(data: bytes) -> Evidence | DealingEvidence:
     """Parse an evidence file without verifying its claim. Raise EvidenceError if it is malformed."""
     if len(data) > MAX_FILE_BYTES:
         raise EvidenceError(f"the file is over {MAX_FILE_BYTES} bytes")
+    head = _parsed(data, _Head)
+    if head.format != FORMAT or not VERSION <= head.version <= RESHARED_VERSION:
+        raise _unsupported(head)
+    is_dealing = head.version == RESHARED_VERSION and head.kind in KINDS
+    file = _parsed(data, _DealingFile) if is_dealing else _parsed(data, _File)
+    if isinstance(file, _File) and bool(file.links) == (head.version == VERSION):
+        raise _unsupported(head)
     try:
-        file = msgspec.json.decode(data, type=_File)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
-        raise EvidenceError(f"this is not an evidence file ({error})") from None
-    if (file.format, file.version) != (FORMAT, LINKED_VERSION if file.links else VERSION):
-        raise EvidenceError(
-            f"unsupported evidence format {file.format} {file.version}; this program reads {FORMAT} {VERSION}, "
-            f"and {LINKED_VERSION} with roster links"
-        )
-    try:
-        messages = tuple(
-            SignedMessage(bytes.fromhex(message), bytes.fromhex(signature))
-            for message, signature in file.letters
-        )
-        wallet = decode(bytes.fromhex(file.wallet), Backup)
-        evidence = Evidence(file.kind, wallet, file.next_receive, file.next_change, messages)
-        linked = wallet.with_links(
-            tuple(decode(bytes.fromhex(link), Link) for link in file.links), file.epoch
-        )
-        return replace(decode(encode(evidence), Evidence), wallet=linked)
+        return _evidence_in(file) if isinstance(file, _File) else _dealing_evidence_in(file)
     except (ValueError, OverflowError) as error:
         raise EvidenceError(f"the evidence file is damaged ({error})") from None
+
+
+def _parsed(data: bytes, form: type[S]) -> S:
+    try:
+        return msgspec.json.decode(data, type=form)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise EvidenceError(f"this is not an evidence file ({error})") from None
+
+
+def _unsupported(head: _Head) -> EvidenceError:
+    return EvidenceError(
+        f"unsupported evidence format {head.format} {head.version}; this program reads {FORMAT} {VERSION}, "
+        f"and {LINKED_VERSION} or {RESHARED_VERSION} with links"
+    )
+
+
+def _links_in(links: tuple[str, ...]) -> tuple[Link, ...]:
+    return tuple(decode(bytes.fromhex(link), Link) for link in links)
+
+
+def _evidence_in(file: _File) -> Evidence:
+    messages = tuple(SignedMessage(*map(bytes.fromhex, signed)) for signed in file.letters)
+    wallet = decode(bytes.fromhex(file.wallet), Backup)
+    evidence = Evidence(file.kind, wallet, file.next_receive, file.next_change, messages)
+    linked = wallet.with_links(_links_in(file.links), file.epoch)
+    return replace(decode(encode(evidence), Evidence), wallet=linked)
+
+
+def _dealing_evidence_in(file: _DealingFile) -> DealingEvidence:
+    accused, roster, parent, target = map(
+        bytes.fromhex, (file.accused, file.roster, file.parent, file.target)
+    )
+    statements = tuple(Statement(*map(bytes.fromhex, statement)) for statement in file.statements)
+    evidence = DealingEvidence(file.kind, accused, roster, _links_in(file.links), parent, target, statements)
+    return decode(encode(evidence), DealingEvidence)

@@ -9,13 +9,16 @@ own. Signed roster links name those who joined later, and a member answers for i
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from dataclasses import dataclass
-from itertools import pairwise
+from contextlib import suppress
+from dataclasses import dataclass, replace
 from typing import Annotated, TypeVar
 
 from msgspec import Meta, Struct
 
-from cluster.members.copies import all_time_roster, history_of
+from cluster.evidence.dealing import DealingEvidence, prove_lie
+from cluster.evidence.finding import Finding, NotProven
+from cluster.evidence.orders import order_fault
+from cluster.members.copies import all_time_roster, history_of, wallets_ever, with_joined
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import (
     Code,
@@ -28,7 +31,6 @@ from cluster.messages.kinds import (
     SignedMessage,
 )
 from cluster.messages.statements import read_statement
-from cluster.requests.approvals import read_approval
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed, Subject, parse_request
 from cluster.roster.roster import Roster
@@ -50,14 +52,11 @@ MAX_TRIES = 64
 FORKED = "records-forked"
 """The evidence kind for a node with two conflicting log heads: its disk was rolled back, or it runs twice."""
 
-TIMELY = frozenset({"approval-expired", "approval-life", "order-nonces-expired"})
-"""Error codes that depend on when a message was sent. Evidence cannot prove that time, so they are ignored."""
-
 T = TypeVar("T")
 
 
-class NotProven(Exception):
-    """The evidence does not prove its claim. The exception text gives the reason."""
+class _OtherEpoch(NotProven):
+    """The messages do not belong to the share epoch in which they were checked."""
 
 
 class Evidence(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -69,25 +68,30 @@ class Evidence(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     next_change: Annotated[int, Meta(ge=0, le=MAX_INDEX)]
     letters: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_MESSAGES)]
 
-
-@dataclass(frozen=True, slots=True)
-class Finding:
-    """A proven fault: the culprit's identity key, its name and role in the roster, and an explanation."""
-
-    culprit: bytes
-    name: str
-    role: str
-    why: str
+    @property
+    def roster(self) -> bytes:
+        """The encoded first roster."""
+        return self.wallet.roster
 
 
 @dataclass(frozen=True, slots=True)
 class _Case:
-    """Parsed evidence: the roster, wallet, request and messages, with all signatures verified."""
+    """Parsed evidence: the roster, wallet, request and messages, with all signatures verified.
+
+    `epochs` has the wallet in each share epoch that the links show.
+    """
 
     roster: Roster
     wallet: Wallet
     subject: Subject
     letters: tuple[Message, ...]
+    epochs: tuple[Wallet, ...]
+
+    def in_each_epoch(self) -> Iterator[_Case]:
+        """Yield this case in each share epoch."""
+        return (
+            replace(self, wallet=wallet, subject=self.subject.with_wallet(wallet)) for wallet in self.epochs
+        )
 
     def of(self, kind: Kind) -> list[Message]:
         """Return the messages of one kind that belong to this wallet and request."""
@@ -106,7 +110,7 @@ class _Case:
         """Return the participant index of a message's sender. Raise NotProven if it is not a member."""
         participant = self.wallet.charter.participant(message.header.sender)
         if participant is None:
-            raise NotProven("the message's signer is not a member of this wallet")
+            raise _OtherEpoch("the message's signer is not a member of this wallet")
         return participant
 
     def found(self, message: Message, why: str) -> Finding:
@@ -115,21 +119,28 @@ class _Case:
         return Finding(who, self.roster.name_of(who), self.roster.role_of(who), why)
 
 
-def prove(evidence: Evidence) -> Finding:
+def prove(evidence: Evidence | DealingEvidence) -> Finding:
     """Verify evidence and return the finding. Raise NotProven, with the reason, if it does not prove its claim."""
+    if isinstance(evidence, DealingEvidence):
+        return prove_lie(evidence)
     if evidence.kind == FORKED:
         return _records_forked(evidence)
     judge = _KINDS.get(evidence.kind)
     if judge is None:
         known = ", ".join((*_KINDS, FORKED))
         raise NotProven(f"unknown evidence kind {evidence.kind}; this program supports {known}")
-    return judge(_read(evidence))
+    # Only the session id ties a partial signature to public shares, and it covers the share epoch.
+    *earlier, newest = _read(evidence).in_each_epoch()
+    for case in earlier:
+        with suppress(_OtherEpoch):
+            return judge(case)
+    return judge(newest)
 
 
 def _read(evidence: Evidence) -> _Case:
     try:
-        roster = all_time_roster(history_of(evidence.wallet))
-        wallet = evidence.wallet.read_wallet()
+        history = history_of(evidence.wallet)
+        roster, wallet = all_time_roster(history), with_joined(evidence.wallet, history).read_wallet()
     except BackupError as error:
         raise NotProven(str(error)) from None
     if not wallet.acknowledged(evidence.wallet.acks):
@@ -150,7 +161,7 @@ def _read(evidence: Evidence) -> _Case:
         subject = parse_request(used, request)
     except BadRequest as bad:
         raise NotProven(f"the request is invalid ({bad})") from None
-    return _Case(roster, used, subject, messages)
+    return _Case(roster, used, subject, messages, wallets_ever(history, used))
 
 
 def _opened(number: int, signed: SignedMessage) -> Message:
@@ -198,7 +209,7 @@ def _session_of(case: _Case, message: Message) -> tuple[Signer, ...]:
         signers = (*(inside[i] for i in sorted(inside)), *case.subject.outside(nodes | outsiders))
         if _is_session(case.subject, signers, message.header.session_id):
             return signers
-    raise NotProven("the nonces do not match the session that the reply names")
+    raise _OtherEpoch("the nonces do not match the session that the reply names")
 
 
 def _outsider_sets(subject: Subject, nodes: frozenset[int]) -> Iterator[frozenset[int]]:
@@ -263,29 +274,10 @@ def _order_false(case: _Case) -> Finding:
     message = _of_coordinator(case, Kind.ORDER)
     order = message.body
     assert isinstance(order, Order)
-    subject = case.subject
-    ids: list[int] = []
-    for number, entry in enumerate(order.entries, 1):
-        try:
-            # Check at the verdict's own expiry time, because no message proves when the order was sent.
-            signed = open_inner(entry.verdict, *Kind)
-            at_ms = getattr(signed.body, "expires_at_ms", 0)
-            charter = subject.wallet.charter
-            approval = read_approval(
-                entry, charter, subject.request_id, subject.spend_id, subject.nonce_count, at_ms
-            )
-            ids.append(approval.participant)
-        except BadMessage as bad:
-            if bad.code in TIMELY:
-                participant = subject.wallet.charter.participant(signed.header.sender)
-                ids += [] if participant is None else [participant]
-                continue
-            return case.found(message, f"entry {number} of its signing order is not a valid approval ({bad})")
-    if any(a >= b for a, b in pairwise(ids)):
-        return case.found(message, "its signing order lists signers out of order or more than once")
-    if not subject.admits(frozenset(ids), frozenset(order.outsiders)):
-        return case.found(message, "the signers in its signing order are not a quorum")
-    raise NotProven("every entry of the signing order is valid")
+    subjects = [epoch.subject for epoch in case.in_each_epoch()]
+    if fault := order_fault(subjects, case.roster.first, order, message.header.session_id):
+        return case.found(message, fault)
+    raise NotProven("every entry of the signing order is valid, or may be in a later share epoch")
 
 
 def _final_false(case: _Case) -> Finding:
@@ -309,7 +301,7 @@ def _final_false(case: _Case) -> Finding:
 def _records_forked(evidence: Evidence) -> Finding:
     """Prove that a node signed two incompatible states of its log, so it was restored from a backup or cloned."""
     try:
-        roster = evidence.wallet.read_roster()
+        roster = all_time_roster(history_of(evidence.wallet))
         if len(evidence.letters) != 2:
             raise NotProven("expected exactly two messages")
         one, two = (read_statement(signed, roster.cluster_id) for signed in evidence.letters)

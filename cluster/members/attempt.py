@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from enum import StrEnum
 from typing import TypeVar
 
 from cluster.members.dealing_statements import (
@@ -43,12 +44,31 @@ class Said:
     body: Dealing
 
 
+class LieKind(StrEnum):
+    """What a liar did. The names are stored as codes."""
+
+    CONTRIBUTION_INVALID = "sent an invalid contribution"
+    CONTRIBUTION_TWICE = "sent two different contributions"
+    SHARE_WRONG = "dealt a wrong share"
+    CHOICE_MALFORMED = "chose contributions that cannot be combined"
+    CERTIFICATE_INVALID = "sent an invalid certificate"
+    CERTIFICATE_TWICE = "signed two transcripts"
+    CERTIFICATE_FALSE = "signed a transcript that is not its dealers'"
+    WALLET_COPY_FALSE = "passed on a wallet that the change does not name"
+    ACKNOWLEDGED_RIVALS = "acknowledged two rival share epochs"
+
+    @property
+    def code(self) -> str:
+        """The code in evidence files, such as `share-wrong`."""
+        return self.name.lower().replace("_", "-")
+
+
 @dataclass(frozen=True, slots=True)
 class Lie:
-    """A node whose own signed statements prove that it cheated, what it did, and those statements."""
+    """A party whose own signed statements prove that it cheated, what it did, and those statements."""
 
     liar: bytes
-    what: str
+    what: LieKind
     proof: tuple[Statement, ...]
 
 
@@ -191,24 +211,24 @@ class Attempt:
         for author, said, body in self.of_kind(Contributed):
             first = seen.setdefault(author, said)
             if self.contribution(said.id) is None:
-                yield Lie(author, "sent an invalid contribution", (said.statement,))
+                yield Lie(author, LieKind.CONTRIBUTION_INVALID, (said.statement,))
             elif first.body != body:  # an honest dealer always computes the same bytes
-                yield Lie(author, "sent two different contributions", (first.statement, said.statement))
+                yield Lie(author, LieKind.CONTRIBUTION_TWICE, (first.statement, said.statement))
         for _, said, accused in self.of_kind(Accused):
             if self._convicts(accused):
                 dealing = self.said[accused.contribution].statement
-                yield Lie(dealing.author, "dealt a wrong share", (dealing, said.statement))
+                yield Lie(dealing.author, LieKind.SHARE_WRONG, (dealing, said.statement))
 
     def _holders_lies(self) -> Iterator[Lie]:
         seen: dict[bytes, tuple[Said, Certified]] = {}
         for author, said, body in self.of_kind(Certified):
             first, earlier = seen.setdefault(author, (said, body))
             if not self._certifies(author, body):
-                yield Lie(author, "sent an invalid certificate", (said.statement,))
+                yield Lie(author, LieKind.CERTIFICATE_INVALID, (said.statement,))
             elif earlier.transcript != body.transcript:
-                yield Lie(author, "signed two transcripts", (first.statement, said.statement))
+                yield Lie(author, LieKind.CERTIFICATE_TWICE, (first.statement, said.statement))
             elif proof := self._other_transcript(body):
-                yield Lie(author, "signed a transcript that is not its dealers'", (*proof, said.statement))
+                yield Lie(author, LieKind.CERTIFICATE_FALSE, (*proof, said.statement))
 
     def _other_transcript(self, body: Certified) -> tuple[Statement, ...]:
         """Return the contributions that a certificate names if all are here and lead to another transcript."""

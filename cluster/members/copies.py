@@ -99,7 +99,7 @@ def with_history(backup: Backup, history: History) -> Backup:
         links = copied_links(history)
         kept = history if len(links) == len(history.links) else verified_history(history.first, links)
         return backup.with_links(links, kept.current.number)
-    backup = _with_joined(backup.with_links(tuple(history.links.values())), history)
+    backup = with_joined(backup.with_links(tuple(history.links.values())), history)
     charter = backup.read_charter()
     links = short_links(history, {charter.wallet_id, *backup.read_others()})
     if (size := sum(len(encode(link)) for link in links)) > MAX_RESHARED_BYTES:
@@ -111,7 +111,8 @@ def with_history(backup: Backup, history: History) -> Backup:
     return backup.with_links(links, history.current.number, sharing_in(history, charter), backup.joined)
 
 
-def _with_joined(backup: Backup, history: History) -> Backup:
+def with_joined(backup: Backup, history: History) -> Backup:
+    """Return a backup that knows the nodes which joined in this verified history."""
     joined = tuple(node for key, node in history.nodes.items() if history.first.node(key) is None)
     return backup.with_links(backup.links, backup.epoch, backup.sharing, joined)
 
@@ -135,7 +136,7 @@ def history_of(backup: Backup) -> History:
         raise BackupError(f"the backup was altered: {error}") from None
     if backup.links and history.current.number != backup.epoch:
         raise BackupError(f"the backup was altered: its links do not lead to epoch {backup.epoch}")
-    if backup.sharing and backup.sharing != sharing_in(history, _with_joined(backup, history).read_charter()):
+    if backup.sharing and backup.sharing != sharing_in(history, with_joined(backup, history).read_charter()):
         raise BackupError("the backup was altered: its links do not lead to the shares that it names")
     return history
 
@@ -148,7 +149,7 @@ def open_backup(data: bytes, history: History | None = None) -> tuple[Backup, Wa
     decoded = decode_backup(data)
     if history is None:
         history = history_of(decoded.backup)
-        backup = _with_joined(decoded.backup, history)
+        backup = with_joined(decoded.backup, history)
     else:
         backup = with_history(decoded.backup, history)
     return backup, wallet_in(history, decoded.validated(backup))
@@ -157,7 +158,7 @@ def open_backup(data: bytes, history: History | None = None) -> tuple[Backup, Wa
 def newest_wallet(backup: Backup) -> Wallet:
     """Verify a backup's links and wallet, and return the wallet in its newest epoch. Raise BackupError."""
     history = history_of(backup)
-    return wallet_in(history, validate_backup(_with_joined(backup, history)))
+    return wallet_in(history, validate_backup(with_joined(backup, history)))
 
 
 def wallet_in(history: History, wallet: Wallet) -> Wallet:
@@ -180,7 +181,7 @@ def wallets_ever(history: History, wallet: Wallet) -> tuple[Wallet, ...]:
 def newest_roster(backup: Backup) -> Roster:
     """Return the roster of a backup's wallet in the backup's epoch. Raises like `history_of`."""
     history = history_of(backup)
-    return effective_roster(history, [_with_joined(backup, history).read_charter()], NO_ID)
+    return effective_roster(history, [with_joined(backup, history).read_charter()], NO_ID)
 
 
 def joint_history(histories: Sequence[History]) -> History:
@@ -222,3 +223,15 @@ def all_time_roster(history: History) -> Roster:
         former=(),
         excluded=frozenset(),
     )
+
+
+def with_distinct_names(roster: Roster) -> Roster:
+    """Return the roster with the start of its key after the name of each node that a later one is also called."""
+    newest = {node.name: node for node in roster.nodes}
+    nodes = (
+        node
+        if newest[node.name] is node
+        else replace(node, name=f"{node.name} (old, {node.identity.hex()[:8]})")
+        for node in roster.nodes
+    )
+    return replace(roster, nodes=tuple(nodes))

@@ -8,6 +8,7 @@ from typing import Protocol
 from cluster.judge.judgement import Judge
 from cluster.machine.complaints import Complaints
 from cluster.machine.courier import Courier
+from cluster.machine.lie_watch import LieWatch
 from cluster.machine.restoring import replaying
 from cluster.machine.scheduler import HandlerScheduler
 from cluster.machine.step import Now
@@ -111,6 +112,7 @@ class Handlers:
         self.members = MemberHandler(roster, identity, judge, self.beats, wallets, self._wallet_proofs)
         self.dealing = DealingHandler(roster, identity, vault, judge, self.members, self.keygen, self.heads)
         self.members.check = self.dealing.check
+        self._lies = LieWatch(self.members.board)
         self.courier = Courier()
         self.wallet_calls: dict[bytes, WalletRelayReply | None] = {}
         """The latest reply to each of the owner's open requests to the wallet service, by session id."""
@@ -215,3 +217,4 @@ class Handlers:
         self.chain.apply(entry)
         self.members.apply(entry)
         self.dealing.book.apply(entry)
+        self._lies.apply(entry)

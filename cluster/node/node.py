@@ -292,6 +292,7 @@ class Node(Handlers):
         self._holding.tick(turn)
         members_due = self.members.tick(turn)
         self.dealing.tick(turn)
+        self._lies.tick(turn)
         self.members.sync.send(turn)
         if self.policies.tick(turn):
             self.signing.verdicts.judge_all(turn)

@@ -8,13 +8,11 @@ from dataclasses import dataclass
 from cluster.members.board import Board
 from cluster.members.dealing_statements import WalletCopy
 from cluster.members.epoch import with_members
-from cluster.messages.codec import decode
+from cluster.members.lies import copied_wallet
 from cluster.node.wallet_proposals import SIGNED, WalletProposal
 from cluster.roster.roster import Roster
-from cluster.wallets.charter import Charter, check_charter
-from cluster.wallets.origin import Origin, origin_of
-from cluster.wallets.scheme import KeygenError
-from cluster.wallets.wallet import Wallet, read_wallet
+from cluster.wallets.origin import Origin
+from cluster.wallets.wallet import Wallet
 from taproot import FURTHER
 
 
@@ -62,15 +60,8 @@ def has_conflict(origin: Origin, plans: Iterable[WalletProposal]) -> bool:
 
 
 def _is_valid(copy: WalletCopy, origin: Origin, roster: Roster) -> bool:
-    try:
-        charter = decode(copy.charter, Charter)
-        if not origin.describes(charter):
-            return False
-        check_charter(charter, roster)
-        wallet = read_wallet(charter, copy.recovery_data, {})
-    except (ValueError, KeygenError):
-        return False
-    return origin_of(wallet) == origin and wallet.acknowledged(copy.acks)
+    wallet = copied_wallet(copy, origin)
+    return wallet is not None and wallet.acknowledged(copy.acks)
 
 
 def _highest_plausible(indexes: tuple[int, ...]) -> int:

@@ -14,6 +14,7 @@ from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
 from cluster.coordinator.keygens import Stage
 from cluster.errors import StateError
 from cluster.keys.seed import Keys
+from cluster.machine.step import Notice
 from cluster.messages.kinds import NO_ID, SignedMessage
 from cluster.process.committing import CommitPipeline
 from cluster.process.driver import Driver, system_clock
@@ -82,6 +83,7 @@ def serve_coordinator(
     *,
     on_record: Callable[[Sequence[Record]], None] = lambda records: None,
     on_reach: Callable[[str, str], None] = lambda node, reach: None,
+    on_notice: Callable[[Notice], None] = lambda notice: None,
     transcript: Path | None = None,
     beside: OpenPhones | None = None,
 ) -> int:
@@ -137,6 +139,7 @@ def serve_coordinator(
             memory,
             BothLinks(links, calls),
             on_carried=on_carried,
+            on_notice=on_notice,
             on_turn=on_turn,
             idle=first_of(
                 address_lookahead(coordinator.keygen.wallets),
