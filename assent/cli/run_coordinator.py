@@ -13,6 +13,7 @@ from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.process_log import log_records, log_stop, log_swap_risk, report_ready, with_log_format
 from assent.cli.run import with_transcript
 from assent.log import Log
+from cluster.machine.step import Notice
 from cluster.process.defaults import DEFAULT_GATEWAY
 from cluster.process.party import opened
 
@@ -93,6 +94,7 @@ def coordinator_run(
             on_ready,
             on_record=partial(log_records, log),
             on_reach=partial(_log_reach, log),
+            on_notice=partial(_log_notice, log),
             transcript=transcript,
             beside=beside,
         )
@@ -101,6 +103,10 @@ def coordinator_run(
 
 def _log_admitted(log: Log, facts: Ready) -> None:
     log.info("now a member, and serving", where=", ".join(facts.where))
+
+
+def _log_notice(log: Log, notice: Notice) -> None:
+    log.warning("alarm", code=notice.code, what=notice.text, see="assent evidence list", message=notice.text)
 
 
 def _log_reach(log: Log, node: str, reach: str) -> None:
