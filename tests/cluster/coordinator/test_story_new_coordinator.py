@@ -286,8 +286,9 @@ def test_a_flood_of_what_a_node_claims_to_hold_leaves_nothing() -> None:
             Kind.HELD_REQUEST, HeldRequest(flood.request("client", f"{i}")[1]), request_id=bytes([i]) * 32
         )
     assert not flood.world.coordinator.signing.jobs.whole
-    assert codes(flood.world) == {"held-unasked"}
-    assert len(flood.world.seats["coord"].disk) == disk + 1
+    assert not codes(flood.world)  # a coordinator that restarts has forgotten what it asked for
+    assert "held-unasked" in {code for _, code in flood.world.coordinator.complaints.dropped}
+    assert len(flood.world.seats["coord"].disk) == disk
 
 
 def test_only_what_an_enrolled_client_signed_is_taken_and_within_its_quota() -> None:
