@@ -22,6 +22,8 @@ from curve import Point, lone_child, tagged_hash
 
 if TYPE_CHECKING:
     from frost import ThresholdKey
+else:
+    ThresholdKey = object  # a command that only reads the roster need not load `frost`
 
 ROSTER_VERSION = 1
 """The format version of the roster and of members' public key files."""

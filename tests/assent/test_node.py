@@ -127,6 +127,7 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         lambda: node.suspend_member(ID, sign),
         lambda: node.import_members("{}"),
         lambda: node.open_invitation(bytes(32), bytes(16), bytes(32)),
+        lambda: node.open_invitation(bytes(32), bytes(16), bytes(32), is_further=True),
         lambda: lent.sign(b"message"),
         lambda: node.evidence_file("ab"),
         lambda: node.confirm_copy(bytes(32), b"ack"),

@@ -74,11 +74,13 @@ def _newcomer_options(command: Callable[..., None]) -> Callable[..., None]:
     "--person", default="", metavar="NAME", help="The person who uses a client, and cannot approve for it."
 )
 @_newcomer_options
-@click.argument("names", metavar="NAME...", nargs=-1, required=True)
+@click.argument("name")
+@click.argument("more_names", metavar="[NAME]...", nargs=-1)
 def add(
     call: Call,
     *,
-    names: tuple[str, ...],
+    name: str,
+    more_names: tuple[str, ...],
     added_as: str,
     roles: tuple[str, ...],
     person: str,
@@ -111,7 +113,7 @@ def add(
     from assent.cli.member.invitation import invite
     from assent.cli.member.new_nodes import InviteOptions, invite_nodes
 
-    link = phone_link or ("" if phone else None)
+    names, link = (name, *more_names), phone_link or ("" if phone else None)
     if added_as == "node":
         _refuse({"--role": roles, "--person": person}, "is not for a node, whose role is its name")
         options = _node_options(call, threshold, policy, listen, link, air_gapped=air_gapped)

@@ -83,7 +83,7 @@ def test_a_log_on_a_full_disk_ends_no_process_or_thread(log_format: str, monkeyp
         return DeviceExit(interrupted=False, exit_code=0)
 
     monkeypatch.setattr(device_run, "run_device", supervise)
-    monkeypatch.setattr(device_run, "has_pending_coordinator", lambda datadir: False)
+    monkeypatch.setattr(device_run, "runs_while_pending", lambda datadir: False)
     monkeypatch.setattr("assent.cli.call.Call.locate", lambda *_, **__: None)
     with redirect_stderr(FullDisk()):
         assert run(["run", "--log-format", log_format]) == 0
