@@ -93,7 +93,10 @@ def for_absent(newcomers: Sequence[str], holders: KeyHolders) -> str:
     left = len(holders.after) - len(newcomers)
     lower = f" --threshold {min(holders.t_before, left)}" if holders.t_after >= left >= 2 else ""
     names = " ".join(newcomers)
-    return f"to go on without {' and '.join(newcomers)}, run `assent member remove {names} --lost{lower}`"
+    return (
+        f"only if {' and '.join(newcomers)} will never come, run `assent member remove {names} --lost{lower}`, which "
+        f"leaves {left} nodes"
+    )
 
 
 def for_acknowledgements(names: Sequence[str]) -> Iterator[str]:

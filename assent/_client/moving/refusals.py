@@ -41,7 +41,8 @@ class Refusal:
         if frozen := self._nodes(_FROZEN):
             return Refused(
                 f"wallet {wallet} is frozen at {frozen}; suspend any stolen device, run "
-                f"`assent thaw --wallet {wallet}` there or wait until a freeze by others expires, {_AGAIN}; "
+                f"`assent thaw --wallet {wallet}` on the node that froze it, wait until the freeze expires at the "
+                f"others (`assent status` there says when), {_AGAIN}; "
                 f"`assent rescue --wallet {wallet}` works while frozen, but pays the policies' rescue address",
                 code="wallet-frozen",
             )

@@ -27,7 +27,7 @@ from cluster.node.member_rules import is_minor
 from cluster.process.device_connection import now
 from cluster.roster.roster import digest
 
-__all__ = ["Review", "absent_nodes", "check_fingerprint", "known_policies", "review"]
+__all__ = ["Review", "absent_nodes", "check_fingerprint", "known_policies", "own_fingerprint", "review"]
 
 
 class Review(Struct, frozen=True):
@@ -112,6 +112,19 @@ def check_fingerprint(board: Board, proposal_id: bytes, typed: Mapping[int, str]
             "compare them again, and if they still differ, run `assent member refuse`",
             code="fingerprint-mismatch",
         )
+
+
+def own_fingerprint(board: Board) -> tuple[str, ...]:
+    """Return the words of the change that added this device if a wallet still waits for approvals of it, else ().
+
+    A wallet that is made later can open that change again, long after `assent join` has shown them.
+    """
+    for change in board.open.values():
+        edits = change.body.edits
+        keys = (*(member.identity for member in edits.added), *(new.entry.identity for new in edits.nodes))
+        if board.me in keys:
+            return fingerprint(change.id, digest(encode(board.history.first)))
+    return ()
 
 
 def companions(shown: MembersShown, board: Board, names: Iterable[str]) -> tuple[str, ...]:

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import click
 
-from assent._client.boards import catch_up, known_members
+from assent._client.boards import catch_up, known_board, known_members
 from assent._device.approvals import hex_prefix
 from assent._device.members.devices import node_named
 from assent._device.members.files import export_members, import_members
 from assent._device.members.node_changes import Cluster, exit_of, removal_of
-from assent._device.members.reviewing import companions, review, successors
+from assent._device.members.reviewing import companions, own_fingerprint, review, successors
 from assent._device.members.suspending import running_node, suspend_members
 from assent._device.members.voters import check_changeable, signer_of
 from assent._device.retiring import is_renewing
@@ -30,6 +30,7 @@ from assent.cli.member.voting import (
     propose,
     report_outcome,
 )
+from assent.cli.output import words_table
 from assent.cli.owner import confirm, unlock_node
 from assent.events import Level
 from cluster.admin.member_checks import change_with, member_named, resumption
@@ -80,6 +81,10 @@ def list_members(call: Call, *, no_sync: bool) -> None:
             call.output.talk(f"warning: this list may be outdated: {error}", Level.WARNING)
     call.output.give(shown, members_text(shown))
     warn_of_older_releases(call.output, shown)
+    if shown.changes and (words := own_fingerprint(known_board(datadir))):
+        call.output.talk(
+            f"\nWhoever approves the change that adds this device needs these words:\n\n{words_table(words)}"
+        )
     if is_renewing(datadir):
         from assent.cli.member.new_nodes import renewal_note
 

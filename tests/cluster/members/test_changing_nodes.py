@@ -1,15 +1,19 @@
 """Changes of nodes from proposal to final share epoch, and payments before, between and after."""
 
 import pytest
+from msgspec.structs import replace
 from worlds.members import DAY_MS, HOUR_MS
 from worlds.nodes import OPEN, started
 from worlds.twins import unlike
 
+from assent._device.members.reviewing import own_fingerprint
 from cluster.admin.node_changes import node_change
 from cluster.joining.admission.plan import Plan
+from cluster.members.describing import fingerprint
 from cluster.members.nodes import Exit
 from cluster.members.statements import Edits, proposal_of
 from cluster.messages.codec import encode
+from cluster.records.journal import WalletRecord
 
 
 @pytest.fixture
@@ -152,3 +156,18 @@ def test_a_newcomer_is_not_shown_the_first_holders_as_the_present_ones(world):
     assert "(now 2 of" in shown()
     world.change_nodes(world.node_edits("node0", t=3), OPEN, "node0", "node1")
     assert "any 3 of these 4" in shown() and "now" not in shown()
+
+
+def test_a_newcomer_can_show_its_words_again_when_a_later_wallet_opens_its_change(world):
+    client = world.newcomer("laptop", "client")
+    edits = world.node_edits(
+        "node0", world.new_node("new1", replaces="node1"), others=Edits((client,)), node1=Exit.LOST
+    )
+    world.stop("node1")
+    change = world.change_nodes(edits, OPEN, "node0", "node2")
+    board = world.board_on_disk("new1")
+    assert not own_fingerprint(board)
+    later = replace(world.current(world.wallet).charter, wallet_id=bytes(31) + b"1", t=3)
+    board.apply(WalletRecord(0, encode(later), b""))
+    assert own_fingerprint(board) == fingerprint(change, world.roster_digest)
+    assert not own_fingerprint(world.board("node0"))
