@@ -133,12 +133,21 @@ def _acceptable_quorums(
         lacks += (
             [f"the records of {node.roster.name_of(rolled_back)} were rolled back"] if rolled_back else []
         )
+        lacks += _distrusted(run, ticket, quorum)
         faults += lacks
         if not lacks and not any(smaller.signers <= quorum.signers for smaller in chosen):
             chosen.append(quorum)
     if not chosen:
         raise BadMessage("bundle-quorum", f"this device accepts none of its quorums ({faults[0]})")
     return chosen
+
+
+def _distrusted(run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum) -> list[str]:
+    """Name each signer that is suspended here or removed. A removed node is in the charter until its shares change."""
+    members, suspensions = ticket.wallet.charter.members, run.premises.judge.suspensions
+    keys = (members[participant].identity for participant in sorted(quorum.signers))
+    barred = (key for key in keys if suspensions.fault(key, ticket.wallet_id))
+    return [f"{run.node.roster.name_of(key)} is suspended here, or has left the roster" for key in barred]
 
 
 def _within_pool(

@@ -5,7 +5,7 @@ from worlds.air_gapped import SafeWorld, body, forged
 from worlds.members import DAY_MS, MemberWorld
 from worlds.policed import FRIENDS
 
-from cluster.errors import Refused
+from cluster.errors import Refused, UsageError
 from cluster.machine import bundled_members
 from cluster.machine.bundled_members import is_wrapper
 from cluster.members.exchange import accept, everything
@@ -164,6 +164,14 @@ def test_after_a_stolen_first_device_the_spare_suspends_it_and_follows_the_new_c
     world.admit_client("client2", client, "node1")
     world.settle(20_000)
     assert world.round_trip(world.asks(), SPARE).outcome is Outcome.FINAL
+
+
+def test_the_spare_does_not_sign_with_a_node_that_it_has_suspended(world):
+    without_bundle(world.premises(SPARE)).apply_owner_command(Suspend(world.key("node0")))
+    world.switch_off("node1")
+    with pytest.raises(UsageError, match="node0 is suspended"):
+        world.round_trip(world.asks(), SPARE)
+    assert not world.signed(SPARE)
 
 
 def test_a_proposal_from_a_file_is_not_as_old_as_the_last_bundle(world):
