@@ -271,9 +271,9 @@ def dies_signing(cluster, label, name, moment):
 
 BESIDES = {
     "boot", "clock", "clock-corrected", "hour", "HELLO", "NONCE_REQUEST", "CLOCK_ASK", "CLOCK_SAID", "CLOCK_RELAY",
-    "HEARTBEAT", "BEATS", "HEAD_ASK", "HEAD_SAID", "HEAD_RELAY", "HELD_LIST", "HELD_ASK", "ACTIVITY",
+    "HEARTBEAT", "BEATS", "HEAD_ASK", "HEAD_SAID", "HEAD_RELAY", "HELD_LIST", "HELD_ASK", "ACTIVITY", "OPEN_LIST",
 }  # fmt: skip
-"""Kinds that occur at start-up or periodically, and are not steps of a request or of key generation."""
+"""Kinds that occur at start-up, periodically or in a mere query, and are no steps of a request or of key generation."""
 
 
 def every_kind_has_its_moment(cluster: CrashCluster) -> None:

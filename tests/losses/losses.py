@@ -53,7 +53,7 @@ def node_for_good(desk: Operator, name: str) -> None:
     left = next(one for one in desk.kind.members if one != name)
     desk.follow(STOLEN, "1. Freeze the wallet", left, left, phone=name)
     desk.lists_coins()
-    desk.follow(STOLEN, "2. Move the funds", desk.client, "")
+    desk.follow(STOLEN, "2. Move the funds", "", desk.client, "")
     desk.answered()
     desk.moved()
 

@@ -107,7 +107,7 @@ class Operator(Machines):
             export, _, sign, finish = steps("co-sign-with-bitcoin-core", "4. Pay", 4)
             self.cosigns(export, sign, finish, self.client, *people)
         else:
-            self.follow("dead-phone", "2. Move the funds", "", self.client)
+            self.follow("dead-phone", "2. Move the funds", "", "", self.client)
             self.answered(*people)
         self.moved()
 

@@ -62,8 +62,9 @@ def test_rosters_change_safely_in_mid_run() -> None:
         ({"cluster.node.members.delay_of": lambda *_: Delay()}, "early"),
         (
             {
-                "cluster.members.history.majority": lambda _: 1,
-                "cluster.members.effective._threshold": lambda _: 1,
+                "cluster.members.quorum.majority": lambda _: 1,
+                "cluster.members.effective._Signers.missing_to_add": lambda *_: 0,
+                "cluster.members.effective._Signers.missing_to_remove": lambda *_: 0,
             },
             "no honest owner",
         ),
