@@ -12,7 +12,7 @@ from cluster.members.attempt import Attempt, Lie, LieKind, Said
 from cluster.members.dealing_statements import Certified, Contributed, DealersChosen, WalletCopy
 from cluster.members.share_chain import ShareChain, ShareEpoch
 from cluster.messages.codec import decode
-from cluster.wallets.charter import Charter
+from cluster.wallets.charter import Charter, check_routes
 from cluster.wallets.origin import Origin, origin_of
 from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, read_wallet
@@ -52,6 +52,7 @@ def copied_wallet(copy: WalletCopy, origin: Origin) -> Wallet | None:
     """Return the wallet in a copy if it is the one that a change names. Its acknowledgements are not checked."""
     try:
         charter = decode(copy.charter, Charter)
+        check_routes(charter)
         wallet = read_wallet(charter, copy.recovery_data, {}) if origin.describes(charter) else None
     except (ValueError, KeygenError):
         return None

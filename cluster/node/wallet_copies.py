@@ -7,10 +7,8 @@ from dataclasses import dataclass
 
 from cluster.members.board import Board
 from cluster.members.dealing_statements import WalletCopy
-from cluster.members.epoch import with_members
 from cluster.members.lies import copied_wallet
 from cluster.node.wallet_proposals import SIGNED, WalletProposal
-from cluster.roster.roster import Roster
 from cluster.wallets.origin import Origin
 from cluster.wallets.wallet import Wallet
 from taproot import FURTHER
@@ -35,8 +33,7 @@ def copy_of(wallet: Wallet, plan: WalletProposal, target_id: bytes) -> WalletCop
 def received(board: Board, origin: Origin) -> Received | None:
     """Return the wallet that a change names as `origin`, or None if the board has no valid copy of it."""
     history = board.history
-    ever = with_members(history.first, (), history.nodes.values())
-    valid = [pair for pair in board.dealings.copies(origin.key_id) if _is_valid(pair[1], origin, ever)]
+    valid = [pair for pair in board.dealings.copies(origin.key_id) if _is_valid(pair[1], origin)]
     if not valid:
         return None
     copies = [copy for _, copy in valid]
@@ -59,7 +56,7 @@ def has_conflict(origin: Origin, plans: Iterable[WalletProposal]) -> bool:
     )
 
 
-def _is_valid(copy: WalletCopy, origin: Origin, roster: Roster) -> bool:
+def _is_valid(copy: WalletCopy, origin: Origin) -> bool:
     wallet = copied_wallet(copy, origin)
     return wallet is not None and wallet.acknowledged(copy.acks)
 

@@ -155,6 +155,11 @@ def check_charter(charter: Charter, roster: Roster, *, is_made: bool = False) ->
         if keys != (member.host_pubkey, member.signing_pubkey):
             raise RosterError(f"the host key or signing key of {node.name} does not match the roster")
     _check_outsiders(charter, roster)
+    check_routes(charter)
+
+
+def check_routes(charter: Charter) -> None:
+    """Raise RosterError if a charter's threshold or one of its leaves is invalid. This needs no roster."""
     _check_main_route(charter)
     distinct("leaf", (leaf.name for leaf in charter.leaves))
     for leaf in charter.leaves:

@@ -1,18 +1,24 @@
 """What a dealer, a proposer or a small quorum must not gain from a change of nodes, and what owners must keep."""
 
+from functools import cache
+
 import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
 from msgspec.structs import replace
 from worlds.forging import Forger
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN, started
+from worlds.outside import Outsiderly
 
 from cluster.members.dealing_statements import WalletCopy
+from cluster.members.lies import copied_wallet
 from cluster.members.nodes import Exit
 from cluster.members.statements import Resharing, statement_id
 from cluster.messages.codec import encode
 from cluster.node.dealing import DealingHandler
 from cluster.node.owner_commands import MembersAnswered, NothingToAnswer
-from cluster.wallets.charter import LeafPlan
+from cluster.wallets.charter import LeafPlan, Outsider
 from cluster.wallets.origin import origin_of
 from taproot import FURTHER
 
@@ -95,3 +101,37 @@ def test_a_rival_that_keeps_threshold_1_is_not_dealt_from_a_higher_threshold():
     world.change_nodes(world.node_edits("node0", t=2), OPEN, "node0", "node1")
     [target] = first.after(b"1" * 32, replace(refresh, number=refresh.number + 9_999)).targets.values()
     assert target.t == 1 and world.shares("node0", world.wallet).current.proposal_for(target) is None
+
+
+@settings(max_examples=300, deadline=None, derandomize=True)
+@given(st.data())
+def test_no_charter_in_a_copy_makes_a_device_raise(data):
+    wallet, index = _wallet(), st.integers(0, 5)
+    leaf = st.builds(
+        LeafPlan,
+        st.sampled_from(["a", "b"]),
+        st.sampled_from(["pk", "multi", "musig", "frost"]),
+        st.lists(index, max_size=3).map(tuple),
+        index,
+        st.sampled_from([0, 10, 2**30]),
+    )
+    outsider = st.builds(
+        Outsider,
+        st.just("heir"),
+        st.sampled_from(["", "xpub", Outsiderly("heir").entry(cosigns=False).key]),
+        st.booleans(),
+    )
+    charter = replace(
+        wallet.charter,
+        network=data.draw(st.sampled_from(["regtest", "mainnet", "other"])),
+        spec=data.draw(st.sampled_from([wallet.charter.spec, "other"])),
+        outsiders=tuple(data.draw(st.lists(outsider, max_size=2))),
+        leaves=tuple(data.draw(st.lists(leaf, max_size=2))),
+    )
+    copy = WalletCopy(bytes(32), encode(charter), wallet.recovery_data, (), 0, 0, 0)
+    assert (copied_wallet(copy, origin_of(wallet)) is not None) == (charter == wallet.charter)
+
+
+@cache
+def _wallet():
+    return started().wallet
