@@ -60,7 +60,7 @@ class Cluster:
             )
         return able
 
-    def check_trusted(self, origins: Collection[Origin], code: str) -> None:
+    def check_trusted(self, origins: Collection[Origin]) -> None:
         """Raise UsageError if a node that would get new shares is suspended here, since none would be dealt."""
         targets = self.board.history.current.targets
         holders = {
@@ -71,7 +71,7 @@ class Cluster:
                 raise UsageError(
                     f"{member.name} is suspended here, and every holder must receive a new share; first run "
                     f"`assent member resume {member.name}`, or replace or remove it with --lost or --stolen",
-                    code=code,
+                    code="holder-suspended",
                 )
 
 
@@ -141,7 +141,7 @@ def refreshment(cluster: Cluster, wallet: str = "", t: int = 0, spares: Sequence
     ]
     if not origins:
         raise _no_wallet(cluster.board, wallet)
-    cluster.check_trusted(origins, "holder-suspended")
+    cluster.check_trusted(origins)
     others = Edits(spares=spare_keys(cluster.shown, spares))
     return node_edits(cluster.board, cluster.wall_ms, origins, t=t, others=others)
 

@@ -63,7 +63,7 @@ def node_addition(voter: Voter, names: Sequence[str], options: NodeOptions) -> O
             "with `assent start`, and pay the coins to it",
             code="node-not-addable",
         )
-    cluster.check_trusted(origins, "holder-suspended")
+    cluster.check_trusted(origins)
     source = _source(voter, board, options)
     choices = {name: source.choose(name, None, options.policy) for name in names}
     places = tuple(
