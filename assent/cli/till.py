@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from assent._device.members.vacancies import addition
 from assent.cli.call import Call
 from assent.cli.member.invitation import invite
+from assent.cli.member.newcomer_options import NewcomerOptions
 from assent.cli.member.voting import is_interactive
 from assent.events import Level
 from cluster.errors import ClusterError
@@ -25,7 +26,7 @@ def offer_till(call: Call, datadir: DataDir) -> None:
         here = replace(call, datadir=datadir.root, network=datadir.network)
         call.output.given = False  # without --json, a second result may follow the address
         try:
-            invite(here, lambda shown: addition("till", "viewer"), (), listen="", phone_link=None)
+            invite(here, lambda shown: addition("till", "viewer"), NewcomerOptions())
             return
         except ClusterError as error:  # the set-up itself has succeeded
             call.output.talk(f"the wallet is ready, but the till was not added: {error}", Level.WARNING)

@@ -2,37 +2,43 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any
+
 import click
 
 from assent.cli.call import Call, common, passphrase_options
 from cluster.errors import UsageError
 from cluster.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
 
+if TYPE_CHECKING:
+    from assent._client.moving.shape import Wishes
+    from assent._client.moving.sweep import SweepOptions
+
 __all__ = ["move"]
+
+_Decorator = Callable[[Callable[..., None]], Callable[..., None]]
+
+
+def _text(name: str, metavar: str | None, about: str, default: str = "") -> _Decorator:
+    return click.option(name, default=default, show_default=bool(default), metavar=metavar, help=about)
+
+
+def _names(name: str, metavar: str, about: str) -> _Decorator:
+    return click.option(name, multiple=True, metavar=metavar, help=f"{about} (repeatable).")
+
+
+def _flag(name: str, about: str) -> _Decorator:
+    return click.option(name, is_flag=True, help=about)
 
 
 @click.command(short_help="Move all coins to a successor wallet.")
 @common
 @passphrase_options
-@click.option(
-    "--wallet",
-    default="",
-    metavar="NAME",
-    help="Wallet to move (default: the one moved before, or the only one).",
-)
-@click.option(
-    "--exclude",
-    multiple=True,
-    metavar="NAME",
-    help="Give this node, co-signer or heir no key of the successor, as after its theft (repeatable).",
-)
-@click.option(
-    "--include",
-    multiple=True,
-    metavar="NODE",
-    help="Give this further node of the roster a key of the successor (repeatable).",
-)
-@click.option("--name", default="", help="Name of the successor (default: savings-2 for savings).")
+@_text("--wallet", "NAME", "Wallet to move (default: the one moved before, or the only one).")
+@_names("--exclude", "NAME", "Give this node, co-signer or heir no key of the successor, as after its theft")
+@_names("--include", "NODE", "Give this further node of the roster a key of the successor")
+@_text("--name", None, "Name of the successor (default: savings-2 for savings).")
 @click.option(
     "--scheme",
     type=click.Choice([FROST_SCHEME, MUSIG2_SCHEME]),
@@ -43,89 +49,35 @@ __all__ = ["move"]
     type=click.IntRange(1),
     help="Number of signers that the successor needs (default: as before).",
 )
-@click.option(
-    "--drop-leaf",
-    multiple=True,
-    metavar="NAME",
-    help="Leave this recovery script out of the successor (repeatable).",
+@_names("--drop-leaf", "NAME", "Leave this recovery script out of the successor")
+@_text("--to", "WALLET", "Use this finished wallet of the cluster, and make no new one.")
+@_flag("--start-over", "Give up the successor of an earlier run if it does not fit these options.")
+@_flag(
+    "--accept-policies", "Go on although a node has another policy for the successor, or does not report it."
 )
-@click.option(
-    "--to", default="", metavar="WALLET", help="Use this finished wallet of the cluster, and make no new one."
-)
-@click.option(
-    "--start-over",
-    is_flag=True,
-    help="Give up the successor of an earlier run if it does not fit these options.",
-)
-@click.option(
-    "--accept-policies",
-    is_flag=True,
-    help="Go on although a node has another policy for the successor, or does not report it.",
-)
-@click.option(
-    "--fee",
-    default="",
-    metavar="RATE",
-    help="Fee rate, such as 3sat/vB (default: estimated from recent blocks).",
-)
-@click.option(
+@_text("--fee", "RATE", "Fee rate, such as 3sat/vB (default: estimated from recent blocks).")
+@_text(
     "--up-to",
-    default="",
-    metavar="AMOUNT",
-    help="Move at most this much in one payment, such as 0.1btc (default: what the policies allow).",
+    "AMOUNT",
+    "Move at most this much in one payment, such as 0.1btc (default: what the policies allow).",
 )
-@click.option(
-    "--leaf", default="", metavar="NAME", help="Spend through this recovery script of the old wallet."
-)
-@click.option(
-    "--offline",
-    is_flag=True,
-    help="Keep each signing request open for 7 days, to leave time for an air-gapped signer.",
-)
-@click.option(
-    "--leave-rest", is_flag=True, help="Finish although dust or frozen coins stay in the old wallet."
-)
-@click.option(
+@_text("--leaf", "NAME", "Spend through this recovery script of the old wallet.")
+@_flag("--offline", "Keep each signing request open for 7 days, to leave time for an air-gapped signer.")
+@_flag("--leave-rest", "Finish although dust or frozen coins stay in the old wallet.")
+@_text(
     "--timeout",
-    default="1h",
-    show_default=True,
-    help="How long to wait for the owners to approve the successor and verify their backups.",
+    None,
+    "How long to wait for the owners to approve the successor and verify their backups.",
+    "1h",
 )
-@click.option(
-    "--expires",
-    default="24h",
-    show_default=True,
-    help="How long the successor's proposal stays open for the owners' approval.",
-)
-@click.option(
+@_text("--expires", None, "How long the successor's proposal stays open for the owners' approval.", "24h")
+@_text(
     "--wait",
-    default="10m",
-    show_default=True,
-    metavar="DURATION",
-    help="How long to wait for the payments to be approved and confirmed; 0s does not wait.",
+    "DURATION",
+    "How long to wait for the payments to be approved and confirmed; 0s does not wait.",
+    "10m",
 )
-def move(
-    call: Call,
-    *,
-    wallet: str,
-    exclude: tuple[str, ...],
-    include: tuple[str, ...],
-    name: str,
-    scheme: str | None,
-    threshold: int | None,
-    drop_leaf: tuple[str, ...],
-    to: str,
-    start_over: bool,
-    accept_policies: bool,
-    fee: str,
-    up_to: str,
-    leaf: str,
-    offline: bool,
-    leave_rest: bool,
-    timeout: str,
-    expires: str,
-    wait: str,
-) -> None:
+def move(call: Call, *, wallet: str, accept_policies: bool, leave_rest: bool, **given: Any) -> None:
     """Make a successor wallet with a new key, and move all coins into it. Run this on a client.
 
     Do this after a theft, because old seed phrases and an old backup give the old shares for ever. It is also how a
@@ -141,21 +93,44 @@ def move(
       assent wallet move --exclude phone
       assent wallet move --wallet savings --to vault
     """
-    from assent._client.fees import Fee
-    from assent._client.moving.shape import Wishes
-    from assent._client.moving.sweep import SweepOptions
-    from assent._client.values import duration_s, rate_kvb
-    from assent.cli.moving import part_limit, run_move
+    from assent._client.values import duration_s
+    from assent.cli.moving import run_move
 
-    if to and (name or scheme or threshold or include or drop_leaf):
+    wishes, options = _wishes(given), _sweep_options(given)
+    times = duration_s(given["timeout"], "--timeout"), duration_s(given["expires"], "--expires")
+    run_move(call, wallet, wishes, options, times, accept_policies=accept_policies, leave_rest=leave_rest)
+
+
+def _wishes(given: Mapping[str, Any]) -> Wishes:
+    from assent._client.moving.shape import Wishes
+
+    if given["to"] and any(given[name] for name in ("name", "scheme", "threshold", "include", "drop_leaf")):
         raise UsageError(
             "--to names an existing wallet, so give it without --name, --scheme, --threshold, --include or --drop-leaf",
             code="conflicting-options",
         )
-    wishes = Wishes(
-        to, name, scheme or "", threshold or 0, frozenset(exclude), include, frozenset(drop_leaf), start_over
+    return Wishes(
+        to=given["to"],
+        name=given["name"],
+        scheme=given["scheme"] or "",
+        threshold=given["threshold"] or 0,
+        exclude=frozenset(given["exclude"]),
+        include=given["include"],
+        drop_leaves=frozenset(given["drop_leaf"]),
+        start_over=given["start_over"],
     )
-    rate = Fee(rate_kvb(fee, "--fee") if fee else None)
-    options = SweepOptions(rate, part_limit(up_to), leaf, offline, duration_s(wait, "--wait", zero=True))
-    times = duration_s(timeout, "--timeout"), duration_s(expires, "--expires")
-    run_move(call, wallet, wishes, options, times, accept_policies=accept_policies, leave_rest=leave_rest)
+
+
+def _sweep_options(given: Mapping[str, Any]) -> SweepOptions:
+    from assent._client.fees import Fee
+    from assent._client.moving.sweep import SweepOptions
+    from assent._client.values import duration_s, rate_kvb
+    from assent.cli.moving import part_limit
+
+    return SweepOptions(
+        fee=Fee(rate_kvb(given["fee"], "--fee") if given["fee"] else None),
+        most_sats=part_limit(given["up_to"]),
+        leaf=given["leaf"],
+        offline=given["offline"],
+        wait_s=duration_s(given["wait"], "--wait", zero=True),
+    )

@@ -18,9 +18,11 @@ from assent._device.members.voters import check_changeable, signer_of
 from assent._device.retiring import is_renewing
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
-from assent.cli.member import inviting
+from assent.cli.member.add import add
+from assent.cli.member.connect import connect
 from assent.cli.member.old_words import forget_old_words
 from assent.cli.member.options import spare_option, threshold_option, unreviewed_option, yes_option
+from assent.cli.member.replace import replace
 from assent.cli.member.screens import change_text, members_text, show_review, warn_of_older_releases
 from assent.cli.member.theft import answer_theft
 from assent.cli.member.voting import (
@@ -51,9 +53,9 @@ def member() -> None:
     """Show and change the nodes, people, clients, viewers and coordinators, or suspend one."""
 
 
-member.add_command(inviting.add)
-member.add_command(inviting.replace)
-member.add_command(inviting.connect)
+member.add_command(add)
+member.add_command(replace)
+member.add_command(connect)
 member.add_command(forget_old_words)
 
 

@@ -12,6 +12,7 @@ from assent._device.members.reviewing import review
 from assent._device.members.voters import DELIVERY_S
 from assent.cli.call import Call
 from assent.cli.joining.codes import TerminalCodes
+from assent.cli.member.newcomer_options import NewcomerOptions
 from assent.cli.member.screens import show_review
 from assent.cli.member.voting import as_voter, is_interactive, report_outcome, with_offered_spares
 from assent.events import Level
@@ -86,23 +87,16 @@ class TerminalHost(TerminalCodes):
             self._call.output.talk(f"{seats[0].name} has answered; the codes come when {awaited} more have")
 
 
-def invite(
-    call: Call,
-    vacancy_of: Callable[[MembersShown], Vacancy],
-    spares: tuple[str, ...],
-    *,
-    listen: str,
-    phone_link: str | None,
-) -> None:
-    """Check and show a change, invite its newcomer, and propose it. `phone_link` is None unless a phone may join."""
+def invite(call: Call, vacancy_of: Callable[[MembersShown], Vacancy], options: NewcomerOptions) -> None:
+    """Check and show a change, invite its newcomer, and propose it."""
     datadir = call.locate()
     if read_config(datadir).role == "person":
         call.keep_passphrase(datadir).wipe()
-    open_voter = partial(as_voter, call, needs_coordinator=not listen)
+    open_voter = partial(as_voter, call, needs_coordinator=not options.listen)
     with open_voter() as voter:
         shown, board = voter.shown(), voter.board()
-        vacancy = dataclasses.replace(vacancy_of(shown), spares=spare_keys(shown, spares))
-        gateway = None if phone_link is None else _gateway(call, vacancy, phone_link)
+        vacancy = dataclasses.replace(vacancy_of(shown), spares=spare_keys(shown, options.spares))
+        gateway = _gateway(call, vacancy, options.phone_link) if options.is_phone else None
         edits = vacancy.trial_edits()
         voter.check(edits)
         reviewed = review(voter, edits)

@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import sys
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable
 from functools import partial
 
 from msgspec.structs import replace
@@ -14,15 +13,17 @@ from assent._client.boards import known_board
 from assent._device import renewal
 from assent._device.locating import SUCCESSOR
 from assent._device.members.inviting import Inviting, phone_gateway
-from assent._device.members.node_vacancies import Offer
+from assent._device.members.node_vacancies import NodeOptions, Offer
 from assent._device.members.reviewing import absent_nodes, review
 from assent._device.members.starting_policies import check_needs_no_clock, policy_lines
 from assent._device.members.voters import DELIVERY_S, Voter
 from assent._device.processes import in_background, stop_device
+from assent._device.profile_files import read_profile_files
 from assent._device.system_services.installing import is_installed
 from assent.cli.call import Call
 from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.member.invitation import TerminalHost, next_steps
+from assent.cli.member.newcomer_options import NewcomerOptions, refuse_given
 from assent.cli.member.screens import show_review
 from assent.cli.member.voting import (
     acknowledge,
@@ -47,7 +48,7 @@ from cluster.process.party import own_identity_beside
 from cluster.roster.roster import digest
 from cluster.storage.datadir import DataDir
 
-__all__ = ["InviteOptions", "invite_nodes", "renewal_note"]
+__all__ = ["invite_nodes", "node_options", "renewal_note"]
 
 _KEPT_KEYS = (
     "note: this device's client and coordinator keep their keys, which follow from the OLD seed phrase, so the new one "
@@ -55,19 +56,24 @@ _KEPT_KEYS = (
 )
 
 
-@dataclass(frozen=True, slots=True)
-class InviteOptions:
-    """How the newcomers are invited. `phone_link` is None unless they are phones."""
+def node_options(call: Call, options: NewcomerOptions) -> NodeOptions:
+    """Check the options for new nodes, and read their policy's file."""
+    is_air_gapped, policy = options.air_gapped, options.policy
+    if is_air_gapped:
+        refuse_given(
+            {"--listen": options.listen, "--phone": options.is_phone}, "does not go with --air-gapped"
+        )
+    texts = None if policy is None else read_profile_files(policy, None, call.locate().network)
+    has_client = not options.is_phone and not is_air_gapped
+    return NodeOptions(options.threshold, texts, options.listen, has_client, is_air_gapped)
 
-    spares: Sequence[str] = ()
-    listen: str = ""
-    phone_link: str | None = None
-    accept_unreviewed: bool = False
-    kdf_memory_mib: int | None = None
-    is_air_gapped: bool = False
 
-
-def invite_nodes(call: Call, offer_of: Callable[[Voter], Offer], options: InviteOptions) -> None:
+def invite_nodes(
+    call: Call,
+    offer_of: Callable[[Voter], Offer],
+    options: NewcomerOptions,
+    kdf_memory_mib: int | None = None,
+) -> None:
     """Check and show a change of nodes, invite its newcomers, and propose it."""
     datadir = call.locate()
     if read_config(datadir).role == "person":
@@ -75,17 +81,17 @@ def invite_nodes(call: Call, offer_of: Callable[[Voter], Offer], options: Invite
     open_voter = partial(as_voter, call, needs_coordinator=not options.listen)
     with open_voter() as voter:
         offer = offer_of(voter)
-        for choice in offer.choices.values() if options.is_air_gapped else ():
+        for choice in offer.choices.values() if options.air_gapped else ():
             check_needs_no_clock(choice.policies)
         shown, board = voter.shown(), voter.board()
-        gateway = None if options.phone_link is None else phone_gateway(datadir, options.phone_link)
+        gateway = phone_gateway(datadir, options.phone_link) if options.is_phone else None
         vacancy = dataclasses.replace(offer.vacancy, spares=spare_keys(shown, options.spares))
         edits = _reviewed(call, voter, offer, vacancy)
         is_accepted = acknowledge(call, board, edits, is_given=options.accept_unreviewed)
     vacancy = dataclasses.replace(vacancy, spares=edits.spares)
     call.output.interruption_advice = "`assent member list` shows whether the change was proposed"
     if vacancy.own is not None:
-        vacancy = _with_successor(call, datadir, vacancy, options)
+        vacancy = _with_successor(call, datadir, vacancy, kdf_memory_mib)
     if vacancy.places:
         inviting = Inviting(
             datadir,
@@ -95,7 +101,7 @@ def invite_nodes(call: Call, offer_of: Callable[[Voter], Offer], options: Invite
             open_voter,
             call.unlock,
             is_accepted,
-            options.is_air_gapped,
+            options.air_gapped,
         )
         plan = inviting.run(TerminalHost(call, gateway, is_several=len(vacancy.places) > 1, is_of_nodes=True))
         proposal_id, advice = plan.proposal_id, next_steps(plan.proposal.edits)
@@ -107,7 +113,7 @@ def invite_nodes(call: Call, offer_of: Callable[[Voter], Offer], options: Invite
         voter.wait(lambda shown: shown.delivered, DELIVERY_S)
         report_outcome(call, voter, proposal_id.hex(), "proposed")
     call.output.talk(advice)
-    for name in offer.choices if options.is_air_gapped else ():
+    for name in offer.choices if options.air_gapped else ():
         call.output.talk(
             f"once `assent member list` waits for {name} to receive, run: assent offline export --to {name}"
         )
@@ -149,7 +155,7 @@ def _reviewed(call: Call, voter: Voter, offer: Offer, vacancy: NodeVacancy) -> N
 
 
 def _with_successor(
-    call: Call, datadir: DataDir, vacancy: NodeVacancy, options: InviteOptions
+    call: Call, datadir: DataDir, vacancy: NodeVacancy, kdf_memory_mib: int | None
 ) -> NodeVacancy:
     assert vacancy.own is not None  # checked by the caller
     owner = TerminalOwner(call)
@@ -169,7 +175,7 @@ def _with_successor(
     if datadir.beside(SUCCESSOR).seed_file.exists():
         call.output.talk("the seed phrase that you wrote down at the last attempt is used again")
     keys = renewal.make_successor(
-        datadir, vacancy.own.seats, call.passphrase.kept[0], owner.record_seed_phrase, options.kdf_memory_mib
+        datadir, vacancy.own.seats, call.passphrase.kept[0], owner.record_seed_phrase, kdf_memory_mib
     )
     return dataclasses.replace(vacancy, own_keys=keys)
 

@@ -1,0 +1,92 @@
+"""Turns the arguments of `assent member replace` into the invitation of a node's or another member's successor."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from assent._client.boards import known_board
+from assent._device.members.devices import node_named
+from assent._device.members.node_changes import exit_of
+from assent._device.members.node_vacancies import Offer, node_replacement, renewed_node
+from assent._device.members.vacancies import replacement
+from assent._device.members.voters import Voter
+from assent.cli.call import Call
+from assent.cli.member.invitation import invite
+from assent.cli.member.new_nodes import invite_nodes, node_options
+from assent.cli.member.newcomer_options import NewcomerOptions, refuse_given
+from assent.cli.member.theft import answer_theft
+from assent.events import Level
+from cluster.admin.member_replies import MembersShown
+from cluster.joining.admission.inviter import Vacancy
+from cluster.members.board import Board
+from cluster.members.nodes import Exit
+
+__all__ = ["Replacement", "run_replacement"]
+
+
+@dataclass(frozen=True, slots=True)
+class Replacement:
+    """Who is replaced, and why. `successor` is the successor's name, or "" to keep the name."""
+
+    names: tuple[str, ...]
+    successor: str = ""
+    lost: bool = False
+    stolen: bool = False
+    new_words: bool = False
+    kdf_memory_mib: int | None = None
+
+
+def run_replacement(call: Call, wish: Replacement, options: NewcomerOptions) -> None:
+    """Invite the successors, and propose the exchange."""
+    board = known_board(call.locate())
+    if wish.new_words or any(node_named(board, name) for name in wish.names):
+        _replace_nodes(call, board, wish, options)
+    else:
+        _replace_member(call, wish, options)
+
+
+def _replace_nodes(call: Call, board: Board, wish: Replacement, options: NewcomerOptions) -> None:
+    datadir, way = call.locate(), _exit_of(wish, options)
+    renewed = renewed_node(datadir, board, wish.names) if wish.new_words and not options.air_gapped else None
+    others = [name for name in wish.names if renewed is None or name != renewed.name]
+    if not others:
+        given = {
+            "--lost": wish.lost,
+            "--stolen": wish.stolen,
+            "--policy": options.policy,
+            "--phone": options.is_phone,
+        }
+        refuse_given(given, "is for another node, and this one keeps its device and its policies")
+
+    def offer_of(voter: Voter) -> Offer:
+        if wish.stolen:  # first, since nothing may hold up the freeze
+            answer_theft(call, voter, others)
+        for_nodes, keeps = node_options(call, options), datadir.beside("client").seed_file.exists()
+        return node_replacement(
+            voter, others, way, for_nodes, successor=wish.successor, renewed=renewed, keeps_client=keeps
+        )
+
+    invite_nodes(call, offer_of, options, wish.kdf_memory_mib)
+
+
+def _exit_of(wish: Replacement, options: NewcomerOptions) -> Exit:
+    way = exit_of(lost=wish.lost, stolen=wish.stolen)
+    if wish.new_words and options.air_gapped:  # the old data directory still deals, and a new one joins
+        refuse_given(
+            {"--lost": wish.lost, "--stolen": wish.stolen}, "does not go with --new-words --air-gapped"
+        )
+        return Exit.RENEWED
+    return way
+
+
+def _replace_member(call: Call, wish: Replacement, options: NewcomerOptions) -> None:
+    options.check_not_for_nodes()
+
+    def vacancy_of(shown: MembersShown) -> Vacancy:
+        vacancy = replacement(shown, wish.names, wish.successor, options.listen)
+        if wish.stolen:
+            advice = f"run `assent member suspend {' '.join(wish.names)}` on every node now"
+            call.output.talk(f"warning: the thief can act until this change counts; {advice}", Level.WARNING)
+        return vacancy
+
+    invite(call, vacancy_of, options)
