@@ -16,6 +16,7 @@ from cluster.audit.sharings import fits
 from cluster.members.board import Board
 from cluster.members.epoch import Epoch
 from cluster.members.history import id_of
+from cluster.members.inherited import inherited_changes
 from cluster.members.statements import link_id
 from cluster.messages.codec import BadMessage, encode, header_of
 from cluster.messages.members import Link
@@ -25,6 +26,7 @@ from cluster.records.journal import SignedRecord, WalletRecord
 from cluster.records.members import (
     LinkRecord,
     LinkSigned,
+    NodeJoined,
     ProposalAnswered,
     ProposalSeen,
     Resumed,
@@ -40,6 +42,7 @@ class _Known:
     board: Board
     suspended: set[bytes] = field(default_factory=set)
     approved: set[bytes] = field(default_factory=set)
+    inherited: frozenset[bytes] = frozenset()
 
 
 def check_members(run: Run, result: Result) -> None:
@@ -74,6 +77,8 @@ def _apply(run: Run, entry: Entry, known: _Known) -> None:
             known.board.apply(WalletRecord(0, encode(wallet.charter), b""))
         case Suspended(member=member):
             known.suspended.add(member)
+        case NodeJoined():
+            known.inherited = inherited_changes(known.board.history, known.board.me, known.approved)
         case Resumed(member=member):
             known.suspended.discard(member)
         case ProposalAnswered(proposal_id=proposal_id, yes=True):
@@ -130,7 +135,8 @@ def _check_own_signatures(run: Run, chain: RecordLog, known: _Known, result: Res
     decisions = (signed for log in run.chains_of(chain.identity) for _, signed in log.of(LinkSigned))
     decided = set(map(_id_of_signed, decisions))
     for key, link in run.history.links.items():
-        if key in decided or chain.identity not in _nodes(link):
+        is_inherited = run.history.epochs[key].proposal_id in known.inherited
+        if key in decided or is_inherited or chain.identity not in _nodes(link):
             continue
         text = f"signed the link to epoch {link.number}, but its log has no record of its owner's approval"
         stored = known.board.history.links.get(key)

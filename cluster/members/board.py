@@ -273,7 +273,10 @@ class Board:
     def short_wallets(self, change: Change) -> dict[str, int]:
         """Return how many more nodes must sign a change before it applies to each wallet, by the wallet's name."""
         history, edits = self.history, change.body.edits
-        missing = {c.name: missing_signatures(history, change.id, edits, c) for c in self.charters.values()}
+        missing = {
+            first.name: missing_signatures(history, change.id, edits, first, self.removed_before.get(key, ()))
+            for key, first in self.charters.items()
+        }
         return {name: count for name, count in missing.items() if count}
 
     def _unfinished(self) -> Iterator[Change]:

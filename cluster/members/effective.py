@@ -12,7 +12,7 @@ from dataclasses import dataclass
 
 from cluster.members.epoch import with_members
 from cluster.members.history import History
-from cluster.members.nodes import Exit
+from cluster.members.nodes import Exit, Nodes
 from cluster.members.share_chain import ShareChain
 from cluster.members.statements import Edits, Member
 from cluster.roster.roster import ClientEntry, Entry, LaterRoster, NodeEntry, PersonEntry, Reachable, Roster
@@ -44,20 +44,25 @@ class _Signers:
 
     sharings: tuple[tuple[frozenset[bytes], int], ...]
     admitted: frozenset[bytes]
+    nodes: Nodes
 
     @classmethod
     def of(cls, history: History, first: Charter) -> _Signers:
         chain = chain_of(history, first)
         sharings = ((frozenset(member.identity for member in first.members), min(first.t, first.n)),)
         later = () if chain is None else (epoch.target for epoch in chain.current.line() if epoch.parent)
-        holders = cls((*((frozenset(target.holders), target.t) for target in later), *sharings), frozenset())
+        holders = cls(
+            (*((frozenset(target.holders), target.t) for target in later), *sharings),
+            frozenset(),
+            history.current.nodes,
+        )
         admitted = {node.identity for node in history.first.nodes}.union(
             *(keys for keys, _ in holders.sharings)
         )
         for epoch in history.current.line():
             if epoch.edits.nodes and not holders.missing_to_add(history.signers(epoch.proposal_id)):
                 admitted.update(new.entry.identity for new in epoch.edits.nodes)
-        return cls(holders.sharings, frozenset(admitted))
+        return cls(holders.sharings, frozenset(admitted), holders.nodes)
 
     def missing_to_add(self, signers: frozenset[bytes]) -> int:
         return min(max(0, t - len(signers & holders)) for holders, t in self.sharings)
@@ -66,18 +71,26 @@ class _Signers:
         missing, later = [], frozenset[bytes]()
         for holders, t in self.sharings:
             # An earlier, lower threshold gives no power to the nodes that came with a later one.
-            missing.append(max(0, t - len((signers & self.admitted) - (later - holders))))
+            counted = (signers & self.admitted) - (later - holders)
+            # A node and its successor are one seat, and the successor may have repeated its signature.
+            missing.append(max(0, t - len(set(map(self.nodes.last_in_seat, counted)))))
             later |= holders
         return min(missing)
 
 
-def missing_signatures(history: History, proposal_id: bytes, edits: Edits, first: Charter) -> int:
-    """Return how many more nodes must sign a change before all of it applies to the wallet of this first charter."""
+def missing_signatures(
+    history: History, proposal_id: bytes, edits: Edits, first: Charter, removed_before: Collection[bytes]
+) -> int:
+    """Return how many more nodes must sign a change before all of it applies to the wallet of this first charter.
+
+    The parties in `removed_before` had left when the wallet was made, so it waits for nothing about them.
+    """
     wallet, signers = _Signers.of(history, first), history.signers(proposal_id)
     has_new_node = any(new.entry.identity not in wallet.admitted | history.removed for new in edits.nodes)
-    if has_new_node or any(member.kind != "coordinator" for member in edits.added):
+    added = (member for member in edits.added if member.identity not in removed_before)
+    if has_new_node or any(member.kind != "coordinator" for member in added):
         return wallet.missing_to_add(signers)
-    return wallet.missing_to_remove(signers) if edits.removed else 0
+    return wallet.missing_to_remove(signers) if set(edits.removed).difference(removed_before) else 0
 
 
 def effective_roster(

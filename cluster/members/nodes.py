@@ -58,10 +58,13 @@ class Nodes:
 
     def heir_of(self, key: bytes) -> NodeEntry | None:
         """Return the present node in the seat that this key has or had, or None if the seat is vacant."""
-        seat: bytes | None = key
-        while seat is not None and seat in self.departed:
-            seat = self.departed[seat].successor
-        return None if seat is None else self.present.get(seat)
+        return self.present.get(self.last_in_seat(key))
+
+    def last_in_seat(self, key: bytes) -> bytes:
+        """Return the key of a node's last successor, present or not, or its own key if it has none."""
+        while key in self.departed and (successor := self.departed[key].successor):
+            key = successor
+        return key
 
     def after(self, proposal_id: bytes, edits: Edits) -> Nodes:
         """Return the nodes after a change. Raise RosterError, with the reason, if it cannot be made."""

@@ -17,6 +17,7 @@ from cluster.machine.step import Notice, Now
 from cluster.machine.turn import Turn
 from cluster.members.board import Board, Change
 from cluster.members.exchange import next_serial, publish
+from cluster.members.inherited import inherited_changes, links_to_sign
 from cluster.members.nodes import Exit
 from cluster.members.proposing import propose, withdraw
 from cluster.members.statements import ACKNOWLEDGEMENT, LINK, Answer, Edits, Endorsement, Vote, link_id
@@ -31,6 +32,7 @@ from cluster.records.members import (
     HoldersApproved,
     LinkRecord,
     LinkSigned,
+    NodeJoined,
     ProposalAnswered,
     ProposalSeen,
     Resumed,
@@ -94,6 +96,7 @@ class MemberHandler:
         self._answers: dict[bytes, ProposalAnswered] = {}
         self._signed: set[LinkSigned] = set()
         self._signed_ids: set[bytes] = set()
+        self._inherited: frozenset[bytes] = frozenset()
         self._refusals_shown: set[tuple[bytes, bytes]] = set()
 
     def apply(self, entry: Body) -> None:
@@ -108,6 +111,8 @@ class MemberHandler:
             case LinkSigned():
                 self._signed.add(replace(entry, at_ms=0))
                 self._signed_ids.add(entry.proposal_id)
+            case NodeJoined():
+                self._inherited = inherited_changes(self.board.history, self.board.me, self._answers)
             case Suspended():
                 self._drop_approvals(entry.member)
             case _:
@@ -267,6 +272,7 @@ class MemberHandler:
         """Vote, sign and acknowledge where that is due, and return the next deadline on the monotonic clock."""
         if self.board.is_empty:
             return None
+        self._sign_inherited(turn)
         waits_ms = [self._advance(change, turn) for change in list(self.board.open.values())]
         self.assemble(turn)
         self._acknowledge(turn)
@@ -277,6 +283,13 @@ class MemberHandler:
         # A link may drop the only coordinator, which must first get the signature for the other nodes.
         if self.is_offline or all(map(self.sync.has_left, self._signed_ids & self.board.open.keys())):
             self.sync.assemble(self._proofs, turn)
+
+    def _sign_inherited(self, turn: Turn) -> None:
+        """Sign inherited links. No `LinkSigned` is stored, because that would also let this node deal for them."""
+        history = self.board.history
+        for key in list(links_to_sign(self.board, self._inherited)):
+            link, own = history.links[key], history.signatures.sign(LINK, key, self._identity)
+            turn.store(LinkRecord(turn.now.wall_ms, replace(link, signatures=(*link.signatures, own))))
 
     def _begin(self, change: Change, turn: Turn) -> None:
         moment = self._judge.moment(turn.now)

@@ -93,6 +93,11 @@ class MemberWorld(PolicedWorld):
 
     def carry(self, source: str, target: str) -> None:
         """Store all of one machine's links and statements at another, as from a file, and start that one."""
+        self.copy_board(source, target)
+        self.restart(target)
+
+    def copy_board(self, source: str, target: str) -> None:
+        """Store all of one machine's links and statements on another's disk."""
         board, disk = self.board_on_disk(target), self.seats[target].disk
 
         def store(entry) -> None:
@@ -100,7 +105,6 @@ class MemberWorld(PolicedWorld):
             board.apply(entry)
 
         accept(board, everything(self.board_on_disk(source)), self.now.wall_ms, store)
-        self.restart(target)
 
     def admit_client(self, seat: str, member: Member, source: str = "node0") -> None:
         """Start a new client that knows the wallet, and give it the seat of the first for later requests."""

@@ -11,7 +11,7 @@ from cluster.members.nodes import Exit
 from cluster.members.share_chain import ShareChain
 from cluster.members.statements import NO_EDITS, Edits, NewNode, NodeEdits
 from cluster.records.journal import note, read
-from cluster.records.members import NodeJoined
+from cluster.records.members import NodeJoined, ProposalAnswered
 from cluster.roster.roster import NodeEntry
 from cluster.wallets.origin import origin_of
 from cluster.wallets.wallet import Wallet
@@ -74,8 +74,14 @@ class NodeWorld(MemberWorld):
     def admit_node(self, seat: str, policy: str, source: str = "coord") -> None:
         """Start a new node with the links that `source` has, and with this policy."""
         self.node_names = (*self.node_names, seat)
-        self.seats[seat].disk.append(note(NodeJoined(self.now.wall_ms)))
-        self.carry(source, seat)
+        self.copy_board(source, seat)
+        line = self.board_on_disk(seat).history.current.line()
+        own = (
+            e.proposal_id for e in line if any(new.entry.identity == self.key(seat) for new in e.edits.nodes)
+        )
+        approvals = (ProposalAnswered(self.now.wall_ms, key, True, False) for key in own)
+        self.seats[seat].disk += map(note, (*approvals, NodeJoined(self.now.wall_ms)))
+        self.restart(seat)
         self.adopt(seat, policy)
         self.settle(6_000)
 

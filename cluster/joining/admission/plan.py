@@ -19,7 +19,7 @@ from cluster.messages.members import MAX_LINKS, Link, Statement
 from cluster.messages.types import Bytes32
 from cluster.records.journal import RosterRecord, note
 from cluster.records.log import Body, Record
-from cluster.records.members import NodeJoined
+from cluster.records.members import NodeJoined, ProposalAnswered
 from cluster.roster.roster import Roster, RosterError, check_roster, digest
 from curve import tagged_hash
 
@@ -100,7 +100,7 @@ class Pending(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     ) -> tuple[Record, ...]:
         """Return the first records of the party `me` if these further links make it a member, and else ().
 
-        A node needs `adopt`. Its records include its policies, and use up its budgets.
+        A node needs `adopt`. Its records include its policies and its owner's approval, and use up its budgets.
         """
         board = Board(decode(self.plan.roster, Roster), me)
         entries: list[Body] = [RosterRecord(wall_ms, self.plan.roster)]
@@ -118,7 +118,8 @@ class Pending(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         if not isinstance(self.plan, NodePlan) or all(new.entry != node for new in edits.nodes):
             return ()
         policies = policy_records(self.plan.policies, adopt, board.roster.network, wall_ms)
-        return (*map(note, entries), note(NodeJoined(wall_ms)), *policies)
+        approval = ProposalAnswered(wall_ms, self.plan.proposal_id, yes=True, is_after_delay=False)
+        return (*map(note, (*entries, approval, NodeJoined(wall_ms))), *policies)
 
 
 class NodePending(Pending, frozen=True):
