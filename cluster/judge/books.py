@@ -18,8 +18,10 @@ from cluster.records.journal import SignedRecord, read
 from cluster.records.log import Body
 from cluster.records.past import RecordLog, coin_mark, payee_mark
 from cluster.records.sources import UnrequestedSpend
+from cluster.roster.roster import Holders
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
+from policy.judging.facts import EarlierThreshold
 from taproot import OutPoint
 
 INTENT_MS = 31 * 86_400_000
@@ -49,6 +51,7 @@ class Books:
         self._cached: dict[bytes, _CachedBook] = {}
         self._retains: dict[bytes, Retains] = {}
         self._moves: list[SpendsMoved] = []
+        self._last_before: dict[bytes, dict[bytes, Booking]] = {}
 
     def add(self, record: SignedRecord, wallet_id: bytes) -> None:
         """Charge a signed spend to the wallet's budgets, once only, however many requests there are for it."""
@@ -69,12 +72,30 @@ class Books:
         """Correct the dates of spends signed while the system time was untrusted, now that it is confirmed."""
         self._moves.append(moved)
         self._cached.clear()
-        for bookings in (*self._bookings.values(), *self._unrequested.values()):
+        for bookings in (*self._bookings.values(), *self._unrequested.values(), *self._last_before.values()):
             bookings.update({spend_id: _moved(booking, moved) for spend_id, booking in bookings.items()})
         # Archived bookings move too, and may now lie after the time from which all bookings are in memory.
         for wallet_id, since_ms in self._since_ms.items():
             if moved.by_ms and moved.since_ms <= since_ms <= moved.until_ms:
                 self._since_ms[wallet_id] = since_ms + moved.by_ms
+
+    def note_resharing(self, wallet_id: bytes, link: bytes) -> None:
+        """Remember a wallet's newest spend when the encoded share link `link` is first stored."""
+        if link not in self._last_before:
+            spends = (
+                *self._bookings.get(wallet_id, {}).values(),
+                *self._unrequested.get(wallet_id, {}).values(),
+            )
+            newest = max(spends, key=lambda booking: booking.at_ms, default=None)
+            self._last_before[link] = {} if newest is None else {newest.spend_id: newest}
+
+    def earlier_thresholds(self, holders: Holders | None, ahead_ms: int) -> tuple[EarlierThreshold, ...]:
+        """Return the thresholds that a wallet had before it got these holders, if a spend was booked by then."""
+        return tuple(
+            EarlierThreshold(t, n, last.at_ms - ahead_ms)
+            for t, n, link in (() if holders is None else holders.earlier)
+            for last in self._last_before.get(link, {}).values()
+        )
 
     def _booking(self, record: Body) -> Booking:
         """Return the ledger entry for a record's spend, with its time shifted by any later clock corrections."""

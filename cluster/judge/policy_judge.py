@@ -33,7 +33,7 @@ from cluster.records.clocks import (
 )
 from cluster.records.journal import GrantRecord, GrantRevoked, PolicyRecord, SignedRecord
 from cluster.records.log import Body
-from cluster.records.members import NodeJoined
+from cluster.records.members import LinkRecord, NodeJoined
 from cluster.records.past import RecordLog
 from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import UnrequestedSpend
@@ -110,6 +110,10 @@ class PolicyJudge:
                 self._books.add_unheard(entry, wallet_id)
             case SpendsMoved():
                 self._books.move(entry)
+            case LinkRecord(link=link):
+                for holders in self._roster.shares:
+                    if holders.key_id == link.proposal.author:
+                        self._books.note_resharing(holders.wallet_id, link.proposal.body)
             case GrantRecord() | GrantRevoked():
                 self.grants.apply(entry, wallet_id)
             case SnapshotRecord():
@@ -402,6 +406,7 @@ class PolicyJudge:
             roles=tuple(self._role(member.identity) for member in charter.members),
             me=self._role(self._me),
             leaves=tuple((name, route.approvals) for name, route in wallet.routes.items() if name),
+            earlier=self._books.earlier_thresholds(wallet.holders, self._ahead_ms),
         )
 
     def _route_facts(self, wallet: Wallet, route: Route) -> WayFacts:

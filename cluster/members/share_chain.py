@@ -56,16 +56,20 @@ class ShareEpoch:
     @cached_property
     def holders(self) -> Holders:
         """The epoch as wallets use it."""
-        target, count = self.target, sum(1 for _ in self.line())
+        target = self.target
+        earlier = tuple(
+            (e.parent.target.t, len(e.parent.target.nodes), e.link) for e in self.line() if e.parent
+        )
         return Holders(
             self.id,
             target.origin.wallet_id,
             target.key_id,
-            count,
+            len(earlier) + 1,
             target.t,
             target.nodes,
             self.public.key,
             self.link,
+            earlier,
         )
 
     def line(self) -> Iterator[ShareEpoch]:

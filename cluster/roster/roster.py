@@ -90,7 +90,8 @@ class Holders:
     """The nodes that hold a wallet's key after resharing, in the order of their shares, and their threshold.
 
     `id` identifies the share epoch, and `number` counts the sharings from 1. `link` is the encoded resharing link,
-    from which a holder derives its share.
+    from which a holder derives its share. `earlier` has the t and n of each earlier sharing, with the link that
+    ended it.
     """
 
     id: bytes
@@ -101,6 +102,7 @@ class Holders:
     nodes: tuple[NodeEntry, ...]
     key: ThresholdKey = field(compare=False, repr=False)
     link: bytes = field(compare=False, repr=False)
+    earlier: tuple[tuple[int, int, bytes], ...] = field(default=(), compare=False, repr=False)
 
 
 class CoordinatorEntry(Reachable, frozen=True):

@@ -13,7 +13,7 @@ from policy.budget.book import Book
 from policy.budget.bookings import WALLET, Booking, Scope, Usage
 from policy.budget.clock import ClockReading
 from policy.judging.facts import WalletFacts
-from policy.judging.velocity import evil_nodes, fewest_signers, node_part
+from policy.judging.velocity import as_counted, evil_nodes, fewest_signers, node_part
 from policy.profile.profile import Profile
 from policy.profile.windows import Calendar, Lifetime, Per, Rolling, Velocity
 from policy.profile.wording import remaining, sats
@@ -194,7 +194,7 @@ def stand(
         measure,
         whose,
         limit,
-        node_part(limit, profile, wallet),
+        node_part(limit, profile, as_counted(profile, wallet, start_ms)),
         used,
         exhausted,
         more_ms,

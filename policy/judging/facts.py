@@ -16,6 +16,14 @@ from policy.judging.intents import Intent
 from taproot import Locks, Network, OutPoint, Spend
 
 
+class EarlierThreshold(Struct, frozen=True):
+    """The t and n that a wallet had before a resharing, and the time of the last spend booked before that."""
+
+    t: int
+    n: int
+    last_ms: int
+
+
 class WalletFacts(Struct, frozen=True):
     """The wallet according to this node's records.
 
@@ -23,7 +31,7 @@ class WalletFacts(Struct, frozen=True):
     1, and `gap_limit` is how far beyond it a watching wallet scans. `roles` are the roles of all n members and
     `me` is this node's. `t` is the threshold of the ordinary spending path. `way` is this spend's path; None
     means the ordinary path of a plain t-of-n wallet. `leaves` has the minimum number of signing nodes for each
-    recovery leaf.
+    recovery leaf. `earlier` has the wallet's earlier thresholds under which this node signed.
     """
 
     known: bool
@@ -37,6 +45,7 @@ class WalletFacts(Struct, frozen=True):
     me: str = ""
     way: WayFacts | None = None
     leaves: tuple[tuple[str, int], ...] = ()
+    earlier: tuple[EarlierThreshold, ...] = ()
 
     @property
     def approvals(self) -> int:

@@ -15,7 +15,7 @@ from policy.budget.bookings import EVER_MS, Scope, Usage
 from policy.judging import tags
 from policy.judging.facts import Facts, WalletFacts
 from policy.judging.grants import Grant
-from policy.judging.velocity import node_part
+from policy.judging.velocity import as_counted, node_part
 from policy.profile.profile import Profile
 from policy.profile.setting import FEE_MAX, FEE_MAX_RATE
 from policy.profile.wording import sats
@@ -70,6 +70,7 @@ def share_of(grant: Grant, profile: Profile, wallet: WalletFacts) -> Share:
     """Return this node's allowance under a pre-approval. It is a fraction, unless one named node must always sign."""
     if grant.must_sign:
         return Share(grant.sum_sats, grant.payments, whole=True)
+    wallet = as_counted(profile, wallet, grant.made_at_ms)
     parts = node_part(grant.sum_sats, profile, wallet), node_part(grant.payments, profile, wallet)
     return Share(*parts, whole=parts == (grant.sum_sats, grant.payments))
 

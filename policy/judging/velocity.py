@@ -6,6 +6,7 @@ from collections.abc import Callable, Iterator
 from itertools import islice
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from policy.budget.book import Book
 from policy.budget.bookings import WALLET, Booking, Scope, Usage
@@ -18,6 +19,8 @@ from policy.profile.windows import Calendar, Lifetime, Per, Rolling, Velocity
 from policy.profile.wording import place, remaining, sats, shown
 
 _BLOCK_AT_MOST_MS, _BLOCKS_AT_MOST_MS = 20 * 60_000, 2 * 3_600_000
+_LARGE = 1 << 32
+"""A limit for which unequal fractions give unequal parts."""
 
 
 def fewest_signers(profile: Profile, wallet: WalletFacts) -> int:
@@ -44,6 +47,15 @@ def node_part(limit: int, profile: Profile, wallet: WalletFacts) -> int:
     if not 1 <= t <= wallet.n:
         raise ValueError("a wallet needs 1 <= t <= n")
     return limit * (t - f) // (wallet.n - f)
+
+
+def as_counted(profile: Profile, wallet: WalletFacts, start_ms: int) -> WalletFacts:
+    """Return the wallet with the t and n that give this node its part of a budget which began at `start_ms`.
+
+    A larger part would refill the budget, so it applies only once the spends from before the resharing have left it.
+    """
+    earlier = [replace(wallet, t=old.t, n=old.n) for old in wallet.earlier if old.last_ms >= start_ms]
+    return min((wallet, *earlier), key=lambda each: node_part(_LARGE, profile, each)) if earlier else wallet
 
 
 # The quantities that a window can limit.
@@ -122,14 +134,16 @@ def _findings(measure: _Measure, rule: Velocity, profile: Profile, facts: Facts)
     if facts.book.is_exhausted(check.start_ms):
         yield Finding(rule.line, check.used_up())
         return
-    part = node_part(limit, profile, facts.wallet)
+    wallet = as_counted(profile, facts.wallet, check.start_ms)
+    part = node_part(limit, profile, wallet)
     for scope, whose in _scopes(rule, facts):
         excess = check.over(scope, whose, part)
         if excess is not None:
-            t, f = fewest_signers(profile, facts.wallet), evil_nodes(profile, facts.wallet)
+            t, f = fewest_signers(profile, wallet), evil_nodes(profile, wallet)
+            when = "" if wallet is facts.wallet else " before the resharing"
             share = (
                 f"this node's part is {measure.show(part)} of the wallet's {measure.show(limit)} per {rule.window} "
-                f"({t}-of-{facts.wallet.n}, {f} assumed evil)"
+                f"({t}-of-{wallet.n}{when}, {f} assumed evil)"
             )
             yield Finding(rule.line, f"{excess[0]}; {share}{excess[1]}")
 

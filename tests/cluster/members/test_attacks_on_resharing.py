@@ -212,6 +212,25 @@ def test_a_change_of_nodes_refills_no_budget():
     assert world.signers(world.wallet, "node0") == {"new", "node2"}
 
 
+@pytest.mark.parametrize("change", [{"t": 3}, {"node1": Exit.LOST}], ids=["3-of-3", "2-of-2"])
+def test_a_larger_part_refills_no_budget_and_applies_to_the_next_window(change):
+    policy = OPEN.replace("velocity: unlimited", "velocity: [{window: 60d, count: 2}]")
+    world = started(policy=policy)
+    assert world.signers(world.wallet, "node1") == {"node0", "node2"}
+    world.change_nodes(world.node_edits("node0", **change), policy, "node0", "node2", wait_ms=49 * HOUR_MS)
+    assert world.is_final("node0", world.wallet)
+    for seat in ("node0", "node2"):
+        world.snapshot(seat)
+        world.restart(seat)
+    wallet = world.current(world.wallet)
+    view = world.request(wallet, payment(wallet, script=STRANGER, label="after"))
+    world.settle(20_000)
+    judged = [read(record) for record in world.seats["node0"].disk if record.kind == "judged"]
+    assert "policy-velocity" in str([r.codes for r in judged if r.request_id == view.subject.request_id])
+    world.wait(61 * DAY_MS)
+    assert world.signers(world.wallet) and world.signers(world.wallet)
+
+
 # Liars.
 
 
