@@ -33,6 +33,7 @@ from policy.profile.wording import duration, remaining
 REPEAT_MS = 15_000
 """How often a freeze is resent while a node's receipt is missing."""
 
+_HOUR_MS = 3_600_000
 _RELAYED_KINDS = frozenset({Kind.FREEZE, Kind.FREEZE_RECEIPT})
 
 
@@ -186,7 +187,7 @@ class FreezeHandler:
             if issued.said_ms is not None and turn.now.monotonic_ms - issued.said_ms < REPEAT_MS:
                 continue
             issued.said_ms = turn.now.monotonic_ms
-            freeze = FreezeRequest(issued.freeze_id, issued.wanted_ms)
+            freeze = FreezeRequest(issued.freeze_id, self._rest_ms(issued, turn))
             for coordinator in turn.coordinators:
                 turn.send(
                     Kind.FREEZE, coordinator, freeze, wallet_id=issued.wallet_id, life_ms=FREEZE_LIFE_MS
@@ -200,6 +201,11 @@ class FreezeHandler:
             if issued.said_ms is not None and self._needs_resend(issued, turn)
         ]
         return min(wakes, default=None)
+
+    def _rest_ms(self, issued: Issued, turn: Turn) -> int:
+        """Return the freeze's length less its age in whole hours, so that it ends everywhere at about one time."""
+        age_ms = max(0, self._judge.budget_time(turn.now) - issued.policy_ms)
+        return issued.wanted_ms - age_ms // _HOUR_MS * _HOUR_MS
 
     def _needs_resend(self, issued: Issued, turn: Turn) -> bool:
         is_over = self._judge.budget_time(turn.now) >= issued.policy_ms + issued.wanted_ms

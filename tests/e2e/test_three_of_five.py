@@ -132,6 +132,7 @@ def test_a_2_of_3_becomes_a_3_of_5_and_both_newcomers_sign_for_the_same_address(
     assert theft.end() == 0, theft.screen
     assert (
         "FROZEN at home, office" in theft.screen
+        and "wait about 3 days" in theft.screen
         and f"assent rescue --wallet savings --to {RESCUE}" in theft.screen
     )
     assert "remove shop-client" in theft.screen and owners.types("wallets", "home")["wallets"][0]["frozen"]

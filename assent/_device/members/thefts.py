@@ -26,6 +26,7 @@ class Secured(Struct, frozen=True):
     """A wallet with a stolen share, and the other nodes at which it is frozen and is not known to be.
 
     `rescue_to` is the rescue address in this node's policy, "" if there is none, or None if that is not known here.
+    `left_ms` is how long the longest freeze at another node lasts.
     """
 
     name: str
@@ -33,6 +34,7 @@ class Secured(Struct, frozen=True):
     not_frozen: tuple[str, ...]
     rescue_to: str | None
     trouble: str = ""
+    left_ms: int = 0
 
 
 def secure_wallets(voter: Voter, names: Sequence[str]) -> tuple[Secured, ...]:
@@ -50,12 +52,14 @@ def secure_wallets(voter: Voter, names: Sequence[str]) -> tuple[Secured, ...]:
 
 
 def _secure(voter: Voter, wallet: str, others: Sequence[str]) -> Secured:
-    frozen, trouble = set(), ""
+    frozen, trouble, left_ms = set(), "", 0
     try:
         if isinstance(voter, NodeVoter):
             voter.node.freeze(wallet)  # this holds even if the freeze everywhere is used up
             frozen.add(voter.shown().me)
-        frozen.update(name for name, receipt in _ask_all(voter, wallet).items() if receipt.left_ms)
+        receipts = _ask_all(voter, wallet)
+        frozen.update(name for name, receipt in receipts.items() if receipt.left_ms)
+        left_ms = max((receipt.left_ms for receipt in receipts.values()), default=0)
     except ClusterError as error:
         trouble = str(error)
     return Secured(
@@ -64,6 +68,7 @@ def _secure(voter: Voter, wallet: str, others: Sequence[str]) -> Secured:
         tuple(name for name in others if name not in frozen),
         _rescue_address(voter.node, wallet) if isinstance(voter, NodeVoter) else None,
         trouble,
+        left_ms,
     )
 
 

@@ -11,6 +11,7 @@ from assent.cli.call import Call
 from assent.events import Level
 from cluster.admin.member_checks import member_named
 from cluster.errors import UsageError, one_line
+from policy.profile.wording import remaining
 
 __all__ = ["answer_theft"]
 
@@ -38,7 +39,8 @@ def _frozen(wallet: Secured) -> str:
 
 
 def _way_out(wallet: Secured) -> str:
-    move = f"once the freeze has ended (`assent thaw`), run `assent wallet move --wallet {wallet.name}` on a client"
+    wait = f"wait {remaining(wallet.left_ms)} for the other nodes' freeze to end, " if wallet.left_ms else ""
+    move = f"{wait}run `assent thaw` here, and then `assent wallet move --wallet {wallet.name}` on a client"
     if wallet.rescue_to == "":
         return f"  the stolen share stays valid, and this node's policy has no rescue address; {move}"
     return (

@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 from worlds.crossing import DELAY_MS, CrossingWorld
 from worlds.evil import resigned
-from worlds.members import DAY_MS
-from worlds.nodes import OPEN
+from worlds.members import DAY_MS, HOUR_MS
+from worlds.nodes import OPEN, started
 from worlds.outside import Outsiderly
 from worlds.spends import STRANGER, payment
 from worlds.twins import unlike
@@ -173,6 +173,19 @@ def test_a_newcomer_obeys_a_freeze_that_began_before_it_had_the_wallet(start):
     world.change(world.node_edits("node0", world.new_node("new1", replaces="node1"), node1=Exit.STOLEN))
     world.settle(20_000)
     assert world.node("new1")._judge.frozen(world.wallet.wallet_id)
+
+
+def test_a_successor_does_not_prolong_the_freeze_after_a_theft():
+    world = started()
+    world.stop("node1")
+    world.answer("node0", Freeze(world.wallet.wallet_id, 72 * HOUR_MS))
+    world.settle()
+    edits = world.node_edits("node0", world.new_node("new1", replaces="node1"), node1=Exit.STOLEN)
+    world.change_nodes(edits, OPEN, "node0", "node2", wait_ms=49 * HOUR_MS)
+    world.wait(21 * HOUR_MS)
+    assert world.node("new1")._judge.frozen(world.wallet.wallet_id)
+    world.wait(3 * HOUR_MS)
+    assert not any(world.node(seat)._judge.frozen(world.wallet.wallet_id) for seat in ("new1", "node2"))
 
 
 def test_a_successor_consents_to_a_policy_change_in_its_predecessors_role(start):
