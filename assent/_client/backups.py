@@ -53,6 +53,7 @@ __all__ = [
     "export_backup",
     "read_backup_file",
     "report_epoch",
+    "report_shares",
     "verify_copy",
 ]
 
@@ -105,10 +106,11 @@ class CopyHasOldShares(Event, frozen=True):
 
 
 class BackupShares(Event, frozen=True):
-    """The shares that a backup restores, after a change of nodes."""
+    """The shares that a backup restores, after a change of nodes. `is_outdated` if later ones have been dealt."""
 
     wallet: str
     shares: Sharing
+    is_outdated: bool = False
 
     def describe(self) -> str:
         """Return the share epoch with its holders, and the limit of replacing nodes."""
@@ -118,8 +120,21 @@ class BackupShares(Event, frozen=True):
         )
         return (
             f"This backup of wallet {self.wallet} has share epoch {shares.epoch}: {shares.threshold} of "
-            f"{', '.join(shares.holders)} ({state}).\n{LIMIT}"
+            f"{', '.join(shares.holders)} ({'outdated' if self.is_outdated else state}).\n{LIMIT}"
         )
+
+
+def report_shares(
+    wallet: str, copied: Sharing | None, progress: Progress, current: Sharing | None = None
+) -> None:
+    """Report the shares in a backup, unless no change of nodes concerns its wallet. `current` has this device's."""
+    if copied is None:
+        return
+    current = current or copied
+    if copied.epoch == current.epoch:
+        copied = replace(copied, final=copied.final and current.final)
+    if max(copied.epoch, current.epoch) > 1 or not copied.final:
+        progress(BackupShares(wallet, copied, copied.epoch < current.epoch))
 
 
 @dataclass(frozen=True, slots=True)
@@ -253,8 +268,7 @@ def report_epoch(path: Path, copy: Backup, own: History, progress: Progress) -> 
     """Report which shares a copy restores, and warn if it lacks one of this device's links."""
     copied, first = history_of(copy), copy.read_charter()
     shares, current = sharing_in(copied, first), sharing_in(own, first)
-    if copy.sharing or current.epoch > 1:
-        progress(BackupShares(first.name, shares))
+    report_shares(first.name, shares, progress, current)
     if shares.epoch < current.epoch:
         progress(CopyHasOldShares(str(path), shares.epoch, current.epoch))
     elif any(not is_share_link(link) and id_of(link) not in copied.links for link in copied_links(own)):

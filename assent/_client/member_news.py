@@ -50,7 +50,7 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
             )
     yield from _resharing_news(shown)
     if shown.suspended:
-        text = f"suspended at this node: {', '.join(shown.suspended)}"
+        text = f"suspended at this node: {', '.join(shown.suspended_names)}"
         yield News("member-suspended", text, "`assent member resume` ends that")
     if shown.unacknowledged:
         text = (

@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 from msgspec.structs import asdict
 
-from assent._client.backups import BackupShares, export_backup, verify_copy
+from assent._client.backups import export_backup, report_shares, verify_copy
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
 from assent.events import Level
@@ -58,8 +58,7 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
     call.output.talk(
         f"wallet {exported.name}: store a copy off this device, then verify it with `assent backup check FILE`"
     )
-    if copy.sharing:
-        call.output.report(BackupShares(exported.name, copy.sharing))
+    report_shares(exported.name, copy.sharing, call.output.report)
     if copy.sharing and parts:
         call.output.talk(
             "Keep the ASSENT1/LINKS codes too: without them, the others restore only the first shares."

@@ -14,6 +14,7 @@ from assent.cli.owner import confirm, owner_signer
 from assent.cli.people import as_person
 from assent.events import Level
 from assent.node import Node
+from cluster.admin.facts import no_wallet, several_wallets
 from cluster.admin.replies import FreezeState, Receipt
 from cluster.errors import UsageError
 from cluster.process.config import read_config
@@ -88,9 +89,18 @@ def thaw(call: Call, *, wallet: str, yes: bool) -> None:
     Examples:
       assent thaw
     """
-    confirm(call, "Allow spending from this wallet again?", "not thawed", skip=yes)
     node = Node(call.locate())
-    _print_result(call.output, node.thaw(wallet, owner_signer(call, node)), "thawed")
+    name = _wallet_at(node, wallet)
+    confirm(call, f"Allow spending from wallet {name} again?", "not thawed", skip=yes)
+    _print_result(call.output, node.thaw(name, owner_signer(call, node)), "thawed")
+
+
+def _wallet_at(node: Node, name: str) -> str:
+    """Return the name of the wallet that `--wallet` means, or raise the error that the node would."""
+    names = [wallet.name for wallet in node.wallets() if name in {"", wallet.name}]
+    if len(names) != 1:
+        raise several_wallets(names) if names else no_wallet(name)
+    return names[0]
 
 
 def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:

@@ -76,9 +76,10 @@ def end(call: Call, *, peer: str, yes: bool) -> None:
     If another node's data was replaced, this node refuses to sign with it. Name that node with --peer to trust
     it again.
     """
+    node = Node(call.locate())
+    node.status()  # a node that does not run is reported before the question
     call.output.talk(_PEER_WARNING if peer else _OWN_WARNING, Level.WARNING)
     confirm(call, "End the quarantine?", "the quarantine was not ended", skip=yes)
-    node = Node(call.locate())
     reply = node.end_quarantine(owner_signer(call, node), peer=peer)
     text = f"ended for {peer}" if peer else f"ended: the records go on as lineage {reply.lineage}"
     call.output.give({"peer": peer, "ended": True, "lineage": reply.lineage}, text)

@@ -215,7 +215,7 @@ def _store_state(store: StoreShown) -> str:
 def _drill_lines(passed_ms: int | None) -> list[str]:
     if not is_drill_due(passed_ms, now().wall_ms):
         return []
-    last = "no share was ever shown to sign"
+    last = "the present shares have not been tested yet"
     if passed_ms is not None:
         last = f"the last one was on {datetime.fromtimestamp(passed_ms / 1000, UTC):%Y-%m-%d}"
-    return [f"    a drill is due: {last} (assent drill at a client)"]
+    return [f"    a drill is due: {last}; run `assent drill` on a client, which moves no coins"]

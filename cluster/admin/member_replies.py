@@ -46,6 +46,8 @@ class MemberDelay(Struct, frozen=True):
 class MemberChange(Struct, frozen=True):
     """An open change of members. Parties are given by name.
 
+    In `approved`, `refused` and `no_receipt`, one whose name passes to its successor is `NAME (old)`.
+
     Attributes:
         lines: one sentence for each edit.
         signed: the nodes whose delay has passed and that have signed.
@@ -113,6 +115,12 @@ class MembersShown(Struct, frozen=True):
     delivered: bool
     resharings: tuple[ResharingShown, ...] = ()
     limit: str = ""
+
+    @property
+    def suspended_names(self) -> tuple[str, ...]:
+        """`suspended` for a screen: a party whose name has passed to one that is not suspended is `NAME (old)`."""
+        free = {member.name for member in self.members if not member.suspended}
+        return tuple(f"{name} (old)" if name in free else name for name in self.suspended or ())
 
 
 class MembersProposal(Struct, frozen=True):

@@ -91,6 +91,16 @@ def _names(board: Board, keys: Iterable[bytes]) -> tuple[str, ...]:
     return tuple(sorted(map(board.roster.name_of, keys)))
 
 
+def _names_in(change: Change, board: Board, keys: Iterable[bytes]) -> tuple[str, ...]:
+    """Like `_names`, but mark as old a party whose name has passed to a successor, or does so by this change."""
+    edits, roster = change.body.edits, board.roster
+    nodes = (*board.history.current.nodes.present.values(), *(new.entry for new in edits.nodes))
+    members = (*board.history.current.members.values(), *edits.added)
+    owners = {node.name: node.identity for node in nodes} | {m.name: m.identity for m in members}
+    named = ((roster.name_of(key), key) for key in keys)
+    return tuple(sorted(name if owners.get(name, key) == key else f"{name} (old)" for name, key in named))
+
+
 def _quorum(board: Board) -> int:
     first = board.history.current.roster
     return min((quorum_of(charter, first) for charter in board.current_charters()), default=majority(first))
@@ -148,10 +158,12 @@ def _change(change: Change, board: Board, node: AtNode | None) -> MemberChange:
         removes=_names(board, edits.removed),
         resumes=_names(board, edits.resumed),
         spares=_names(board, edits.spares),
-        approved=_names(board, approved),
-        refused=_names(board, (author for author, said in answers.items() if said is Answer.NO)),
+        approved=_names_in(change, board, approved),
+        refused=_names_in(change, board, (author for author, said in answers.items() if said is Answer.NO)),
         signed=_names(board, filter(board.roster.node, signed)),
-        no_receipt=_names(board, {n.identity for n in board.roster.nodes} - answers.keys() - signed),
+        no_receipt=_names_in(
+            change, board, {n.identity for n in board.roster.nodes} - answers.keys() - signed
+        ),
         in_force=board.linked(change.id) is not None,
         waits_for=tuple(_waits(change, board, approved, signed, standing, asks_again)),
         answer=_ANSWERS[answer],
@@ -200,9 +212,10 @@ def _waits(
             yield "the new shares to be dealt and received"
     else:
         if lacking > 0:
-            yield f"the approval of {lacking} more of these nodes' owners: {', '.join(_names(board, silent))}"
+            owners = ", ".join(_names_in(change, board, silent))
+            yield f"the approval of {lacking} more of these nodes' owners: {owners}"
         if unsigned:
-            yield f"the end of the delay at {', '.join(_names(board, unsigned))}"
+            yield f"the end of the delay at {', '.join(_names_in(change, board, unsigned))}"
     if standing is not None and standing.wait_ms and not standing.is_signed:
         yield f"{remaining(standing.wait_ms)} of this node's delay of {duration(standing.delay.ms)}"
     if asks_again:

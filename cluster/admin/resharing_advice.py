@@ -110,10 +110,22 @@ def for_acknowledgements(names: Sequence[str]) -> Iterator[str]:
 
 def when_done(wallet: str, target: Target) -> Iterator[str]:
     """Yield what the owners do once an epoch is final."""
-    yield (
+    yield for_new_backup(wallet)
+    if target.gone(Exit.STOLEN):
+        yield for_stolen_share(wallet)
+
+
+def for_new_backup(wallet: str) -> str:
+    """Return the request to replace the copies of a wallet's backup."""
+    return (
         f"copy the new backup (`assent backup show --wallet {wallet}`) to every place that has the old one, BEFORE you "
         "destroy any old seed phrase"
     )
-    yield "upgrade any client or approver that still runs Assent 0.6, which cannot follow new shares"
-    if target.gone(Exit.STOLEN):
-        yield f"a stolen share stays valid; move the coins with `assent wallet move --wallet {wallet}`"
+
+
+def for_stolen_share(wallet: str) -> str:
+    """Return the request to move the coins. A node cannot tell whether that has been done."""
+    return (
+        f"a stolen share stays valid; unless that has been done, move the coins with `assent wallet move --wallet "
+        f"{wallet}`, which also says whether any are left"
+    )

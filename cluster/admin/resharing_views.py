@@ -61,7 +61,11 @@ def _counting(chain: ShareChain, board: Board, own: OwnPart, older: Collection[b
     steps = (
         *advice.for_hold(hold, chain.origin.name, board.roster.name_of(board.me)),
         *advice.for_older(map(board.roster.name_of, older)),
-        *advice.for_acknowledgements(waiting),
+        *(
+            advice.when_done(chain.origin.name, epoch.target)
+            if is_done
+            else advice.for_acknowledgements(waiting)
+        ),
     )
     return ResharingShown(
         holders_between(parent.target, epoch.target),
@@ -73,7 +77,7 @@ def _counting(chain: ShareChain, board: Board, own: OwnPart, older: Collection[b
         epoch.holders.number,
         unacknowledged=waiting,
         hold=hold,
-        next_steps=tuple(advice.when_done(chain.origin.name, epoch.target)) if is_done else steps,
+        next_steps=steps,
     )
 
 

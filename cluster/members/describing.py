@@ -56,7 +56,9 @@ def lines(edits: Edits, board: Board) -> Iterator[str]:
     yield from map(str, key_holders(board, edits) if edits.wallets else ())
     yield from (f"end the suspension of {name_of(key)}" for key in edits.resumed)
     if edits.spares:
-        yield f"do not wait for {' or '.join(map(name_of, edits.spares))} to hear of it (spare)"
+        later = "; each holder must be on afterwards, to receive its share" if edits.wallets else ""
+        spares = " and ".join(map(name_of, edits.spares))
+        yield f"let {spares} stay switched off as a spare, without making the delay longer{later}"
 
 
 def _node_lines(edits: Edits, board: Board) -> Iterator[str]:

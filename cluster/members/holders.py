@@ -1,4 +1,4 @@
-"""Who holds each wallet's key before and after a change of nodes, by name, and the limit of such a change."""
+"""Who holds each wallet's key before and after a change of nodes, by name."""
 
 from __future__ import annotations
 
@@ -9,15 +9,9 @@ from msgspec.structs import replace
 
 from cluster.members.board import Board
 from cluster.members.epoch import Epoch
+from cluster.members.limit import LIMIT as LIMIT  # noqa: PLC0414
 from cluster.members.statements import Edits
 from cluster.members.targets import Target, first_target
-
-LIMIT = (
-    "Old seed phrases and an old backup give the old shares for ever, so as many of them as the old threshold still "
-    "spend everything. Replacing a device repairs a loss. After a theft it only shuts the thief out of the cluster's "
-    "work; the coins must still move (`assent wallet move`)."
-)
-"""What every screen about a change of nodes must say."""
 
 
 class KeyHolders(Struct, frozen=True):

@@ -116,8 +116,10 @@ def _next_target(before: Target, wallet: Resharing, nodes: Nodes, proposal_id: b
     departed = {key: nodes.departed[key] for key in earlier if key in nodes.departed}
     t, name = wallet.t or before.t, wallet.origin.name
     if t > len(holders):
+        other = "replace the node" if len(holders) < len(before.holders) else "add nodes"
         raise RosterError(
-            f"wallet {name} would need {t} of only {len(holders)} nodes; replace the node, or lower the threshold"
+            f"the threshold is too high: wallet {name} would need {t} of only {len(holders)} nodes to sign; "
+            f"give a --threshold of at most {len(holders)}, or {other} instead"
         )
     if t == 1 < before.t:
         raise RosterError(

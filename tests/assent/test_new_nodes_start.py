@@ -39,7 +39,11 @@ def ready(world: NodeWorld, kind: str, name: str) -> str:
 def choice(world: NodeWorld, predecessors: str, given: Texts | None = None):
     """Choose for node2's successor at a node0 with the ready policy `solo`, which has heard that policy's digest."""
     digests = {world.wallet.charter.name: starting_policy(Texts(predecessors), "regtest").digest.hex()}
-    status = SimpleNamespace(heads=SimpleNamespace(peers=[SimpleNamespace(name="node2", policies=digests)]))
+    return choice_among(world, [SimpleNamespace(name="node2", policies=digests)], given)
+
+
+def choice_among(world: NodeWorld, peers: list, given: Texts | None = None):
+    status = SimpleNamespace(heads=SimpleNamespace(peers=peers))
     own = SimpleNamespace(wallet=None, text=ready(world, "solo", "node0"), base=None)
     node = SimpleNamespace(status=lambda: status, policies=lambda: [own], payee_lists=tuple, changes=list)
     board = world.board("node0")
@@ -55,6 +59,15 @@ def test_an_unknown_policy_is_named_with_what_is_used_instead(world):
     chosen = choice(world, OPEN)
     assert [policy.text for policy in chosen.policies] == [ready(world, "solo", "node2")]
     assert "`solo` instead, which MAY BE LOOSER" in chosen.warnings[0]
+
+
+@pytest.mark.parametrize(("other", "expected"), [("solo", "drawer"), ("drawer", "solo"), ("", "")])
+def test_a_predecessor_that_was_never_heard_gets_what_the_set_up_leaves_for_it(world, other, expected):
+    digest = other and starting_policy(Texts(ready(world, other, "node1")), "regtest").digest.hex()
+    peers = [SimpleNamespace(name="node1", policies={world.wallet.charter.name: digest} if other else None)]
+    chosen = choice_among(world, peers)
+    assert [policy.text for policy in chosen.policies] == [ready(world, expected or "solo", "node2")]
+    assert ("MAY BE LOOSER" in chosen.warnings[0]) == (not expected) and "--policy" in chosen.warnings[0]
 
 
 def test_a_looser_file_is_called_looser(world):

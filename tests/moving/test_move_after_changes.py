@@ -42,6 +42,24 @@ def test_the_successor_of_a_stolen_node_holds_the_new_wallet_and_signs(started, 
     assert world("pay", MINER, "1.5btc", "--fee", "2sat/vB")["state"] == "confirmed"
 
 
+def test_the_request_to_move_the_coins_ends_with_the_move(solo):
+    def to_dos():
+        [resharing] = solo("member", "list", "--no-sync")["resharings"]
+        return " ".join(resharing["next_steps"])
+
+    solo.earn(BTC // 2)
+    replace_phone(solo)
+    solo.agreeing.remove("spare")
+    solo(*MOVE, "--timeout", "20s", fails=5)
+    assert "wallet move" in to_dos()
+    solo.agreeing.add("spare")
+    assert solo(*MOVE)["done"]
+    assert "wallet move" not in to_dos() and "copy the new backup" in to_dos()
+    solo.datadir.backup_dir.mkdir(exist_ok=True)
+    (solo.datadir.backup_dir / f"{solo.wallets['savings'].wallet_id.hex()[:16]}.shares-2").touch()
+    assert to_dos() == ""
+
+
 def test_a_reshared_wallet_passes_on_its_present_holders_and_threshold(solo):
     solo.earn(2 * BTC)
     edits = solo.node_edits("home", solo.new_node("office"), solo.new_node("shop"), t=3)

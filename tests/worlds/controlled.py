@@ -16,7 +16,7 @@ from cluster.messages.codec import encode
 
 def call(world, name, request, *, as_owner=False, **more):
     """Return a node's reply to a request, once the cluster has settled."""
-    handler = NodeHandler(world.node(name), b"", world.watch.judges[name])
+    handler = NodeHandler(world.node(name), encode(world.roster), world.watch.judges[name])
     fields = request.to_json() | more
     if as_owner:
         challenge = handler.handle(GetChallenge().to_json(), world.now, world.entropy())[0].challenge

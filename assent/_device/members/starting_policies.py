@@ -44,6 +44,11 @@ _FOR_NEWCOMERS = {
 }
 """The ready policy of a further node, by the ready policy of its inviter."""
 
+_NOT_HEARD = (
+    "the old {name} has not reported its policy since this node started, so its successor gets the one that the "
+    "set-up has for it; if you made the policy of {name} stricter, stop here and give that with --policy FILE"
+)
+
 _CHANGE_NODES = re.compile(r"^change: \{nodes: \[([^]]*)\]", re.MULTILINE)
 
 
@@ -108,6 +113,9 @@ class PolicySource:
             choice = Choice((starting_policy(given, self._network),), "the policy from --policy")
         elif predecessor is not None and known and not unknown:
             return Choice(_compact(known), f"the policy of the old {predecessor.name}")
+        elif predecessor is not None and (is_spare := self._is_unheard_spare(predecessor)) is not None:
+            choice = self._for_newcomer(name, predecessor, is_spare=is_spare)
+            return Choice(choice.policies, choice.origin, (_NOT_HEARD.format(name=predecessor.name),))
         else:
             choice = self._for_newcomer(name, predecessor)
             inherited = {key: replace(policy, wallet_id=key) for key, policy in known.items()}
@@ -125,10 +133,36 @@ class PolicySource:
             )
         return Choice(choice.policies, choice.origin, tuple(warnings))
 
+    def _digests_of(self, peer: NodeEntry) -> Mapping[str, str]:
+        """Return the digests of a peer's policies by wallet name, if it has reported any since this node started."""
+        peers = () if self._node is None else self._node.status().heads.peers
+        return next((shown.policies or {} for shown in peers if shown.name == peer.name), {})
+
+    def _is_unheard_spare(self, peer: NodeEntry) -> bool | None:
+        """Return whether a peer that has reported no policy is a ready set-up's spare, or None if nothing shows it.
+
+        Of three or more first nodes one is the spare, so the others' policies tell.
+        """
+        if self._digests_of(peer) or self._own_kind is None:
+            return None
+        roles = {node.role for node in self._board.history.first.nodes}
+        if self._own_kind != "solo" or len(roles) == 2 or peer.role not in roles:
+            return False
+        others = (node for node in self._board.roster.nodes if node.role in roles - {peer.role})
+        kinds = [self._kind_at(node) for node in others]
+        if SPARE in kinds:
+            return False
+        return True if kinds == ["solo"] * (len(roles) - 1) else None
+
+    def _kind_at(self, node: NodeEntry) -> str | None:
+        """Return the name of the ready policy that this node or a peer has for all its wallets, or None."""
+        policies = self._own if node.identity == self._board.me else self._of_peer(node)[0].values()
+        texts = {policy.text for policy in policies}
+        return next((kind for kind, text in self._ready(node.name) if {text} == texts), None)
+
     def _of_peer(self, peer: NodeEntry) -> tuple[dict[bytes, StartingPolicy], list[str]]:
         """Return a peer's known policies by wallet id, and the names of its wallets whose policy is unknown."""
-        peers = () if self._node is None else self._node.status().heads.peers
-        digests = next((shown.policies or {} for shown in peers if shown.name == peer.name), {})
+        digests = self._digests_of(peer)
         texts = {policy.digest.hex(): policy for policy in self._candidates(peer)} if digests else {}
         held = [c for c in self._board.current_charters() if c.participants([peer.identity])]
         known = {c.wallet_id: texts[digests[c.name]] for c in held if digests.get(c.name) in texts}
@@ -157,17 +191,14 @@ class PolicySource:
             with suppress(ValueError):  # the rescue destination may be a list's name
                 yield kind, ready_policy(text, name, roster, rescue, self._partners)
 
-    def _for_newcomer(self, name: str, predecessor: NodeEntry | None) -> Choice:
+    def _for_newcomer(self, name: str, predecessor: NodeEntry | None, *, is_spare: bool = False) -> Choice:
         if not self._own:
             raise UsageError(
                 "this device has no policy to pass on; give the new node's with --policy FILE, or run this on a node",
                 code="no-policy",
             )
-        texts = [policy.text for policy in self._own]
-        kind = next(
-            (_FOR_NEWCOMERS.get(kind) for kind, text in self._ready(self._me) if [text] == texts), None
-        )
-        if self._is_air_gapped and kind != "couple-spare":  # as at set-up
+        kind = self._own_kind
+        if (self._is_air_gapped and kind != "couple-spare") or (is_spare and kind == "solo"):  # as at set-up
             kind = SPARE
         if kind is None:
             copies = (starting_policy(_texts(own, name), self._network, own.wallet_id) for own in self._own)
@@ -178,6 +209,12 @@ class PolicySource:
             built_in_policy_texts()[kind], name, self._board.roster, self._rescue, self._partners
         )
         return Choice((starting_policy(Texts(text), self._network),), f"the ready policy `{kind}`")
+
+    @cached_property
+    def _own_kind(self) -> str | None:
+        """The ready policy for a further node, if this node has a ready one."""
+        me = self._board.history.nodes.get(self._board.me)
+        return _FOR_NEWCOMERS.get(self._kind_at(me) or "") if me and len(self._own) == 1 else None
 
     @cached_property
     def _rescue(self) -> str:

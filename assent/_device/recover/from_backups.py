@@ -8,7 +8,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from assent._client.backup_swaps import records_of_swaps, swaps_of_file
-from assent._client.backups import BackupShares, birthdays
+from assent._client.backups import birthdays, report_shares
 from assent._device.anchors import anchor_beside, anchor_command, anchored, new_anchor, report_anchor
 from assent._device.datadir import make_datadir, unused_datadir
 from assent._device.recover.common import (
@@ -86,8 +86,7 @@ def recover_from_backups(
     for name, content in files.items():
         write_private(datadir.backup_file(name), content)
     for backup, wallet in backups:
-        if backup.sharing:
-            progress(BackupShares(wallet.charter.name, backup.sharing))
+        report_shares(wallet.charter.name, backup.sharing, progress)
     _report_next_steps(config, datadir, history.current.number, progress)
     report_incomplete(backups, "node", progress)
     return RecoveredNode(

@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 
 from assent._client.boards import catch_up, known_board, known_members
+from assent._client.finished_steps import without_finished_steps
 from assent._device.approvals import hex_prefix
 from assent._device.members.devices import node_named
 from assent._device.members.files import export_members, import_members
@@ -22,6 +23,7 @@ from assent.cli.member.add import add
 from assent.cli.member.connect import connect
 from assent.cli.member.old_words import forget_old_words
 from assent.cli.member.options import spare_option, threshold_option, unreviewed_option, yes_option
+from assent.cli.member.repeats import confirm_if_repeated
 from assent.cli.member.replace import replace
 from assent.cli.member.screens import change_text, members_text, show_review, warn_of_older_releases
 from assent.cli.member.theft import answer_theft
@@ -81,6 +83,7 @@ def list_members(call: Call, *, no_sync: bool) -> None:
             if not isinstance(error, PeerError) and error.code != "unknown-device":
                 raise
             call.output.talk(f"warning: this list may be outdated: {error}", Level.WARNING)
+    shown = without_finished_steps(datadir, shown)
     call.output.give(shown, members_text(shown))
     warn_of_older_releases(call.output, shown)
     if shown.changes and (words := own_fingerprint(known_board(datadir))):
@@ -140,6 +143,7 @@ def remove(
     """
     way = exit_of(lost=lost, stolen=stolen)
     with as_voter(call) as voter:
+        confirm_if_repeated(call, voter.board(), names, "remove", yes=yes)
         if stolen:
             answer_theft(call, voter, names)
         cluster = Cluster.at(voter)

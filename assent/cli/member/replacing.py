@@ -14,6 +14,7 @@ from assent.cli.call import Call
 from assent.cli.member.invitation import invite
 from assent.cli.member.new_nodes import invite_nodes, node_options
 from assent.cli.member.newcomer_options import NewcomerOptions, refuse_given
+from assent.cli.member.repeats import confirm_if_repeated
 from assent.cli.member.theft import answer_theft
 from assent.events import Level
 from cluster.admin.member_replies import MembersShown
@@ -39,6 +40,7 @@ class Replacement:
 def run_replacement(call: Call, wish: Replacement, options: NewcomerOptions) -> None:
     """Invite the successors, and propose the exchange."""
     board = known_board(call.locate())
+    confirm_if_repeated(call, board, wish.names, "replace")
     if wish.new_words or any(node_named(board, name) for name in wish.names):
         _replace_nodes(call, board, wish, options)
     else:

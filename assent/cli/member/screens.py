@@ -22,7 +22,8 @@ __all__ = ["change_text", "members_text", "resharing_text", "show_review", "warn
 
 def members_text(shown: MembersShown) -> str:
     """Return the epoch, the members and the open changes."""
-    state = "final" if shown.final else "not final"
+    is_dealt = all(resharing.stage == "done" for resharing in shown.resharings)
+    state = ("final" if shown.final else "not final") if is_dealt else "a change of nodes is unfinished"
     rows = [f"epoch {shown.epoch} ({state}); a change needs the owners of {shown.quorum} nodes"]
     if shown.removed:
         rows.append(f"  {shown.me} has been REMOVED from the cluster")
@@ -35,8 +36,19 @@ def members_text(shown: MembersShown) -> str:
     if shown.former:
         rows += ["removed:", *(_member_row(member, width, is_member=False) for member in shown.former)]
     changes = (change_text(change, with_limit=not shown.limit) for change in shown.changes)
-    blocks = ("\n".join(rows), *changes, *map(resharing_text, shown.resharings), shown.limit)
+    blocks = ("\n".join(rows), *changes, *_resharing_blocks(shown), shown.limit)
     return "\n\n".join(filter(None, blocks))
+
+
+def _resharing_blocks(shown: MembersShown) -> Iterator[str]:
+    """Yield each dealing. Of one that a newer change follows, only the to-dos remain, and they come last."""
+    unfinished = {r.holders.wallet for r in shown.resharings if r.stage != "done"}
+    earlier = [r for r in shown.resharings if r.stage == "done" and r.holders.wallet in unfinished]
+    yield from (resharing_text(r) for r in shown.resharings if r not in earlier)
+    for r in earlier:
+        if r.next_steps:
+            head = f"left over from an earlier change of wallet {r.holders.wallet} (share epoch {r.share_epoch}):"
+            yield "\n".join((head, *(f"  to do: {step}" for step in r.next_steps)))
 
 
 def resharing_text(shown: ResharingShown) -> str:

@@ -73,7 +73,9 @@ def propose(call: Call, voter: Voter, edits: Edits, *, yes: bool, accept_unrevie
 
 def with_offered_spares(voter: Voter, edits: Edits) -> Edits:
     """Ask of each node that is not connected whether it is a spare, and return the edits with those that are."""
-    question = "{} is not connected, and waiting for it makes the delay long. Is it a spare that stays off?"
+    question = (
+        "{} is not connected, which makes the delay long. Is it a spare that is switched off on purpose?"
+    )
     names = [name for name in absent_nodes(voter, edits) if click.confirm(question.format(name), err=True)]
     return replace(edits, spares=(*edits.spares, *spare_keys(voter.shown(), names)))
 
@@ -111,7 +113,7 @@ def report_outcome(call: Call, voter: Voter, change_id: str, answer: str) -> Non
     rows += [f"the change is in force: epoch {shown.epoch}"] if in_force else []
     rows += [] if change is None else [change_text(change, with_limit=not dealt)]
     rows += [*map(resharing_text, dealt), shown.limit] if dealt else []
-    rows += [f"suspended at this node: {', '.join(shown.suspended)}"] if shown.suspended else []
+    rows += [f"suspended at this node: {', '.join(shown.suspended_names)}"] if shown.suspended else []
     facts = {"id": change_id, "answer": answer, "in_force": in_force, "change": change, "roster": shown}
     call.output.give(facts, "\n".join(rows))
     if not shown.delivered and not in_force:

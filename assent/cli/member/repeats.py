@@ -1,0 +1,65 @@
+"""Keeps a repeated `member replace` or `remove` from meaning the successor, or from making a rival change."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from assent.cli.call import Call
+from assent.cli.member.voting import is_interactive
+from assent.cli.owner import confirm
+from assent.events import Level
+from cluster.members.board import Board
+from cluster.members.statements import Edits
+
+__all__ = ["confirm_if_repeated"]
+
+
+def confirm_if_repeated(
+    call: Call, board: Board, names: Sequence[str], verb: str, *, yes: bool = False
+) -> None:
+    """Warn of earlier and open changes of these members. If a name has passed to a successor, ask before going on.
+
+    An open change asks nothing, since it may be about the same stolen device, and nothing may hold up that freeze.
+    """
+    current = board.history.current
+    present = {board.roster.name_of(key): key for key in (*current.nodes.present, *current.members)}
+    named = {name: present[name] for name in names if name in present}
+    passed = {name: epoch for name, key in named.items() if (epoch := _took_name_in(board, name, key))}
+    for name, epoch in passed.items():
+        call.output.talk(
+            f"warning: {name} has ALREADY been replaced, in epoch {epoch} of {current.number}, so this is about its "
+            "SUCCESSOR; `assent member list` shows whether that change is done",
+            Level.WARNING,
+        )
+    for name, key in named.items():
+        for warning in _open_changes(board, name, key):
+            call.output.talk(f"warning: {warning}", Level.WARNING)
+    if passed:
+        question = f"{verb.capitalize()} the NEW {' and '.join(passed)}?"
+        confirm(call, question, "nothing was changed", skip=not is_interactive(call, yes=yes))
+
+
+def _took_name_in(board: Board, name: str, key: bytes) -> int:
+    """Return the number of the epoch in which a party replaced one of the same name, or 0."""
+    for epoch in board.history.current.line():
+        if (replaced := _replaced_by(epoch.edits).get(key)) and board.roster.name_of(replaced) == name:
+            return epoch.number
+    return 0
+
+
+def _replaced_by(edits: Edits) -> dict[bytes, bytes | None]:
+    nodes = {new.entry.identity: new.replaces for new in edits.nodes}
+    return nodes | {member.identity: member.replaces for member in edits.added}
+
+
+def _open_changes(board: Board, name: str, key: bytes) -> Iterator[str]:
+    for change in board.open.values():
+        edits, short_id = change.body.edits, change.id.hex()[:16]
+        if key in edits.removed and not board.linked(change.id):
+            what = "replaces" if key in _replaced_by(edits).values() else "removes"
+            do = (
+                f"to start anew, first withdraw it with `assent member refuse {short_id}`"
+                if change.author == board.me
+                else f"to join it, stop here and run `assent member approve {short_id}`"
+            )
+            yield f"the open change {short_id} ALREADY {what} {name}; {do}"

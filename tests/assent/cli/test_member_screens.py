@@ -1,0 +1,179 @@
+"""What the commands say before, during and after a change of nodes is true, and is said once."""
+
+from contextlib import nullcontext
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+from worlds.controlled import call, cluster_at, propose, shown
+from worlds.members import HOUR_MS
+from worlds.nodes import OPEN, started
+from worlds.seeded import SeededNodeWorld
+
+from assent._client.backups import report_epoch, report_shares
+from assent._client.member_news import member_news
+from assent._device.members.node_changes import refreshment
+from assent.cli import freeze, status
+from assent.cli.call import Call
+from assent.cli.commands import run
+from assent.cli.member import commands, replacing, voting
+from assent.cli.member.screens import change_text, members_text
+from assent.cli.output import Output
+from cluster.admin.member_checks import check_proposal
+from cluster.admin.requests import GetBackup, ListWallets
+from cluster.errors import UsageError
+from cluster.members.copies import open_backup
+from cluster.members.describing import lines
+from cluster.members.limit import LIMIT
+from cluster.members.nodes import Exit
+
+
+def replacement(world, way=Exit.STOLEN):
+    return world.node_edits("node0", world.new_node("new1", replaces="node1"), node1=way)
+
+
+def backup_at(world, wallet="vault"):
+    return open_backup(call(world, "node0", GetBackup(wallet)).file.encode())[0]
+
+
+@pytest.fixture(scope="module")
+def proposed():
+    """node0 has proposed to replace node1, which is off."""
+    world = started()
+    world.stop("node1")
+    propose(world, replacement(world))
+    world.wait(HOUR_MS)
+    return world
+
+
+@pytest.fixture(scope="module")
+def replaced():
+    """node1 was suspended at node0 and replaced, and the wallet `later` was made afterwards."""
+    world = SeededNodeWorld()
+    world.first_backup = backup_at(world)
+    world.suspend("node1", "node0")
+    world.stop("node1")
+    world.change_nodes(replacement(world), OPEN, "node0", "node2")
+    world.done, world.done_backup = shown(world), backup_at(world)
+    world.look_up("client")
+    world.make_wallet(1, "later")
+    return world
+
+
+@pytest.fixture
+def terminal(monkeypatch):
+    """Return the list of the questions that are asked. Each is answered with no."""
+    asked = []
+    monkeypatch.setattr("sys.stdin", SimpleNamespace(isatty=lambda: True))
+    monkeypatch.setattr("click.confirm", lambda question, **more: asked.append(question))
+    monkeypatch.setattr(Call, "locate", lambda call: None)
+    return asked
+
+
+def run_on(world, seat, monkeypatch, *words):
+    """Run a member command up to its first deed, and return True if it got that far."""
+    deeds = []
+
+    def deed(*args):
+        deeds.append(args)
+        raise UsageError("stopped")
+
+    voter = SimpleNamespace(board=lambda: world.board(seat))
+    monkeypatch.setattr(replacing, "known_board", lambda datadir: world.board(seat))
+    monkeypatch.setattr(replacing, "invite_nodes", deed)
+    monkeypatch.setattr(commands, "as_voter", lambda call: nullcontext(voter))
+    monkeypatch.setattr(commands, "answer_theft", deed)
+    run(["member", *words])
+    return bool(deeds)
+
+
+@pytest.mark.parametrize("verb", ["replace", "remove"])
+def test_a_repeat_asks_before_it_freezes_or_invites(replaced, terminal, monkeypatch, capsys, verb):
+    assert not run_on(replaced, "node0", monkeypatch, verb, "node1", "--stolen")
+    assert "ALREADY been replaced" in capsys.readouterr().err and "NEW node1" in terminal[0]
+    assert run_on(replaced, "node0", monkeypatch, verb, "node2", "--stolen") and len(terminal) == 1
+
+
+@pytest.mark.parametrize(("seat", "advice"), [("node0", "member refuse"), ("node2", "member approve")])
+def test_a_repeat_names_the_open_change_and_holds_up_no_freeze(
+    proposed, terminal, monkeypatch, capsys, seat, advice
+):
+    assert run_on(proposed, seat, monkeypatch, "replace", "node1", "--stolen") and not terminal
+    said = capsys.readouterr().err
+    assert "ALREADY replaces node1" in said and advice in said
+
+
+def test_a_predecessor_is_called_old(proposed, replaced):
+    assert "no receipt from node1 (old)" in change_text(shown(proposed).changes[0])
+    again = replace(replaced.done, suspended=("node1",))
+    assert "suspended at this node: node1 (old)" in [news.text for news in member_news(again)]
+
+
+def test_nothing_is_called_final_or_done_while_a_change_of_nodes_is_unfinished():
+    world = started()
+    world.change_nodes(world.node_edits("node0"), OPEN, "node0", "node1")
+    assert "(final)" in members_text(shown(world)) and "upgrade" not in members_text(shown(world))
+    propose(world, refreshment(cluster_at(world)))
+    text = members_text(shown(world))
+    assert "final" not in text and "done" not in text
+    assert text.index("approving") < text.index("copy the new backup")
+
+
+def test_a_backup_speaks_of_shares_only_if_they_changed_and_calls_only_the_present_ones_final(replaced):
+    def said_of(backup):
+        events = []
+        report_epoch(Path("copy"), backup, replaced.board("node0").history, events.append)
+        return " ".join(event.describe() for event in events)
+
+    assert said_of(backup_at(replaced, "later")) == ""
+    assert "(final)" in said_of(replaced.done_backup) and LIMIT in said_of(replaced.done_backup)
+    assert "(outdated)" in said_of(replaced.first_backup) and LIMIT in said_of(replaced.first_backup)
+    events, copied = [], replaced.done_backup.sharing
+    report_shares("vault", copied, events.append, replace(copied, final=False))
+    assert "unfinished" in events[0].describe()
+
+
+@pytest.mark.parametrize(("wallet", "code"), [("typo", "unknown-wallet"), ("", "ambiguous-wallet")])
+def test_thaw_checks_the_wallet_before_it_asks(replaced, terminal, monkeypatch, capsys, wallet, code):
+    node = SimpleNamespace(wallets=lambda: call(replaced, "node0", ListWallets()).wallets)
+    monkeypatch.setattr(freeze, "Node", lambda datadir: node)
+    run(["thaw", "--json", "--wallet", wallet])
+    assert code in capsys.readouterr().out and not terminal
+    run(["thaw", "--wallet", "later"])
+    assert terminal == ["Allow spending from wallet later again?"]
+
+
+def test_a_threshold_that_is_too_high_names_the_highest(replaced):
+    with pytest.raises(UsageError, match="--threshold of at most 3, or add nodes"):
+        check_proposal(replaced.board("node0"), refreshment(cluster_at(replaced), "vault", 9), ())
+
+
+def test_the_line_about_a_spare_says_when_it_must_be_on(replaced):
+    edits = replaced.node_edits("node0", spares=["node2"])
+    assert "must be on afterwards" in list(lines(edits, replaced.board("node0")))[-1]
+
+
+def test_untested_shares_come_with_the_command_that_tests_them():
+    assert "have not been tested yet; run `assent drill`" in status._drill_lines(None)[0]
+
+
+def test_a_command_states_the_limit_once(proposed, capsys):
+    voter = SimpleNamespace(
+        check=lambda edits: None,
+        board=lambda: proposed.board("node2"),
+        shown=lambda: shown(proposed, "node2"),
+        wait=lambda until, seconds: shown(proposed, "node2"),
+        propose=lambda edits: bytes.fromhex(shown(proposed).changes[0].id),
+    )
+    for as_json in (False, True):
+        voting.propose(
+            Call(Output(as_json=as_json), None, None), voter, proposed.node_edits("node2"), yes=True
+        )
+        out, err = capsys.readouterr()
+        assert (err.count(LIMIT), LIMIT in out) == (1, as_json)
+
+
+def test_a_text_with_several_wallets_states_the_limit_once(capsys):
+    Output(as_json=False).give({}, f"one. {LIMIT}\ntwo. {LIMIT}\nthree")
+    assert capsys.readouterr().out == f"one. {LIMIT}\ntwo.\nthree\n"
