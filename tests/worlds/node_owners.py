@@ -200,6 +200,7 @@ def _own_change(board: Board) -> bytes:
 
 
 def _live_targets(board: Board) -> Iterator[Target]:
+    yield from (attempt.target for attempt in board.dealings.attempts.values())
     for chain in board.history.shares.values():
         yield from (epoch.target for epoch in chain.epochs.values() if epoch.follows(chain.final))
         yield from (t for t in board.history.targets.values() if t.number > chain.final.target.number)
