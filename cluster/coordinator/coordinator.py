@@ -22,6 +22,7 @@ from cluster.coordinator.offline.packing import Packer
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
 from cluster.coordinator.presence import Presence
+from cluster.coordinator.queries import QueryHandler
 from cluster.coordinator.rebuilding import RebuildingHandler
 from cluster.coordinator.relays import (
     ClockForwarder,
@@ -45,18 +46,12 @@ from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner,
 from cluster.messages.hello import REVISION
 from cluster.messages.kinds import (
     KINDS,
-    NO_ID,
     PROTOCOL_VERSION,
     Cosigned,
     Hello,
     Kind,
-    NodeStatus,
-    OpenList,
-    Status,
-    StatusQuery,
 )
 from cluster.messages.members import WalletProof
-from cluster.messages.states import StatusState
 from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.records.clocks import BootRecord
 from cluster.records.journal import read
@@ -123,6 +118,16 @@ class Coordinator:
         self._drills = DrillHolder(roster, self._presence, self.keygen.wallets)
         self.people = PeopleHandler(roster, self._presence, self.signing.jobs, self.keygen.kept, mailbox)
         self._rebuilding = RebuildingHandler(HeldWallets(roster, self.keygen.kept), self.signing, self.people)
+        self._queries = QueryHandler(
+            roster,
+            self._presence,
+            self.keygen,
+            self.signing,
+            self.people,
+            self.policies,
+            self.heads,
+            self._rebuilding,
+        )
         self._dealers = DealerChooser(self.board, identity)
         self._lies = LieWatch(self.board)
         packer = Packer(roster, self._known, self.keygen, self.people, self.policies, self.members)
@@ -317,12 +322,7 @@ class Coordinator:
         elif kind is Kind.KEYGEN_REQUEST:
             self.keygen.request(message, turn)
         elif kind is Kind.STATUS_QUERY:
-            queries = {
-                "person": self._approver_query,
-                "viewer": self._viewer_query,
-                "client": self._client_query,
-            }
-            queries[role](message, turn)
+            self._queries.answer(message, role, turn)
         elif kind is Kind.PERSON_SAYS:
             self.people.says(message, turn)
         elif kind is Kind.PERSON_RECEIPT:
@@ -368,56 +368,6 @@ class Coordinator:
             wallets=(),
         )
 
-    def _approver_query(self, message: Message, turn: Turn) -> None:
-        """Answer an approver's query about policy changes, requests or wallets."""
-        if not self.policies.query(message, turn):
-            self.people.query(message, turn)
-
-    def _viewer_query(self, message: Message, turn: Turn) -> None:
-        """Show a viewer the finished wallets in which it counts, and which nodes are online, but no request."""
-        assert isinstance(message.body, StatusQuery)
-        header, wallets = message.header, self.keygen.kept
-        visible = tuple(w for w in wallets.listed(whole=True) if self.roster.counts_in(header.sender, w))
-        if message.body.want == "wallets":
-            turn.reply(message, Kind.OPEN_LIST, OpenList(visible, ()))
-        elif message.body.want == "wallet":
-            if header.wallet_id in visible:
-                turn.reply(message, Kind.WALLET_SHOWN, wallets.shown(header.wallet_id))
-        elif header.request_id == NO_ID:
-            self._client_query(message, turn)
-        else:
-            raise BadMessage("letter-role", "a viewer may not ask about a request")
-
-    def _client_query(self, message: Message, turn: Turn) -> None:
-        """Answer a client's query about the wallets, a request, a key generation or the cluster's status."""
-        assert isinstance(message.body, StatusQuery)
-        wallets = self.keygen.kept
-        if message.body.want == "wallets":
-            turn.reply(message, Kind.OPEN_LIST, OpenList(wallets.listed(whole=False), ()))
-            self._rebuilding.vouch(message, turn)
-            return
-        if message.body.want == "wallet":
-            if message.header.wallet_id in wallets.listed(whole=False):
-                turn.reply(message, Kind.WALLET_SHOWN, wallets.shown(message.header.wallet_id))
-            return
-        if message.header.request_id != NO_ID:
-            if not self.keygen.query(message, turn):
-                self.people.send_replies(message.header.request_id, message.header.sender, turn)
-                self.signing.query(message, turn)
-            return
-        nodes = tuple(
-            NodeStatus(
-                entry.identity,
-                self.reach(entry.identity, turn.now),
-                None,
-                beat=self.heads.newest(entry.identity),
-            )
-            for entry in self.roster.nodes
-        )
-        turn.send(Kind.STATUS, message.header.sender, Status(StatusState.RUNNING, (), nodes))
-
     def reach(self, node: bytes, now: Now) -> str:
         """Return a node's status: `online`, `unreachable` or `version-mismatch`."""
-        if self._presence.mismatched(node):
-            return "version-mismatch"
-        return "online" if self._presence.online(node, now.monotonic_ms) else "unreachable"
+        return self._presence.reach(node, now.monotonic_ms)

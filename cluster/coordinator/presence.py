@@ -46,6 +46,12 @@ class Presence:
             if is_wrong and len(self._wrong_clocks) < MAX_WRONG_CLOCKS:
                 self._wrong_clocks[message.header.sender] = message.signed
 
+    def reach(self, node: bytes, now_ms: int) -> str:
+        """Return a node's status: `online`, `unreachable` or `version-mismatch`."""
+        if self.mismatched(node):
+            return "version-mismatch"
+        return "online" if self.online(node, now_ms) else "unreachable"
+
     def wrong_clock(self, who: bytes) -> SignedMessage | None:
         """Return the signed heartbeat that shows a node's wrong clock, or None."""
         return self._wrong_clocks.get(who)

@@ -21,19 +21,15 @@ from cluster.judge.profiles import Profiles, ReadPolicy, Texts
 from cluster.judge.shadow import Shadow
 from cluster.judge.suspensions import VOID_REQUESTS, Suspensions
 from cluster.judge.swaps import NodeSwaps
+from cluster.judge.timekeeper import Timekeeper
 from cluster.machine.step import Now
 from cluster.messages.kinds import NO_ID, Decision
 from cluster.records.clocks import (
-    BootRecord,
-    ClockCorrected,
-    ClockRecord,
-    HourRecord,
-    RecoveredRecord,
     SpendsMoved,
 )
 from cluster.records.journal import GrantRecord, GrantRevoked, PolicyRecord, SignedRecord
 from cluster.records.log import Body
-from cluster.records.members import LinkRecord, NodeJoined
+from cluster.records.members import LinkRecord
 from cluster.records.past import RecordLog
 from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import UnrequestedSpend
@@ -43,8 +39,6 @@ from cluster.roster.roster import PersonEntry, Roster
 from cluster.wallets.routes import Route
 from cluster.wallets.wallet import Wallet
 from policy.budget.book import Book
-from policy.budget.clock import NO_HOUR, SLACK_MS, ClockReading, Hour, PolicyClock
-from policy.budget.elapsed import Correction, Corrections, Moment
 from policy.judging.facts import AgeFacts, Facts, OwnerSaid, PersonSaid, WalletFacts, WayFacts
 from policy.judging.granting import GrantLeft, left_of
 from policy.judging.grants import Grant
@@ -54,9 +48,6 @@ from policy.judging.rescuing import is_rescue
 from policy.verdict import Judgement as PolicyJudgement
 from taproot import Network, OutPoint
 
-CLOCK_EVERY_MS = 3_600_000
-"""How often the policy clock is stored, so that a restart loses little time."""
-
 _DUMMY_ID = b"\xff" * 32
 """The id and txid of a hypothetical payment, distinct from any real one."""
 
@@ -64,13 +55,14 @@ NO_RESCUE = "request-no-rescue"
 """The refusal code for a node's own request, unless the policy allows it as a rescue (emergency sweep)."""
 
 
-class PolicyJudge:
+class PolicyJudge(Timekeeper):
     """Judges requests by the active profile, with one node's budgets, clock and freezes."""
 
     def __init__(self, roster: Roster, me: bytes, read: ReadPolicy, chain: RecordLog) -> None:
         """Create the judge of the node with identity key `me`. `read` parses profiles, and `chain` is the
         record log.
         """
+        super().__init__()
         self._roster = roster
         self._me = me
         self._roles = {node.identity: node.role for node in roster.nodes}
@@ -81,17 +73,6 @@ class PolicyJudge:
         self.shadow = Shadow(lambda *texts: self.profiles.read_whole(Texts(*texts)))
         self.holds = Holds(roster)
         self.suspensions = Suspensions(roster)
-        self.corrections = Corrections()
-        self._exhausted_ms: int | None = None
-        self._rebuilt_at_ms = 0
-        self._recovery_open = False
-        self._clock: PolicyClock | None = None
-        self._asleep_ms = 0
-        self._last_ms: int | None = None
-        self._written_ms = 0
-        self._hour = NO_HOUR
-        self._in_doubt_ms: int | None = None
-        self._pending_move: SpendsMoved | None = None
         self._chain_report: ChainReport | None = None
 
     # Records.
@@ -121,123 +102,7 @@ class PolicyJudge:
             case _:
                 pass
 
-    def _apply_to_clock(self, entry: Body) -> None:
-        match entry:
-            case NodeJoined():
-                self._apply_to_clock(RecoveredRecord(entry.at_ms, confirmed=False))
-            case RecoveredRecord(at_ms=at_ms, confirmed=confirmed):
-                # An unconfirmed time comes from the wall clock, which may be years off in either direction.
-                guessed_ms = max(self._exhausted_ms or 0, at_ms, self._last_ms or 0)
-                self._exhausted_ms = at_ms if confirmed else guessed_ms
-                self._rebuilt_at_ms = at_ms - self._hour.ahead_ms if confirmed else 0
-                self._recovery_open = not confirmed
-                # An unconfirmed wall time must not advance the policy clock and so end a freeze or cooldown.
-                if confirmed or self._last_ms is None:
-                    self._last_ms = max(self._last_ms or 0, at_ms)
-            case ClockRecord(policy_ms=policy_ms):
-                self._last_ms = max(self._last_ms or 0, policy_ms)
-                # No budget window may pass before the clock is confirmed, and a snapshot drops earlier clock
-                # records.
-                if self._recovery_open:
-                    self._exhausted_ms = max(self._exhausted_ms or 0, policy_ms)
-            case ClockCorrected():
-                self.corrections.all.append(Correction(entry.before_ms, entry.after_ms, entry.by_peers))
-            case HourRecord():
-                self._hour = Hour(entry.ahead_ms, entry.bound_ms, entry.by_peers)
-            case SignedRecord(budget_ms=budget_ms) | UnrequestedSpend(budget_ms=budget_ms):
-                self._last_ms = max(self._last_ms or 0, budget_ms)
-                if self._clock is not None and self._clock.in_doubt and self._in_doubt_ms is None:
-                    self._pending_move = SpendsMoved(entry.at_ms, budget_ms, budget_ms, None)
-            case SpendsMoved():
-                self._pending_move = None
-                self._in_doubt_ms = entry.since_ms if entry.by_ms is None else None
-            case BootRecord(at_ms=at_ms):
-                self._last_ms = self._last_ms if self._last_ms is not None else at_ms
-            case _:
-                pass
-
-    # Time.
-
-    def see_clock(self, now: Now) -> None:
-        """Update the policy clock from a reading of the system clocks.
-
-        A system suspend is treated as a restart. The monotonic clock stops during a suspend, so an attacker
-        could set the wall clock back by the suspend's length without causing a visible jump.
-        """
-        if self._clock is not None and now.asleep_ms - self._asleep_ms <= SLACK_MS:
-            self._clock = self._clock.read(wall_ms=now.wall_ms, monotonic_ms=now.monotonic_ms)
-            return
-        self._asleep_ms = now.asleep_ms
-        last_ms, hour = self._last_ms, self._hour
-        if self._clock is not None:
-            last_ms, hour = self._clock.now_ms, self._clock.hour
-        if last_ms is None:
-            self._clock = PolicyClock.first(wall_ms=now.wall_ms, monotonic_ms=now.monotonic_ms)
-        else:
-            self._clock = PolicyClock.restarted(last_ms=last_ms, monotonic_ms=now.monotonic_ms, hour=hour)
-
-    def confirm_clock(self, now: Now, *, by_peers: bool = False) -> None:
-        """Trust the current system time. `by_peers` is True if other nodes confirmed it, False if the owner did."""
-        before_ms = self.budget_time(now)
-        assert self._clock is not None  # created by budget_time
-        self._asleep_ms = now.asleep_ms
-        self._clock = self._clock.confirm(
-            wall_ms=now.wall_ms, monotonic_ms=now.monotonic_ms, by_peers=by_peers
-        )
-        if self._in_doubt_ms is not None:
-            by_ms = self._clock.now_ms - before_ms
-            self._pending_move = SpendsMoved(now.wall_ms, self._in_doubt_ms, before_ms, by_ms)
-        self._written_ms = 0  # store the confirmed time at once
-
-    def recovery_entry(self, now: Now) -> RecoveredRecord | None:
-        """Return a record that dates this node's restore, once its clock is trusted. Budgets refill from then."""
-        if not self._recovery_open or self.clock_in_doubt:
-            return None
-        return RecoveredRecord(self.budget_time(now), confirmed=True)
-
-    def reading(self, now: Now) -> ClockReading:
-        """Return the current time as the policy sees it."""
-        self.see_clock(now)
-        assert self._clock is not None  # created by see_clock
-        return self._clock.reading
-
-    @property
-    def clock_in_doubt(self) -> bool:
-        """True if the system time is untrusted: nobody has confirmed it since a jump or a restart."""
-        return self._clock is None or self._clock.in_doubt
-
-    @property
-    def clock_vouched(self) -> bool:
-        """True if peers have confirmed the wall clock, and it has not jumped since."""
-        return self._clock is not None and self._clock.vouched and not self._clock.in_doubt
-
-    def clock_entry(self, now: Now) -> ClockRecord | HourRecord | SpendsMoved | None:
-        """Return the next record needed to restore the budget clock after a restart, or None if all are stored.
-
-        Corrected dates for spends signed under an untrusted clock come first. Next comes a newly confirmed
-        system time, and last the hourly reading of the budget clock.
-        """
-        if self._pending_move is not None:
-            return self._pending_move
-        policy_ms = self.budget_time(now)
-        assert self._clock is not None  # created by budget_time
-        hour = self._clock.hour
-        if hour != self._hour and hour.bound_ms is not None:
-            return HourRecord(now.wall_ms, hour.ahead_ms, hour.bound_ms, hour.by_peers)
-        if policy_ms - self._written_ms < CLOCK_EVERY_MS:
-            return None
-        self._written_ms = policy_ms
-        return ClockRecord(now.wall_ms, policy_ms)
-
-    def budget_time(self, now: Now) -> int:
-        """Return the current time in ms on the tamper-resistant clock by which budgets date spends."""
-        self.see_clock(now)
-        assert self._clock is not None  # created by see_clock
-        return self._clock.now_ms
-
-    def moment(self, now: Now) -> Moment:
-        """Return the present moment, to be stored as the start of a cooldown or delay."""
-        return Moment(self.budget_time(now), self.clock_vouched)
+    # Delays.
 
     def _waiting_since_ms(self, wait: WaitStart) -> int:
         """Return the wall time from which a request's delay counts."""
@@ -359,11 +224,6 @@ class PolicyJudge:
             lockups=self.swaps.lockups_for(subject.spend),
             open_swaps=self.swaps.open_of(wallet.wallet_id),
         )
-
-    @property
-    def _ahead_ms(self) -> int:
-        """The milliseconds by which the tamper-resistant clock that budgets use is ahead of the system time."""
-        return self._hour.ahead_ms if self._clock is None else self._clock.hour.ahead_ms
 
     def _listed_since(self, wallet_id: bytes) -> Mapping[bytes, int]:
         listed, ahead_ms = self.profiles.listed_since(wallet_id), self._ahead_ms

@@ -28,6 +28,7 @@ from cluster.messages.kinds import (
     SignedMessage,
 )
 from cluster.node.vault import Vault
+from cluster.node.wallet_prompts import prompt_for
 from cluster.node.wallet_proposals import SIGNED, Stage, WalletProposal, WalletProposals
 from cluster.records.journal import (
     CharterAnswered,
@@ -42,7 +43,6 @@ from cluster.records.log import Body
 from cluster.records.offline import KeygenDealt
 from cluster.requests.approvals import consent_fault
 from cluster.roster.roster import Roster, digest
-from cluster.wallets.charter_summary import charter_lines, participant_names
 from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, known_keys
 from taproot import check_own_descriptor
@@ -82,8 +82,8 @@ class KeygenHandler:
                 self._investigate(msg, message, turn)
             case KeygenCertificate():
                 self._certificate(msg, msg.body, turn)
-            case KeygenFault(code=code):
-                self._abort(msg, code, turn)
+            case KeygenFault():
+                self._abort(msg)
             case KeygenFinal():
                 self._final(msg, msg.body, turn)
             case _:
@@ -112,9 +112,8 @@ class KeygenHandler:
             try:
                 charter = self._plans.consider(charter_bytes, turn.now.wall_ms)
             except BadMessage as bad:
-                self._reply_fault(
-                    message, bad.code, (), turn
-                )  # or the client would keep waiting for this owner
+                # The client would otherwise keep waiting for this owner.
+                self._reply_fault(message, bad.code, (), turn)
                 raise
             turn.store(CharterRecord(turn.now.wall_ms, request, charter_bytes), charter.wallet_id)
             plan = self.plans[charter_digest]
@@ -263,7 +262,7 @@ class KeygenHandler:
             raise KeygenError("keygen-addresses") from None
         return wallet, recovery_data
 
-    def _abort(self, message: Message, code: str, turn: Turn) -> None:
+    def _abort(self, message: Message) -> None:
         """Cancel key generation at the coordinator's request, unless this node has sent its second ChillDKG message."""
         if message.header.request_id not in self.plans:
             return  # the session began and ended while this node was unreachable
@@ -271,7 +270,6 @@ class KeygenHandler:
         if plan.stage is Stage.RUNNING and plan.session_id == message.header.session_id:
             self._vault.keygen_drop(plan.charter)
             plan.stage, plan.session_id, plan.message1 = Stage.AGREED, NO_ID, b""
-            del code, turn
 
     def _final(self, message: Message, body: KeygenFinal, turn: Turn) -> None:
         plan = self._plans.of(message)
@@ -319,24 +317,7 @@ class KeygenHandler:
 
     def question(self, plan: WalletProposal) -> ApprovalPrompt:
         """Return the owner's prompt for a wallet proposal: approve it or, once the key exists, back it up."""
-        charter = plan.charter
-        names = participant_names(charter, self._roster)
-        members = ", ".join(names[i] for i in charter.cosigners)
-        lines: tuple[str, ...] = (
-            f"make wallet {charter.name}: {charter.t} of {len(charter.cosigners)} ({members}), {charter.scheme}, "
-            f"{charter.network}",
-            *charter_lines(
-                charter, self._roster, {wallet_id: w.charter.t for wallet_id, w in self.wallets.items()}
-            ),
-            "compare its fingerprint with every other owner before you approve",
-        )
-        if plan.stage is Stage.MADE:
-            lines = (
-                f"wallet {charter.name} was created: back it up with `assent backup show --wallet {charter.name}`, "
-                "then verify the backup with `assent backup check`",
-                "no address is shown until every owner has verified a backup",
-            )
-        return ApprovalPrompt(plan.digest, charter.name, lines, plan.expires_at_ms)
+        return prompt_for(plan, self._roster, self.wallets)
 
     @property
     def begun(self) -> tuple[WalletProposal, ...]:

@@ -12,7 +12,7 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.coordinator.coordinator import Coordinator
+from cluster.coordinator.queries import QueryHandler
 from cluster.devices.client import Client
 from cluster.devices.client_wallets import ClientWallets, full_name
 from cluster.devices.taking import find_by_name, import_records, lacks, unambiguous
@@ -304,13 +304,13 @@ def test_a_coordinator_of_the_first_release_does_not_know_the_question(
 ) -> None:
     """It treats the query as one about a request, and ignores an empty query to a node."""
 
-    def query(coordinator: Coordinator, message: Message, turn: Turn) -> None:
-        if not coordinator.keygen.query(message, turn):
-            coordinator.signing.query(message, turn)
+    def query(queries: QueryHandler, message: Message, turn: Turn) -> None:
+        if not queries._keygen.query(message, turn):
+            queries._signing.query(message, turn)
 
     world = Clients()
     world.make_wallet()
-    monkeypatch.setattr(Coordinator, "_client_query", query)
+    monkeypatch.setattr(QueryHandler, "_client_query", query)
     search = world.looks()
     assert search.behind == set(search.coordinators)
     assert not search.listed

@@ -13,8 +13,9 @@ from assent._device.datadir import make_part
 from cluster.errors import StateError
 from cluster.judge.frozen import Hold
 from cluster.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Replies
-from cluster.judge.policy_judge import CLOCK_EVERY_MS, PolicyJudge
+from cluster.judge.policy_judge import PolicyJudge
 from cluster.judge.profiles import Texts
+from cluster.judge.timekeeper import CLOCK_EVERY_MS
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now
 from cluster.messages.codec import encode

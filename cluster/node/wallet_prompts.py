@@ -1,0 +1,38 @@
+"""What a node asks its owner about a proposed wallet: to approve it, and later to back it up."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from cluster.machine.step import ApprovalPrompt
+from cluster.node.wallet_proposals import Stage, WalletProposal
+from cluster.roster.roster import Roster
+from cluster.wallets.charter import Charter
+from cluster.wallets.charter_summary import charter_lines, participant_names
+from cluster.wallets.wallet import Wallet
+
+
+def prompt_for(plan: WalletProposal, roster: Roster, wallets: Mapping[bytes, Wallet]) -> ApprovalPrompt:
+    """Return the owner's prompt for a wallet proposal. `wallets` are the node's, which a proposal may name."""
+    charter = plan.charter
+    lines = _backup_lines(charter) if plan.stage is Stage.MADE else _approval_lines(charter, roster, wallets)
+    return ApprovalPrompt(plan.digest, charter.name, lines, plan.expires_at_ms)
+
+
+def _approval_lines(charter: Charter, roster: Roster, wallets: Mapping[bytes, Wallet]) -> tuple[str, ...]:
+    names = participant_names(charter, roster)
+    members = ", ".join(names[i] for i in charter.cosigners)
+    return (
+        f"make wallet {charter.name}: {charter.t} of {len(charter.cosigners)} ({members}), {charter.scheme}, "
+        f"{charter.network}",
+        *charter_lines(charter, roster, {wallet_id: w.charter.t for wallet_id, w in wallets.items()}),
+        "compare its fingerprint with every other owner before you approve",
+    )
+
+
+def _backup_lines(charter: Charter) -> tuple[str, ...]:
+    return (
+        f"wallet {charter.name} was created: back it up with `assent backup show --wallet {charter.name}`, "
+        "then verify the backup with `assent backup check`",
+        "no address is shown until every owner has verified a backup",
+    )
