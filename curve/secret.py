@@ -118,11 +118,17 @@ class SecretScalar:
         """Return `derive` of parts || 0 and of parts || 1, the two halves of a nonce (BIP 327, BIP 445)."""
         label = tag.encode()
         preimage, size = _join((*parts, b"\x00"))
-        first = cls._hashed(label, preimage, size)
-        preimage[size - 1] = 1
-        second = cls._hashed(label, preimage, size)
-        ffi.memmove(preimage, bytes(size), size)
-        return first, second
+        first = None
+        try:
+            first = cls._hashed(label, preimage, size)
+            preimage[size - 1] = 1
+            return first, cls._hashed(label, preimage, size)
+        except BaseException:
+            if first is not None:
+                first.wipe()
+            raise
+        finally:
+            ffi.memmove(preimage, bytes(size), size)
 
     @classmethod
     def _hashed(cls, label: bytes, preimage: Any, size: int) -> "SecretScalar":

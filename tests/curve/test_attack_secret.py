@@ -37,6 +37,21 @@ def test_an_error_while_hashing_leaves_no_copy_in_its_traceback(monkeypatch: pyt
     assert bytes_of(caught.traceback[-1].frame.f_locals["preimage"]) == bytes(32)
 
 
+@pytest.mark.parametrize("good_halves", [0, 1])
+def test_an_error_in_either_half_of_a_pair_leaves_no_copy_in_its_traceback(
+    monkeypatch: pytest.MonkeyPatch, good_halves: int
+) -> None:
+    results = iter([*[True] * good_halves, False])
+    monkeypatch.setattr("curve.secret._reduce", lambda _: next(results))
+    with pytest.raises(ValueError, match="zero") as caught:
+        SecretScalar.derive_pair("tag", SecretBytes(SECRET))
+    shown = caught.traceback[-2].frame.f_locals
+    assert bytes_of(shown["preimage"]) == bytes(33)
+    assert [value.is_wiped for value in shown.values() if isinstance(value, SecretScalar)] == [
+        True
+    ] * good_halves
+
+
 def test_an_error_while_adding_leaves_no_copy_in_its_traceback() -> None:
     a = SecretScalar.from_bytes(SECRET)
     with pytest.raises(ValueError, match="zero") as caught:
