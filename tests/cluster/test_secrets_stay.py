@@ -26,6 +26,7 @@ from cluster.process.driver import ENTROPY_BYTES
 from cluster.process.party import seal_seed
 from curve import SecretBytes, SecretScalar
 from curve.context import ffi
+from frost.vss import VSS
 
 if TYPE_CHECKING:
     from _typeshed import TraceFunction
@@ -104,18 +105,24 @@ def safe_repr(value: object) -> str:
 def notes(monkeypatch: pytest.MonkeyPatch) -> Iterator[Notes]:
     """Start collecting."""
     notes = Notes()
-    scalar, many = SecretScalar.__init__, SecretBytes.__init__
+    many = SecretBytes.__init__
 
-    def made(self: SecretScalar, buffer: object) -> None:
-        scalar(self, buffer)
-        notes.secrets.add(bytes(ffi.buffer(buffer)))
+    def collecting(method):
+        def collect(self: SecretScalar, *arguments):
+            result = method(self, *arguments)
+            scalar = self if result is None else result
+            notes.secrets.add(bytes(ffi.buffer(scalar._buffer)))
+            return result
+
+        return collect
 
     def copied(self: SecretBytes, data: bytes) -> None:
         many(self, data)
         if len(data) >= 16:
             notes.secrets.add(bytes(data))
 
-    monkeypatch.setattr(SecretScalar, "__init__", made)
+    for name in ("__init__", "negate", "add", "mul"):  # the last three change a copy after it is made
+        monkeypatch.setattr(SecretScalar, name, collecting(getattr(SecretScalar, name)))
     monkeypatch.setattr(SecretBytes, "__init__", copied)
     before = sys.gettrace()
     try:
@@ -158,6 +165,15 @@ def test_no_share_of_a_resharing_or_recovery_reaches_a_traceback_file_or_message
     notes: Notes, tmp_path, monkeypatch
 ) -> None:
     monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 64 * 1024)
+    dealt, value_for = set[bytes](), VSS.secshare_for
+
+    def noting(self: VSS, receiver: int) -> SecretScalar:
+        value = value_for(self, receiver)
+        if sys._getframe(1).f_code.co_name == "_encrypt":
+            dealt.add(value.expose())
+        return value
+
+    monkeypatch.setattr(VSS, "secshare_for", noting)
     sys.settrace(notes.trace)
     world = ResharedWorld(tmp_path)
     world.recover("office", "final")
@@ -169,16 +185,17 @@ def test_no_share_of_a_resharing_or_recovery_reaches_a_traceback_file_or_message
     shares = {vault._shares[wallet][""].key_share.secshare.expose() for vault in held}
     shares |= {share.key_share.secshare.expose() for vault in held for share in vault._first_shares.values()}
     assert len(shares) == 3 + 4
+    assert len(dealt) == 2 * 4 and shares | dealt <= notes.secrets
 
     said = b"".join(out.letter for seat in world.seats.values() for out in seat.said)
     kept = [file.read_bytes() for file in tmp_path.rglob("*") if file.is_file()]
     kept += [record.body for seat in world.seats.values() for record in seat.disk]
     kept += [notice.text.encode() for seat in world.seats.values() for notice in seat.told]
     everything = b"".join((said, *kept))
-    for share in shares:
+    for share in shares | dealt:
         assert not any(form in everything for form in (share, *map(str.encode, texts_of(share))))
     # What was sent is public: ciphertexts and signatures.
-    notes.secrets = shares | {secret for secret in notes.secrets if secret not in said}
+    notes.secrets = {secret for secret in notes.secrets if secret not in said}
     found = notes.leaks()
     assert found.keys() <= DOORS, {name: found[name][:300] for name in found.keys() - DOORS}
 
