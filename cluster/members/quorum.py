@@ -60,11 +60,19 @@ def suffices_with(charter: Charter, link: Link, parent: Epoch, edits: Edits) -> 
     members raise the quorum for the others.
     """
     members, nodes = {member.identity for member in charter.members}, parent.nodes.present.keys()
-    is_undoing = not (edits.added or edits.nodes) and set(edits.removed) == nodes - members
-    epochs = parent.line() if is_undoing or nodes <= members else (parent,)
+    epochs = parent.line() if nodes <= members or _undoes(edits, nodes - members, parent) else (parent,)
     of_all = next((epoch for epoch in epochs if epoch.nodes.present.keys() == members), None)
     count = sum(signed.node in members and signed.node in nodes for signed in link.signatures)
     return of_all is not None and count >= quorum_of(charter, of_all.roster)
+
+
+def _undoes(edits: Edits, newcomers: set[bytes], parent: Epoch) -> bool:
+    """Return True if a change removes these nodes, and otherwise only parties that joined together with them."""
+    joinings = (
+        e.edits for e in parent.line() if any(new.entry.identity in newcomers for new in e.edits.nodes)
+    )
+    companions = {member.identity for joining in joinings for member in joining.added}
+    return not (edits.added or edits.nodes) and set(edits.removed) - companions == newcomers
 
 
 def _proven_charter(proof: WalletProof, parent: Epoch) -> Charter:
