@@ -21,12 +21,13 @@ from cluster.members.exchange import publish
 from cluster.members.nodes import Exit
 from cluster.members.share_chain import ShareChain
 from cluster.members.statements import ACKNOWLEDGEMENT, Edits
+from cluster.members.targets import Target
 from cluster.messages.codec import Identity
 from cluster.node.keygen import KeygenHandler
 from cluster.node.members import MEMBER_CHANGE, MemberHandler
 from cluster.node.share_book import ShareBook
 from cluster.node.vault import Vault
-from cluster.node.wallet_copies import copy_of, has_conflict, received
+from cluster.node.wallet_copies import copy_of, has_conflict, host_key_rival, received
 from cluster.peers.heads import HeadHandler
 from cluster.records.journal import UsedRecord, WalletComplete, WalletCreationTime, WalletRecord
 from cluster.records.members import LinkRecord, ShareCertified, ShareDealt
@@ -107,13 +108,17 @@ class DealingHandler:
         self._acknowledge_all(turn)
 
     def check(self, edits: Edits) -> None:
-        """Raise ValueError if a change misdescribes a wallet of this node, or gives its name to another key."""
-        names = {wallet.charter.name for wallet in self._keygen.wallets.values()}
-        for origin in (wallet.origin for wallet in edits.wallets):
-            is_known = origin.wallet_id in self._keygen.wallets or origin.name in names
-            if is_known and self._wallet_of(origin) is None:
+        """Raise ValueError if a change gives the id, name or index of a wallet of this node to another key."""
+        charters = [wallet.charter for wallet in self._keygen.wallets.values()]
+        for origin in (wallet.origin for wallet in edits.wallets if self._wallet_of(wallet.origin) is None):
+            if any(origin.wallet_id == own.wallet_id or origin.name == own.name for own in charters):
                 raise ValueError(
                     f"the change's key of wallet {origin.name} is not the one that this node has"
+                )
+            if own := host_key_rival(self._board.history.current, edits, origin, charters):
+                raise ValueError(
+                    f"the change's wallet {origin.name} would use the same host key as wallet {own.name} "
+                    f"(index {own.index}); refuse the change"
                 )
 
     # What is due.
@@ -264,8 +269,10 @@ class DealingHandler:
     def _acknowledge_all(self, turn: Turn) -> None:
         for attempt in self._board.dealings.attempts.values():
             if attempt.is_linked and attempt.newcomers and self.book.has_dealt(attempt.proposal):
-                self._pass_on(attempt, turn)
+                self._pass_on(attempt.target, turn)
         for chain in self._board.history.shares.values():
+            if self._has_dealt_to_newcomers(chain):  # the link may have come after the copies were archived
+                self._pass_on(chain.current.target, turn)
             self._take_wallet(chain, turn)
             if (
                 self._me in chain.awaited(chain.current)
@@ -274,8 +281,15 @@ class DealingHandler:
             ):
                 self._acknowledge(chain, turn)
 
-    def _pass_on(self, attempt: Attempt, turn: Turn) -> None:
-        target = attempt.target
+    def _has_dealt_to_newcomers(self, chain: ShareChain) -> bool:
+        """Return True if this node dealt for the epoch that counts, and a newcomer has not acknowledged it."""
+        epoch = chain.current
+        if epoch.parent is None or chain.awaited(epoch) <= set(epoch.parent.target.holders):
+            return False
+        proposal = epoch.parent.proposal_for(epoch.target)
+        return proposal is not None and self.book.has_dealt(proposal)
+
+    def _pass_on(self, target: Target, turn: Turn) -> None:
         copies = self._board.dealings.copies(target.key_id)
         wallet = self._wallet_of(target.origin)
         if wallet is not None and not any(

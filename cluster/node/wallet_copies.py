@@ -7,8 +7,11 @@ from dataclasses import dataclass
 
 from cluster.members.board import Board
 from cluster.members.dealing_statements import WalletCopy
+from cluster.members.epoch import Epoch
 from cluster.members.lies import copied_wallet
+from cluster.members.statements import Edits
 from cluster.node.wallet_proposals import SIGNED, WalletProposal
+from cluster.wallets.charter import Charter
 from cluster.wallets.origin import Origin
 from cluster.wallets.wallet import Wallet
 from taproot import FURTHER
@@ -32,17 +35,14 @@ def copy_of(wallet: Wallet, plan: WalletProposal, target_id: bytes) -> WalletCop
 
 def received(board: Board, origin: Origin) -> Received | None:
     """Return the wallet that a change names as `origin`, or None if the board has no valid copy of it."""
-    history = board.history
     valid = [pair for pair in board.dealings.copies(origin.key_id) if _is_valid(pair[1], origin)]
     if not valid:
         return None
-    copies = [copy for _, copy in valid]
-    reports = [(copy.next_receive, copy.next_change) for copy in copies]
-    epoch = history.shares[origin.key_id].current
-    if len({author for author, _ in valid}) < (epoch.parent or epoch).target.t:
-        reports.append((0, 0))  # every honest dealer's copy may have been withheld
-    next_receive, next_change = map(_highest_plausible, zip(*reports, strict=True))
-    return Received(copies[0], (next_receive, next_change), min(copy.made_ms for copy in copies))
+    epoch = board.history.shares[origin.key_id].current
+    t = (epoch.parent or epoch).target.t
+    next_receive = _highest_plausible([(copy.next_receive, author) for author, copy in valid], t)
+    next_change = _highest_plausible([(copy.next_change, author) for author, copy in valid], t)
+    return Received(valid[0][1], (next_receive, next_change), min(copy.made_ms for _, copy in valid))
 
 
 def has_conflict(origin: Origin, plans: Iterable[WalletProposal]) -> bool:
@@ -56,11 +56,36 @@ def has_conflict(origin: Origin, plans: Iterable[WalletProposal]) -> bool:
     )
 
 
+def host_key_rival(
+    current: Epoch, edits: Edits, origin: Origin, charters: Iterable[Charter]
+) -> Charter | None:
+    """Return any of these present charters with whose wallet another would share a host key after a change.
+
+    A newcomer cannot tell which of two such wallets is real, and takes only the first.
+    """
+    nodes, target = current.nodes, current.targets.get(origin.key_id)
+    seats = set(map(nodes.last_in_seat, origin.members if target is None else target.holders))
+    is_growing = any(new.replaces is None for new in edits.nodes)
+    for charter in (charter for charter in charters if charter.index == origin.index):
+        own = {member.identity for member in charter.members}
+        for later in current.targets.values():
+            own.update(later.holders if later.origin.wallet_id == charter.wallet_id else ())
+        is_named = any(wallet.origin.wallet_id == charter.wallet_id for wallet in edits.wallets)
+        if (is_growing and is_named) or not seats.isdisjoint(map(nodes.last_in_seat, own)):
+            return charter
+    return None
+
+
 def _is_valid(copy: WalletCopy, origin: Origin) -> bool:
     wallet = copied_wallet(copy, origin)
     return wallet is not None and wallet.acknowledged(copy.acks)
 
 
-def _highest_plausible(indexes: tuple[int, ...]) -> int:
-    # One dealer must not make the newcomer accept change at an index that no scan would reach.
-    return min(max(indexes), min(indexes) + FURTHER)
+def _highest_plausible(reports: list[tuple[int, bytes]], t: int) -> int:
+    """Return the highest reported index, but at most FURTHER above one that t different dealers have reached.
+
+    Fewer than t must not make the newcomer accept change at an index that no scan would reach.
+    """
+    by_author = {author: index for index, author in sorted(reports)}
+    indexes = sorted(by_author.values(), reverse=True)
+    return min(indexes[0], FURTHER + (indexes[t - 1] if len(indexes) >= t else 0))

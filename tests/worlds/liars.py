@@ -10,7 +10,7 @@ from worlds.nodes import NodeWorld
 from cluster.members.attempt import Attempt
 from cluster.members.dealing_statements import Certified, Contributed, Dealing
 from cluster.members.share_chain import wrapped
-from cluster.messages.members import Statement
+from cluster.messages.members import Link, Statement
 from curve import SecretScalar, tagged_hash
 from frost.reshare import make_link, read_contribution
 from frost.reshare.contribution import TAG
@@ -71,6 +71,16 @@ class Liar:
         hostkey = self.vault.secrets(attempt.target.origin.index).host_key
         signature = sign(hostkey, Purpose.CERTIFICATE, proposal, position, transcript_id)
         return Certified(proposal.id, contributions, transcript_id, signature)
+
+    def finished(self, attempt: Attempt) -> Link:
+        """Return the link of an attempt that lacks only this node's certificate, which nobody else is shown."""
+        signed = {holder: body.certificate for holder, body in attempt.certificates().items()}
+        chosen = [attempt.contribution(key) for key in attempt.chosen([])]
+        transcript, signed[self.world.key(self.seat)] = self.vault.certify(
+            attempt.target.origin.index, attempt.parent.public, attempt.proposal, chosen
+        )
+        certificates = [signed[holder] for holder in attempt.target.holders]
+        return wrapped(attempt.target, make_link(transcript, chosen, certificates))
 
 
 def finished_by(world, attempt, proposal, seats):

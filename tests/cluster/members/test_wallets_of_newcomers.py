@@ -1,0 +1,156 @@
+"""A new node gets the real wallet, and no other that would use the same host key."""
+
+import pytest
+from msgspec.structs import replace
+from worlds.forging import Forger
+from worlds.liars import Liar
+from worlds.members import DAY_MS
+from worlds.nodes import OPEN, started
+
+from cluster.members.nodes import Exit
+from cluster.members.statements import Resharing, statement_id
+from cluster.node.dealing import DealingHandler
+from cluster.node.owner_commands import MembersAnswered, NothingToAnswer
+from cluster.node.wallet_copies import copy_of
+from cluster.wallets.origin import origin_of
+from taproot import FURTHER
+
+
+@pytest.fixture
+def world():
+    return started()
+
+
+def linked(world, edits, proposer, *voters):
+    world.vote(world.propose_members(proposer, edits), *voters)
+    world.wait(15 * DAY_MS)
+    return next(iter(world.board(proposer).dealings.attempts.values()), None)
+
+
+def invented(world, member, **fields):
+    """Return a wallet of one node that nobody has made, with the index of the real one."""
+    real = origin_of(world.wallet)
+    own = replace(real, wallet_id=b"x" * 32, name="decoy", t=1, members=(world.key(member),))
+    return Resharing(replace(own, pubshares=(real.thresh_pk,), **fields))
+
+
+def approve(world, edits):
+    """Have the owner of `node0` approve what `node1` proposes."""
+    forger = Forger(world, ["node1"])
+    proposal = forger.proposal("node1", edits)
+    forger.deliver("node0", statements=[proposal])
+    world.answer("node0", MembersAnswered(statement_id(proposal), True))
+
+
+# Wallets that nobody has made.
+
+
+@pytest.mark.parametrize("same", ["index", "id"])
+def test_a_change_with_another_wallet_of_the_same_index_or_id_cannot_be_approved(world, same):
+    fields = {"index": 1, "wallet_id": world.wallet.wallet_id} if same == "id" else {}
+    edits = world.node_edits("node0", world.new_node("new", replaces="node2"), node2=Exit.LOST)
+    with pytest.raises(NothingToAnswer, match="wallet decoy"):
+        approve(world, replace(edits, wallets=(invented(world, "node2", **fields),)))
+
+
+def test_the_same_index_is_refused_for_a_seat_that_has_passed_to_a_successor(world):
+    linked(
+        world,
+        world.node_edits("node0", world.new_node("new", replaces="node2"), node2=Exit.LOST),
+        "node0",
+        "node1",
+    )
+    world.admit_node("new", OPEN)
+    world.settle(12_000)
+    with pytest.raises(NothingToAnswer, match="same host key"):
+        approve(world, replace(world.node_edits("node0"), wallets=(invented(world, "node2"),)))
+
+
+def test_wallets_of_different_nodes_may_have_one_index_unless_a_new_node_joins_both(world):
+    linked(world, replace(world.node_edits("node0", world.new_node("office")), wallets=()), "node0", "node1")
+    other = invented(world, "office")
+    both = world.node_edits("node0", world.new_node("shop"))
+    with pytest.raises(NothingToAnswer, match="same host key"):
+        approve(world, replace(both, wallets=(other, *both.wallets)))
+    refresh = world.node_edits("node0")
+    for edits in (replace(both, wallets=(other,)), replace(refresh, wallets=(other, *refresh.wallets))):
+        world.node("node0").dealing.check(edits)
+    world.node("node0").dealing.check(
+        replace(both, wallets=(invented(world, "node1", index=1), *both.wallets))
+    )
+
+
+# Copies.
+
+
+def test_a_link_that_comes_after_its_copies_were_archived_still_brings_the_wallet(world):
+    liar = Liar(world, "node2")
+    attempt = linked(world, world.node_edits("node0", world.new_node("office")), "node0", "node1")
+    world.admit_node("office", OPEN)
+    late = liar.finished(attempt)
+
+    # A second change, for which nobody deals, ends the first attempt.
+    world.suspend("node2", "node0", "node1")
+    world.vote(world.propose_members("node0", world.node_edits("node0")), "node1", "office")
+    world.wait(15 * DAY_MS)
+    assert world.epochs() == {3}
+    for seat in ("node0", "node1", "office", "coord"):
+        world.snapshot(seat)
+        world.restart(seat)
+    world.settle(6_000)
+    assert not list(world.board("node0").dealings.copies(attempt.target.key_id))
+
+    liar.forger.deliver("node0", [late])
+    world.settle(12_000)
+    assert "office" in world.holders("office", world.wallet)[1]
+    assert world.signers(world.wallet, "node1") == {"node0", "office"}
+
+
+def test_copies_outlast_snapshots_until_the_newcomer_has_the_wallet(world):
+    world.stop("node1")
+    linked(
+        world,
+        world.node_edits("node0", world.new_node("new", replaces="node1"), node1=Exit.LOST),
+        "node0",
+        "node2",
+    )
+    for seat in ("node0", "node2", "coord"):
+        world.snapshot(seat)
+        world.restart(seat)
+        assert len(list(world.board(seat).dealings.copies(origin_of(world.wallet).key_id))) == 2
+    world.admit_node("new", OPEN)
+    world.settle(12_000)
+    assert world.is_final("new", world.wallet)
+
+
+HIGH = 5 * FURTHER
+
+
+@pytest.mark.parametrize(
+    ("reports", "believed"),
+    [
+        ({"node0": [HIGH], "node1": [HIGH], "node2": [0]}, HIGH),
+        ({"node0": [HIGH], "node2": [0, HIGH]}, HIGH),
+        ({"node0": [7], "node1": [9], "node2": [HIGH]}, FURTHER + 9),
+        ({"node0": [HIGH], "node2": [0]}, FURTHER),
+        ({"node2": [HIGH, HIGH + 1]}, FURTHER),
+    ],
+)
+def test_a_newcomer_believes_a_high_address_index_if_t_holders_report_it(
+    world, monkeypatch, reports, believed
+):
+    monkeypatch.setattr(DealingHandler, "_pass_on", lambda *_: None)
+    attempt = linked(world, world.node_edits("node0", world.new_node("office")), "node0", "node1")
+    copy = copy_of(
+        world.wallet, world.node("node0").keygen.plan_of(world.wallet.wallet_id), attempt.target.id
+    )
+    forger = Forger(world, reports)
+    statements = [
+        forger.signatures.statement(replace(copy, next_change=index), world.seats[seat].identity)
+        for seat, indexes in reports.items()
+        for index in indexes
+    ]
+    forger.deliver("node0", statements=statements)
+    world.admit_node("office", OPEN, "node0")
+    world.settle(12_000)
+    assert world.node("office").keygen.wallets[world.wallet.wallet_id].next_indexes == (0, believed)
