@@ -15,8 +15,8 @@ from cluster.machine.member_sync import MemberSync
 from cluster.members.board import Board, Change
 from cluster.members.describing import lines
 from cluster.members.holders import LIMIT
-from cluster.members.quorum import majority, quorum_of
-from cluster.members.statements import Answer, Member
+from cluster.members.quorum import majority, quorum_with
+from cluster.members.statements import NO_EDITS, Answer, Edits, Member
 from cluster.roster.roster import NodeEntry
 from policy.profile.wording import duration, remaining
 
@@ -101,9 +101,10 @@ def _names_in(change: Change, board: Board, keys: Iterable[bytes]) -> tuple[str,
     return tuple(sorted(name if owners.get(name, key) == key else f"{name} (old)" for name, key in named))
 
 
-def _quorum(board: Board) -> int:
-    first = board.history.current.roster
-    return min((quorum_of(charter, first) for charter in board.current_charters()), default=majority(first))
+def _quorum(board: Board, edits: Edits = NO_EDITS) -> int:
+    current = board.history.current
+    lower = (quorum_with(charter, current, edits) for charter in board.current_charters())
+    return min([majority(current.roster), *filter(None, lower)])
 
 
 def _member(member: Member | NodeEntry, board: Board, suspended: Collection[bytes]) -> MemberShown:
@@ -200,7 +201,7 @@ def _waits(
     gone = {*change.body.edits.lost, *change.body.edits.stolen} - set(approved)
     nodes = [node.identity for node in board.roster.nodes if node.identity not in gone]
     silent = [key for key in nodes if key not in approved]
-    lacking = _quorum(board) - (len(nodes) - len(silent))
+    lacking = _quorum(board, change.body.edits) - (len(nodes) - len(silent))
     unsigned = [key for key in nodes if key in approved and key not in signed and key != board.me]
     if change.body.edits.resumed:
         if standing is None or board.me in silent:

@@ -53,26 +53,23 @@ def is_quorum(link: Link, parent: Epoch, edits: Edits) -> bool:
 
 
 def suffices_with(charter: Charter, link: Link, parent: Epoch, edits: Edits) -> bool:
-    """Return True if a link has enough signatures with this wallet as proof.
+    """Return True if a link has enough signatures with this wallet as proof."""
+    signers = {member.identity for member in charter.members} & parent.nodes.present.keys()
+    needed = quorum_with(charter, parent, edits)
+    return needed is not None and sum(signed.node in signers for signed in link.signatures) >= needed
 
-    Newcomers that never take their shares would raise the majority for good. So a change that only removes the
-    nodes outside a wallet needs no more signatures than before they joined. Nor does removing some of a wallet's
-    members raise the quorum for the others.
+
+def quorum_with(charter: Charter, parent: Epoch, edits: Edits) -> int | None:
+    """Return how many of a wallet's members must sign a change with that wallet as proof, or None if it is no proof.
+
+    Newcomers that never take their shares would raise the majority for good. So a change that removes all nodes
+    outside a wallet needs no more signatures than before they joined. Nor does removing some of a wallet's members
+    raise the quorum for the others.
     """
-    members, nodes = {member.identity for member in charter.members}, parent.nodes.present.keys()
-    epochs = parent.line() if nodes <= members or _undoes(edits, nodes - members, parent) else (parent,)
+    members = {member.identity for member in charter.members}
+    epochs = parent.line() if parent.nodes.present.keys() - members <= set(edits.removed) else (parent,)
     of_all = next((epoch for epoch in epochs if epoch.nodes.present.keys() == members), None)
-    count = sum(signed.node in members and signed.node in nodes for signed in link.signatures)
-    return of_all is not None and count >= quorum_of(charter, of_all.roster)
-
-
-def _undoes(edits: Edits, newcomers: set[bytes], parent: Epoch) -> bool:
-    """Return True if a change removes these nodes, and otherwise only parties that joined together with them."""
-    joinings = (
-        e.edits for e in parent.line() if any(new.entry.identity in newcomers for new in e.edits.nodes)
-    )
-    companions = {member.identity for joining in joinings for member in joining.added}
-    return not (edits.added or edits.nodes) and set(edits.removed) - companions == newcomers
+    return None if of_all is None else quorum_of(charter, of_all.roster)
 
 
 def _proven_charter(proof: WalletProof, parent: Epoch) -> Charter:

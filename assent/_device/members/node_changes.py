@@ -101,9 +101,7 @@ def removal_of(
         return others
     leaving = {node.identity: way for node in nodes.values()}
     _check_leaving(cluster, leaving)
-    gone = (
-        m.identity for key in leaving if _is_device_gone(cluster, key, way) for m in cluster.companions(key)
-    )
+    gone = (m.identity for key in leaving if way >= Exit.LOST for m in cluster.companions(key))
     others = Edits(removed=(*others.removed, *gone), spares=others.spares)
     origins = cluster.dealable(leaving, "node-not-removable")
     edits = node_edits(board, cluster.wall_ms, origins, leaving=leaving, t=t, others=others)
@@ -126,12 +124,6 @@ def _check_leaving(cluster: Cluster, leaving: Mapping[bytes, Exit]) -> None:
                 f"{cluster.shown.me} is this node; report its loss or theft on another device",
                 code="own-node",
             )
-
-
-def _is_device_gone(cluster: Cluster, node: bytes, way: Exit) -> bool:
-    """Return False for a newcomer that never came, since removing only such nodes needs no larger quorum."""
-    is_newcomer = cluster.origins and not any(node in cluster.holders(origin) for origin in cluster.origins)
-    return way is Exit.STOLEN or (way is Exit.LOST and not is_newcomer)
 
 
 def refreshment(cluster: Cluster, wallet: str = "", t: int = 0, spares: Sequence[str] = ()) -> NodeEdits:

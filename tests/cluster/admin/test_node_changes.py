@@ -217,6 +217,18 @@ def test_a_device_is_known_by_the_parties_that_joined_with_its_node(world):
     assert successor.identity not in removal_of(cluster_at(world), ["office"], Exit.LOST).removed
 
 
+def test_a_lost_newcomer_leaves_with_its_client_by_the_earlier_quorum(world):
+    client = world.newcomer("desk", "client", name="office-client")
+    edits = world.node_edits("node0", world.new_node("office"), others=Edits((client,)))
+    world.vote(world.propose_members("node0", edits), "node1")
+    world.wait(15 * 24 * HOUR_MS)
+    removal = removal_of(cluster_at(world), ["office"], Exit.LOST)
+    assert client.identity in removal.removed
+    change = world.propose_members("node0", removal)
+    [view] = (view for view in shown(world).changes if view.id == change.hex())
+    assert any("the approval of 1 more" in wait for wait in view.waits_for)
+
+
 def test_every_screen_about_an_open_change_of_nodes_states_the_limit(world):
     propose(world, removal_of(cluster_at(world), ["node2"]))
     world.wait(HOUR_MS)

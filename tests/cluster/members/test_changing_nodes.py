@@ -142,17 +142,18 @@ def test_newcomers_that_never_come_can_be_removed_by_the_earlier_quorum(world):
     assert world.epochs() == {3} and len(world.node("node0").roster.nodes) == 3
 
 
-@pytest.mark.parametrize(("others", "epoch"), [(["office-client"], 3), (["office-client", "ann"], 2)])
-def test_the_earlier_quorum_removes_newcomers_with_their_clients_and_nobody_else(others, epoch):
-    world = started(people={"ann": ("treasurer",)})
+@pytest.mark.parametrize(
+    ("lost", "epoch"), [(["office", "shop"], 3), (["office", "shop", "node2"], 3), (["office", "node2"], 2)]
+)
+def test_the_earlier_quorum_suffices_for_a_change_that_removes_all_newcomers(lost, epoch):
+    world = started()
     client = world.edits(world.newcomer("office-client", "client"))
     edits = world.node_edits("node0", world.new_node("office"), world.new_node("shop"), t=3, others=client)
     world.vote(world.propose_members("node0", edits), "node1")
     world.wait(15 * DAY_MS)
     world.stop("node2")
-    undoing = world.node_edits(
-        "node0", t=2, others=world.edits(removed=others), office=Exit.LOST, shop=Exit.LOST
-    )
+    others = world.edits(removed=["office-client"])
+    undoing = world.node_edits("node0", t=2, others=others, **dict.fromkeys(lost, Exit.LOST))
     world.vote(world.propose_members("node0", undoing), "node1")
     world.wait(15 * DAY_MS)
     assert world.epochs() == {epoch}
