@@ -111,7 +111,7 @@ class SeatedPhone:
         self.host.records.append(note(RosterRecord(world.now.wall_ms, encode(world.roster))))
         role = "person" if seat in world.people else "node"
         self.host.things = keep_device(
-            DeviceRecord(DEVICE_VERSION, role, seat, b"", b"", "regtest", "coord:1")
+            DeviceRecord(DEVICE_VERSION, role, seat, b"", b"", world.roster.network, "coord:1")
         )
         self._loop = asyncio.new_event_loop()
         monkeypatch.setattr("cluster.phone.phone.unsealed", self._unsealed)
@@ -187,7 +187,7 @@ class SeatedPhone:
 def take_seat(host: MemoryHost, seat: str) -> None:
     """Give the phone with the storage in `host`, and a real seed, a seat that is switched off."""
     world, seed = host.world, unsealed(device_of(Journal(host, [], host.things)), SECRET)
-    world.seats[seat] = Seat(seat, seed.keys("regtest").identity())
+    world.seats[seat] = Seat(seat, seed.keys(world.roster.network).identity())
     world.seats[seat].disk = host.records
     world._by_key[world.key(seat)] = seat
 

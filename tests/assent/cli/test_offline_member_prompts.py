@@ -5,6 +5,7 @@ from types import SimpleNamespace
 import pytest
 from click.testing import CliRunner
 from worlds.air_gapped_nodes import SPARE, DealingWorld
+from worlds.mainnet import AirGappedMainnet
 
 from assent._device.airgap.signer import AirGappedSigner
 from assent.cli.offline.prompts import OwnerPrompts
@@ -12,9 +13,9 @@ from cluster.admin import node_changes
 from cluster.members.holders import LIMIT
 
 
-def answered(typed):
+def answered(typed, kind=DealingWorld):
     """Bring the spare the replacement of node1, type these lines at its prompts, and return its screen."""
-    world, screen = DealingWorld().with_wallet(), []
+    world, screen = kind().with_wallet(), []
     world.loses_node1()
     keeper, output = world.keepers[SPARE], SimpleNamespace(talk=lambda text, *level: screen.append(text))
     party = SimpleNamespace(config=SimpleNamespace(name=SPARE))
@@ -34,7 +35,6 @@ def test_the_screen_names_the_holders_their_threshold_and_the_limit_before_the_q
 
 
 @pytest.mark.parametrize(("typed", "deals"), [("unreviewed", True), ("yes", False)])
-def test_on_mainnet_nothing_is_dealt_without_the_acknowledgement(monkeypatch, typed, deals):
-    monkeypatch.setattr(node_changes, "needs_acknowledgement", lambda board, edits: True)
-    screen = answered(f"yes\n{typed}\n")
+def test_on_mainnet_nothing_is_dealt_without_the_acknowledgement(typed, deals):
+    screen = answered(f"yes\n{typed}\n", AirGappedMainnet)
     assert node_changes.UNREVIEWED in screen and ("has dealt its share" in screen) is deals

@@ -6,8 +6,9 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 from worlds.controlled import call, cluster_at, code_of, propose, shown
+from worlds.mainnet import Mainnet
 from worlds.members import HOUR_MS
-from worlds.nodes import OPEN, NodeWorld, started
+from worlds.nodes import OPEN, started
 
 from assent._device.members.node_changes import exit_of, refreshment, removal_of
 from assent._device.members.node_vacancies import NodeOptions, node_replacement
@@ -50,17 +51,9 @@ def refusal(world, edits, policies):
     return None
 
 
-class Mainnet(NodeWorld):
-    def _roster(self):
-        return replace(super()._roster(), network="mainnet")
-
-    def charter(self, *args, **more):
-        return replace(super().charter(*args, **more), network="mainnet")
-
-
 @pytest.fixture
 def mainnet():
-    world = Mainnet(OPEN.replace("regtest", "mainnet"), 2, 3)
+    world = Mainnet(OPEN)
     world.make_wallet()
     return world
 

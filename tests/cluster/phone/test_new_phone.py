@@ -4,6 +4,7 @@ import asyncio
 from contextlib import closing
 
 import pytest
+from worlds.mainnet import Mainnet
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN, NodeWorld
 from worlds.pairings import raises_code
@@ -14,6 +15,7 @@ from cluster.errors import Refused, StateError
 from cluster.joining.admission.messages import Seat
 from cluster.joining.admission.vacancies import NodeVacancy, Place
 from cluster.joining.gateway import GatewayLink
+from cluster.joining.mainnet import ACKNOWLEDGEMENT
 from cluster.judge.first_policies import starting_policy
 from cluster.judge.profiles import Texts
 from cluster.members.nodes import Exit
@@ -26,17 +28,20 @@ LINK = f"#j={InvitedHost.invitation}"
 class Newcomer:
     """The phone that is invited to replace node1, up to the comparison of codes."""
 
-    def __init__(self):
-        world = self.world = NodeWorld(OPEN)
+    def __init__(self, kind=NodeWorld):
+        world = self.world = kind(OPEN)
+        network = world.roster.network
         self.wallet = world.make_wallet()
         world.settle()
         world.stop("node1")
         seat = Seat("node", "node1", ("role1",), replaces=world.key("node1"))
-        place = Place((seat,), (starting_policy(Texts(OPEN), "regtest"),))
+        place = Place((seat,), (starting_policy(Texts(OPEN.replace("regtest", network)), network),))
         vacancy = NodeVacancy((place,), (origin_of(self.wallet),), {world.key("node1"): Exit.LOST})
         self.host = InvitedHost(world, vacancy)
         self.phone = Phone(self.host, [], {}, READY)
         assert asyncio.run(self.phone.look(LINK))["offer"]["kind"] == "node"
+        if network == "mainnet":
+            asyncio.run(self.phone.acknowledge(ACKNOWLEDGEMENT))
         self.words = " ".join(asyncio.run(self.phone.create(SECRET, b"passkey", "node1", "node"))["words"])
         self.codes = asyncio.run(self.phone.admit(LINK, SECRET))
         take_seat(self.host, "new1")
@@ -94,10 +99,10 @@ def test_a_new_phone_joins_as_a_node_and_signs_for_the_same_wallet(new):
         assert phone.signs_with(new.wallet, "node2") == {"node0", "new1"}
 
 
-def test_terms_cannot_be_accepted_unseen_or_without_the_acknowledgement_of_mainnet(new, monkeypatch):
+def test_terms_cannot_be_accepted_unseen_or_without_the_acknowledgement_of_mainnet():
+    new = Newcomer(Mainnet)
     with raises_code(StateError, "not-pairing"):
         asyncio.run(new.phone.admit_terms(accept_unreviewed=True))
-    monkeypatch.setattr("cluster.admin.node_changes.needs_acknowledgement", lambda board, edits: True)
     assert new.compares()["nodes"]["unreviewed"]
     with raises_code(Refused, "unreviewed-protocol"):
         asyncio.run(new.phone.admit_terms(accept_unreviewed=False))

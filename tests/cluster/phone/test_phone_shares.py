@@ -1,6 +1,7 @@
 """A phone deals, certifies and acknowledges new shares, each time that its owner unlocks it."""
 
 import pytest
+from worlds.mainnet import Mainnet
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN, NodeWorld
 from worlds.pairings import raises_code
@@ -15,8 +16,8 @@ from cluster.phone.node import LENT_MS
 def seated(monkeypatch):
     phones = []
 
-    def seat(name="node1", t=2, n=3, **more):
-        world = NodeWorld(OPEN, t, n, **more)
+    def seat(name="node1", t=2, n=3, kind=NodeWorld, **more):
+        world = kind(OPEN, t, n, **more)
         phones.append(phone := SeatedPhone(world, name, monkeypatch))
         world.wallet = world.make_wallet()
         phone.open()
@@ -137,13 +138,10 @@ def test_a_retiring_phone_deals_and_acknowledges(seated):
 
 
 @pytest.mark.parametrize("seat", ["node1", "ann"])
-def test_a_phone_shows_the_holders_and_needs_the_acknowledgement_that_mainnet_demands(
-    seated, monkeypatch, seat
-):
-    world, phone = seated(seat, people={"ann": ("treasurer",)})
+def test_a_phone_shows_the_holders_and_needs_the_acknowledgement_that_mainnet_demands(seated, seat):
+    world, phone = seated(seat, kind=Mainnet, people={"ann": ("treasurer",)})
     edits = world.node_edits("node0", world.new_node("new2", replaces="node2"), node2=Exit.RETIRED)
     change = world.propose_members("node0", edits)
-    monkeypatch.setattr("cluster.admin.node_changes.needs_acknowledgement", lambda board, edits: True)
     review = phone.asks("review-members", id=change.hex())
     [key] = review["nodes"]["keys"]
     assert (key["t_after"], key["after"], review["suspends"]) == (2, ("node0", "node1", "node2"), [])
