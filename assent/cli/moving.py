@@ -8,6 +8,7 @@ from assent._client.moving.move import MoveResult, make_successor, move_coins
 from assent._client.moving.shape import Wishes
 from assent._client.moving.successor import Move, plan_move
 from assent._client.moving.sweep import SweepOptions
+from assent._device.successors import check_can_pay, check_holders
 from assent.cli.call import Call
 from assent.cli.client import as_client
 from assent.cli.keygen import print_fingerprint, print_proposal
@@ -51,6 +52,8 @@ def run_move(
             raise UsageError(
                 f"wallet {move.old.charter.name} has no recovery leaf {options.leaf}", code="unknown-leaf"
             )
+        datadir, (old, new) = client.party.datadir, move.charters
+        check_holders(datadir, new, output.report)
         _print_plan(output, move, client.party.need_roster())
         output.interruption_advice = "nothing was undone; run this command again to continue the move"
         is_new = move.successor.existing is None
@@ -59,6 +62,7 @@ def run_move(
         successor = make_successor(client, move, *keygen_times_s)
         if is_new:
             print_fingerprint(output, successor)
+        check_can_pay(datadir, old, new, output.report, is_accepted=accept_policies)
         result = move_coins(client, move, options, accept_policies=accept_policies, leave_rest=leave_rest)
     _print_result(output, result)
 
@@ -70,6 +74,8 @@ def _print_plan(output: Output, move: Move, roster: Roster) -> None:
     output.talk(f"  to   {_title(new, roster)}")
     if move.is_recorded:
         return
+    if move.old.successors:
+        output.talk("The earlier successor is given up. Approve no payment to it any more.", Level.WARNING)
     output.talk("No stolen device may hold the successor; leave one out with --exclude NAME.")
     if new.t < old.t:
         output.talk(

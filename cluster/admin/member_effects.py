@@ -26,7 +26,7 @@ from policy.linting.overview import overview
 from policy.profile.later_nodes import with_later_roles
 from policy.profile.profile import Profile
 
-__all__ = ["KnownPolicies", "WalletEffect", "check_effects", "effects", "suspension_warnings"]
+__all__ = ["KnownPolicies", "WalletEffect", "check_effects", "effects", "harm_of", "suspension_warnings"]
 
 KnownPolicies = Mapping[str, Mapping[str, Profile]]
 """The policies that a device knows, by wallet name and then by node name."""
@@ -46,7 +46,7 @@ def check_effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: i
     """Raise Refused if a change certainly locks a wallet or its policies, or makes a locked wallet worse."""
     for charter in board.charters.values():
         before, after = (_membership(board, charter, e, known) for e in (NO_EDITS, edits))
-        if before != after and before.profiles and (harm := _harm(before, after, now_ms)):
+        if before != after and before.profiles and (harm := harm_of(before, after, now_ms)):
             cannot_pay, why = harm
             raise Refused(
                 f"after this change, wallet {charter.name} {why}; {_advice(charter, edits)}",
@@ -132,7 +132,7 @@ def _profiles(
         yield by_digest.get(digests[node.identity]) if node.identity in digests else known.get(node.name)
 
 
-def _harm(before: Membership, after: Membership, now_ms: int) -> tuple[bool, str] | None:
+def harm_of(before: Membership, after: Membership, now_ms: int) -> tuple[bool, str] | None:
     """Return whether the wallet could no longer pay, and the end of a sentence about it, or None if all is well."""
     was, left = abilities(before, now_ms=now_ms), abilities(after, now_ms=now_ms)
     loses_rescue = left.rescue.can is Can.NO and was.rescue.can is not Can.NO
@@ -160,7 +160,7 @@ def _guesses(before: Membership, after: Membership, me: str, now_ms: int) -> Ite
         replace(wallet, nodes=tuple(replace(node, profile=node.profile or own) for node in wallet.nodes))
         for wallet in (before, after)
     )
-    if harm := _harm(was, left, now_ms):
+    if harm := harm_of(was, left, now_ms):
         yield f"if the policy of {', '.join(unknown)} is like this node's, the wallet {harm[1]}"
 
 

@@ -317,7 +317,7 @@ class KeygenHandler:
 
     def question(self, plan: WalletProposal) -> ApprovalPrompt:
         """Return the owner's prompt for a wallet proposal: approve it or, once the key exists, back it up."""
-        return prompt_for(plan, self._roster, self.wallets)
+        return prompt_for(plan, self._roster, self.wallets, self._suspensions.keys)
 
     @property
     def begun(self) -> tuple[WalletProposal, ...]:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from cluster.machine.step import ApprovalPrompt
 from cluster.node.wallet_proposals import Stage, WalletProposal
@@ -12,11 +12,19 @@ from cluster.wallets.charter_summary import charter_lines, participant_names
 from cluster.wallets.wallet import Wallet
 
 
-def prompt_for(plan: WalletProposal, roster: Roster, wallets: Mapping[bytes, Wallet]) -> ApprovalPrompt:
+def prompt_for(
+    plan: WalletProposal, roster: Roster, wallets: Mapping[bytes, Wallet], suspended: Collection[bytes]
+) -> ApprovalPrompt:
     """Return the owner's prompt for a wallet proposal. `wallets` are the node's, which a proposal may name."""
     charter = plan.charter
     lines = _backup_lines(charter) if plan.stage is Stage.MADE else _approval_lines(charter, roster, wallets)
-    return ApprovalPrompt(plan.digest, charter.name, lines, plan.expires_at_ms)
+    warnings = (
+        f"WARNING: {roster.name_of(member.identity)} is suspended here, and would hold a key; if it was stolen, reject"
+        " this wallet"
+        for member in charter.members
+        if member.identity in suspended
+    )
+    return ApprovalPrompt(plan.digest, charter.name, (*lines, *warnings), plan.expires_at_ms)
 
 
 def _approval_lines(charter: Charter, roster: Roster, wallets: Mapping[bytes, Wallet]) -> tuple[str, ...]:

@@ -9,6 +9,7 @@ from msgspec import Struct
 
 from assent._client.addresses import NewAddress, keyed_address
 from assent._client.keygen import make_wallet
+from assent._client.moving.given_up import check_none_unsent, paid_to_given_up
 from assent._client.moving.policies import check_policies
 from assent._client.moving.remains import Left, Remains
 from assent._client.moving.successor import Move
@@ -96,6 +97,7 @@ def move_coins(
     """
     old, new = move.charters
     with open_wallet(client.progress, client.party.datadir, KnownWallet.of(move.old), client.party) as wallet:
+        check_none_unsent(wallet, client.book, move)
         if not any(part.status in {*OPEN, Status.CONFIRMED} for part in parts_of(wallet, new.wallet_id)):
             check_policies(client, old, new, are_accepted=accept_policies)
         destination = _destination(client, old, new)
@@ -108,6 +110,8 @@ def move_coins(
             raise
         if not move.old.is_moved:
             _record(client, move, is_finished=True)
+        for warning in paid_to_given_up(wallet, client.book, move):
+            client.progress(warning)
         return _result(client, wallet, new, destination, left, done=not left)
 
 
