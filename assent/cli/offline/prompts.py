@@ -168,7 +168,7 @@ class OwnerPrompts:
         """Ask about a change of members. Return True to approve, False to refuse, or None to decide later."""
         shown, review = reviewed(self.signer, change, now)
         show_change(self.output, shown, review)
-        if shown.void or self.signer.party.config.name in shown.signed:
+        if shown.void or self.signer.premises.node.members.has_signed(change.id):
             return None
         if review.harm:
             return _decision("It cannot be approved. Answer no to refuse it", "no")
