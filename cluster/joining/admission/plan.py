@@ -8,7 +8,7 @@ from typing import Annotated, Literal
 from mnemonic import Mnemonic
 from msgspec import Meta, Struct
 
-from cluster.joining.admission.policies import Adopt, Policies, policy_records
+from cluster.joining.admission.policies import Adopt, Policies, policies_digest, policy_records
 from cluster.members.board import Board
 from cluster.members.describing import fingerprint
 from cluster.members.exchange import Offer, accept
@@ -118,6 +118,9 @@ class Pending(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
         if not isinstance(self.plan, NodePlan) or all(new.entry != node for new in edits.nodes):
             return ()
         policies = policy_records(self.plan.policies, adopt, board.roster.network, wall_ms)
+        linked = (new for epoch in current.line() for new in epoch.edits.nodes if new.entry == node)
+        if next(linked).policy != policies_digest(self.plan.policies):
+            policies = ()  # another invitation's change was made, and its approvers saw another policy
         approval = ProposalAnswered(wall_ms, self.plan.proposal_id, yes=True, is_after_delay=False)
         return (*map(note, (*entries, approval, NodeJoined(wall_ms))), *policies)
 

@@ -19,7 +19,7 @@ from cluster.joining.admission.messages import (
     read_welcome,
 )
 from cluster.joining.admission.newcomer import Done, Newcomer
-from cluster.joining.admission.plan import NodePlan, read_pending
+from cluster.joining.admission.plan import NodePlan, pending_of, read_pending
 from cluster.joining.admission.policies import policies_digest
 from cluster.joining.admission.steps import Compare, Review
 from cluster.joining.admission.vacancies import NodeVacancy, Place, trial_keys
@@ -253,3 +253,16 @@ def test_policies_that_do_not_fit_are_refused_before_anybody_is_invited(fresh):
     huge = replace(POLICY, payees=((bytes(32), bytes(500_000)),))
     with pytest.raises(ValueError, match="--policy"):
         inviters_of(fresh, vacancy_of(fresh, "office", policies=(huge,)))
+
+
+def test_a_node_starts_without_a_policy_that_the_approvers_of_its_link_were_not_shown():
+    world = world_with_wallet()
+    ((inviter, newcomer),) = meeting(world, "office")
+    ((second_inviter, again),) = meeting(world, "office", policies=(HASTY,))
+    exchange((inviter, newcomer), (second_inviter, again))
+    agree(inviter, newcomer)
+    world.vote(world.propose_members("node0", inviter.step(0).edits), "node1", "node2")
+    world.wait(3 * DAY_MS)
+    links = tuple(world.board("coord").history.all_links())
+    records = pending_of(second_inviter.plan, None).records(world.key("office"), links, 0, adopt_first)
+    assert records[-1].kind == "node-joined"
