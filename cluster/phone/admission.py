@@ -20,7 +20,7 @@ from cluster.joining.participant import OwnIdentity
 from cluster.judge.first_policies import adopt_first
 from cluster.messages.codec import decode, encode
 from cluster.messages.types import Bytes32
-from cluster.phone.device import ADMISSION, COORDINATOR
+from cluster.phone.device import ADMISSION, COORDINATOR, DeviceRecord, keep_device
 from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.members import fetch_links
 from cluster.phone.pairing import JOINING, NOTIFY_ATTEMPTS, POLL_MS, ask_table
@@ -71,8 +71,16 @@ class PhoneAdmission:
     """A phone's side of `assent member add` or `replace`, up to the signed proposal."""
 
     def __init__(
-        self, world: PhoneHost, journal: Journal, me: OwnIdentity, invitation: Invitation, welcome: Welcome
+        self,
+        world: PhoneHost,
+        journal: Journal,
+        me: OwnIdentity,
+        invitation: Invitation,
+        welcome: Welcome,
+        device: DeviceRecord,
     ) -> None:
+        """Begin an admission. `device` has the offered name, role and gateway, and is stored with the agreement."""
+        self._device = device
         self._world, self._journal, self._me, self._invitation = world, journal, me, invitation
         keys, opening = (seat_keys(me.part),), world.random(32)
         self._machine = Newcomer(welcome, keys, me.identity, invitation.meeting, opening, adopt_first)
@@ -144,7 +152,7 @@ class PhoneAdmission:
         waiting = _Waiting(
             self._me.part.identity, membership_proof(pending.plan.roster, self._me.identity), pending
         )
-        await self._journal.commit(things={ADMISSION: encode(waiting)})
+        await self._journal.commit(things={ADMISSION: encode(waiting), **keep_device(self._device)})
 
     async def _notify(self, message: bytes) -> None:
         for _ in range(NOTIFY_ATTEMPTS):

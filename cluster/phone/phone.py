@@ -248,8 +248,9 @@ class Phone:
             me = me_of(device, seed)
         finally:
             seed.wipe()
-        await self.journal.commit(things=keep_device(device))
-        self._pairing = admission = PhoneAdmission(self._world, self.journal, me, invitation, welcome)
+        if not self.journal.things.get(ADMISSION):  # otherwise that change may still be made
+            await self.journal.commit(things=keep_device(device))
+        self._pairing = admission = PhoneAdmission(self._world, self.journal, me, invitation, welcome, device)
         return await admission.begin()
 
     async def admit_code(self, typed: str, secret: bytes) -> Facts:

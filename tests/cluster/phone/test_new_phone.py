@@ -12,8 +12,9 @@ from worlds.phone_owner import READY
 from worlds.seated_phone import SECRET, InvitedHost, JoinedPhone, MemoryHost, take_seat
 
 from cluster.errors import Refused, StateError
+from cluster.joining.admission.inviter import Inviter
 from cluster.joining.admission.messages import Seat
-from cluster.joining.admission.vacancies import NodeVacancy, Place
+from cluster.joining.admission.vacancies import NodeVacancy, Place, Vacancy
 from cluster.joining.gateway import GatewayLink
 from cluster.joining.mainnet import ACKNOWLEDGEMENT
 from cluster.judge.first_policies import starting_policy
@@ -148,3 +149,18 @@ def test_a_phone_that_is_recovered_before_it_had_a_wallet_certifies_nothing(new)
     with new.opens(host) as phone:
         [shown] = phone.asks("members")["resharings"]
         assert (shown["hold"], shown["not_certified"]) == ("forgot", ("node1",))
+
+
+def test_an_abandoned_second_invitation_leaves_a_waiting_phone_as_it_was(new):
+    new.compares()
+    asyncio.run(new.phone.admit_terms(accept_unreviewed=False))
+    new.world.vote(new.host.change, "node0", yes=False)
+    before, board = new.phone.state(), new.world.board_on_disk("node0")
+    other = Vacancy((Seat("person", "cara"),))
+    new.host.inviter = Inviter(board, other, InvitedHost.invitation.meeting, bytes(32), new.world.now.wall_ms)
+    own = asyncio.run(new.phone.admit(LINK, SECRET))["own"]
+    assert new.phone.state() == before
+    code = " ".join(new.host.inviter.step(0).own_code)
+    assert new.host.inviter.enter_code(" ".join(own))
+    asyncio.run(new.phone.admit_code(code, SECRET))
+    assert (new.phone.state()["role"], new.phone.state()["name"]) == ("person", "cara")
