@@ -70,7 +70,11 @@ def open_phones(
             push = Push(party.datadir.path / PUSH_FILE, _contact(gateway.page_url), gateway.push_services)
             parcels, phone_request = PhoneBackups(party.datadir.path), partial(call_service, party.datadir)
             push.keep_only(names)
-            parcels.drop_removed(roster)
+            # A phone's parcel may be the only copy of its seed.
+            charters = party.need_board().current_charters()
+            parcels.drop_removed(
+                roster, {member.identity for charter in charters for member in charter.members}
+            )
             links = links_answerer(party.need_board().history, party.part.identity, names)
             phones = stack.enter_context(
                 Phones(address, party.part.identity, names, push, parcels, phone_request, relay, links)

@@ -7,13 +7,15 @@ from __future__ import annotations
 
 import hmac
 import os
+from collections.abc import Container
+from itertools import count
 from pathlib import Path
 from threading import Lock
 
 from cluster.errors import Refused, StateError
 from cluster.joining.gateway import TICKET_BYTES
 from cluster.roster.roster import Roster
-from cluster.storage.files import MAX_FILE_BYTES, read_private, write_private
+from cluster.storage.files import MAX_FILE_BYTES, move, read_private, write_private
 
 __all__ = ["PhoneBackups"]
 
@@ -49,18 +51,33 @@ class PhoneBackups:
                 write_private(self._file(phone), os.urandom(TICKET_BYTES) + parcel)
         return b""
 
-    def drop_removed(self, roster: Roster) -> None:
-        """Delete the backups of removed members. A successor with the same name keeps one that it stored itself."""
+    def drop_removed(self, roster: Roster, needed: Container[bytes] = ()) -> None:
+        """Delete the backups of removed members, except of the `needed` ones, whose share a wallet still uses.
+
+        A successor with the same name keeps one that it stored itself, and its predecessor's is called `NAME.old`.
+        """
         entries = (*roster.nodes, *roster.clients, *roster.people)
         holders = {entry.name: entry.identity for entry in reversed(entries)}
         self._barred = {gone.identity for gone in roster.former if holders.get(gone.name) != gone.identity}
-        for gone in roster.former:
-            holder, marker = holders.get(gone.name), self._folder / f"phone-{gone.name}.holder"
-            if holder is None:
-                self._file(gone.name).unlink(missing_ok=True)
-            elif not roster.has_left(holder) and (not marker.exists() or read_private(marker) != holder):
-                self._file(gone.name).unlink(missing_ok=True)
+        kept = {gone.name for gone in roster.former if gone.identity in needed}
+        for name in {gone.name for gone in roster.former}:
+            holder, marker = holders.get(name), self._folder / f"phone-{name}.holder"
+            if holder is None and name not in kept:
+                self._file(name).unlink(missing_ok=True)
+            elif (
+                holder
+                and not roster.has_left(holder)
+                and (not marker.exists() or read_private(marker) != holder)
+            ):
+                self._set_aside(name)
                 write_private(marker, holder)
+            for file in () if name in kept else self._folder.glob(f"phone-{name}.old*.parcel"):
+                file.unlink()
+
+    def _set_aside(self, phone: str) -> None:
+        if self._file(phone).exists():
+            places = (self._file(phone + ".old" * times) for times in count(1))
+            move(self._file(phone), next(place for place in places if not place.exists()), replace=True)
 
     def tickets(self) -> dict[str, bytes]:
         """Return the access token (ticket) for each stored phone backup, by phone name."""

@@ -10,12 +10,23 @@ from worlds.phones import open_gateway
 from worlds.ports import free_port
 
 from assent._device.gateway import PUSH_FILE, open_phones
+from cluster.gateway.phone_backups import PhoneBackups
 from cluster.gateway.push import Push
 from cluster.joining.gateway import DONE, answer_to
 from cluster.members.nodes import Exit
 from cluster.process.gateway_config import GatewayConfig
 
 SERVICES = ("http://127.0.0.1:1",)
+
+
+def party_of(world, path):
+    return SimpleNamespace(
+        need_roster=lambda: world.coordinator.roster,
+        need_board=lambda: world.coordinator.board,
+        datadir=SimpleNamespace(path=path),
+        part=SimpleNamespace(identity=world.key("coord")),
+        config=SimpleNamespace(tell=()),
+    )
 
 
 def test_only_a_retiring_phone_keeps_its_connection_and_subscription(tmp_path):
@@ -37,13 +48,7 @@ def test_only_a_retiring_phone_keeps_its_connection_and_subscription(tmp_path):
 
     for seat in ("node1", "node3"):
         assert not push().subscribe(world.key(seat), '{"endpoint": "http://127.0.0.1:1/a"}')
-    party = SimpleNamespace(
-        need_roster=lambda: world.coordinator.roster,
-        need_board=lambda: world.coordinator.board,
-        datadir=SimpleNamespace(path=tmp_path),
-        part=SimpleNamespace(identity=world.key("coord")),
-        config=SimpleNamespace(tell=()),
-    )
+    party = party_of(world, tmp_path)
     port = free_port()
     with open_phones(
         GatewayConfig(f"127.0.0.1:{port}", push_services=SERVICES), party, print, lambda _: None
@@ -52,3 +57,23 @@ def test_only_a_retiring_phone_keeps_its_connection_and_subscription(tmp_path):
         with pytest.raises(ConnectionClosed):
             call("node3")
     assert [push().knows(world.key(seat)) for seat in ("node1", "node3")] == [True, False]
+
+
+def test_a_lost_phones_parcel_stays_until_no_wallet_has_its_share(tmp_path):
+    world, parcels = NodeWorld(OPEN), PhoneBackups(tmp_path)
+    world.make_wallet()
+    parcels.keep("node1", b"the only copy of its seed")
+    edits = world.node_edits("node0", world.new_node("new1", replaces="node1"), node1=Exit.LOST)
+    world.vote(world.propose_members("node0", edits), "node2")
+    world.wait(15 * DAY_MS)
+
+    def kept():
+        with open_phones(GatewayConfig(f"127.0.0.1:{free_port()}"), party_of(world, tmp_path), print, print):
+            return {name: parcels.give(ticket) for name, ticket in parcels.tickets().items()}
+
+    assert kept() == {"node1.old": b"the only copy of its seed"}
+    parcels.keep("node1", b"new")
+    assert kept() == {"node1.old": b"the only copy of its seed", "node1": b"new"}
+    world.admit_node("new1", OPEN)
+    world.settle(12_000)
+    assert kept() == {"node1": b"new"}
