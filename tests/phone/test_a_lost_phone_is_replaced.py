@@ -13,7 +13,7 @@ import time
 from contextlib import ExitStack, closing
 
 import pytest
-from e2e.joined import ASKED, COMMON, FRIEND, OWN, Devices, root_of
+from e2e.joined import ASKED, COMMON, FRIEND, OWN, QUICK, Devices, root_of
 from e2e.terminals import Person
 from e2e.tour import free_port
 from handset.holding import STARTS_S
@@ -46,9 +46,11 @@ class Owner(Person):
 
 
 class EarlierWorld(SocketWorld):
+    behind_ms = DELAY_MS
+
     def now(self) -> Now:
         now = super().now()
-        return Now(now.wall_ms - DELAY_MS, now.monotonic_ms)
+        return Now(now.wall_ms - self.behind_ms, now.monotonic_ms)
 
 
 class Solo:
@@ -62,7 +64,8 @@ class Solo:
             closing(Devices(root, names=("home", "phone", "offline")))
         )
         devices.people = {name: Owner(root, name) for name in devices.people}
-        self.old = PhoneOwner(EarlierWorld())
+        self.world = EarlierWorld()
+        self.old = PhoneOwner(self.world)
         stack.callback(self.old.closes)
         door = f"localhost:{free_port()}"
         home = devices.start("--set-up", "solo", "--phone", "--page", page, "--door", door)
@@ -98,12 +101,10 @@ class Solo:
         assert done.returncode == 0, done.stderr
         return json.loads(done.stdout)
 
-    def reaches(self, stage):
+    def reaches(self, stage, name="home"):
         def is_reached():
             time.sleep(1)
-            return [shown["stage"] for shown in self.result("home", "member", "list")["resharings"]] == [
-                stage
-            ]
+            return [shown["stage"] for shown in self.result(name, "member", "list")["resharings"]] == [stage]
 
         self.old.until(is_reached, 120)
 
@@ -175,7 +176,7 @@ def test_a_new_phone_spends_a_coin_from_before_the_loss(browser, host, tmp_path,
         phone.go("about:blank")
         solo.set_clocks(behind_ms=0)
         solo.reaches("receiving")
-        assert not solo.parcels
+        assert list(solo.parcels) == ["phone.old"]
         solo.old.does(lambda: solo.old.phone.live(solo.old.secret))
         with pytest.raises(PeerError):
             solo.old.does(lambda: solo.old.phone.subscribe(""))
@@ -212,8 +213,55 @@ def test_a_new_phone_spends_a_coin_from_before_the_loss(browser, host, tmp_path,
             1,
             1,
         )
-        assert "phone" in solo.parcels
+        assert list(solo.parcels) == ["phone"]
         phone.sees("It is paid")
         phone.press("Done")
         phone.press("Signed with this device")
         phone.reads("32\u202f000")
+
+
+def test_a_phone_approves_the_first_devices_successor_and_gets_its_share_through_the_new_gateway(tmp_path):
+    with ExitStack() as stack:
+        solo = Solo(tmp_path, page := "http://localhost:1/", stack)
+        devices, owner, file = solo.devices, solo.old, tmp_path / "members.json"
+        assert devices.run("home", "stop").returncode == 0
+        replacing = ("member", "replace", "home", "--lost", "--spare", "phone")
+        inviter = solo.types("offline", *replacing, "--listen", f"127.0.0.1:{free_port()}")
+        invitation = answers(inviter, "offline", r"assent join \S+\n").split()[-1]
+        inviter.see("add --phone there")
+        devices.names, devices.people["attic"] = (*devices.names, "attic"), Owner(tmp_path, "attic")
+        gateway = ("--phone", "--page", page, "--door", f"localhost:{free_port()}")
+        newcomer = solo.types("attic", "join", invitation, *gateway, *QUICK)
+        devices.people["attic"].sets_up(newcomer)
+        codes = inviter.see(OWN)[1], newcomer.see(OWN)[1]
+        newcomer.answer(ASKED, codes[0])
+        inviter.answer(ASKED, codes[1])
+        newcomer.answer("Join with this policy.*: ", "y")
+        answers(inviter, "offline", "the others now run")
+        newcomer.see("(?s)assent member export.*Once the change counts, run `assent phone link`")
+        assert inviter.end() == newcomer.end() == 0
+
+        def asks(secret=None, **request):
+            return owner.does(lambda: owner.phone.ask(request, secret))
+
+        solo.set_clocks(behind_ms=0)
+        solo.world.behind_ms = 0
+        owner.until(lambda: solo.result("offline", "member", "list")["changes"][0]["signed"], 120)
+        solo.result("offline", "member", "export", str(file))
+        owner.until(lambda: owner.does(lambda: owner.phone.live(None))["needs_secret"])
+        owner.does(lambda: owner.phone.live(owner.secret))
+        [change] = asks(do="import-members", file=file.read_text())["changes"]
+        asks(owner.secret, do="answer-members", id=change["id"], yes=True)
+        file.write_text(asks(do="export-members")["file"])
+        solo.result("offline", "member", "import", str(file))
+
+        owner.until(lambda: devices.run("attic", "member", "list").returncode == 0, 120)
+        link = solo.result("attic", "phone", "link")["link"]
+        owner.does(lambda: owner.phone.move(link, owner.secret))
+        owner.until(
+            lambda: (
+                asks(owner.secret, do="deal") == {} and asks(do="members")["resharings"][0]["stage"] == "done"
+            ),
+            120,
+        )
+        solo.reaches("done", "attic")

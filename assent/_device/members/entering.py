@@ -116,8 +116,8 @@ def enter_cluster(
         datadir = DataDir.locate(options.root, welcome.network)
         if not datadir.pending_file.exists():
             setup_datadir(options.root, welcome.network)
+        device = NewDevice(datadir, welcome.seats, options)
         with begin_setup(datadir, "join", owner):
-            device = NewDevice(datadir, welcome.seats, options)
             _stop_waiting(datadir)
             passphrase, seed = device.open(owner)
             _drive(device.newcomer(welcome, invitation, seed), line, device, owner, invitation)

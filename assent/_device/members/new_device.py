@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import dataclasses
 import os
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from assent._device.anchors import anchor_beside, anchored
 from assent._device.datadir import clear_half_made, kdf_cost, make_datadir, make_part
 from assent._device.joining.owner import Owner
-from cluster.errors import Refused, StateError
+from cluster.errors import Refused, StateError, UsageError
 from cluster.joining.admission.invitation import MemberInvitation
 from cluster.joining.admission.messages import Seat, Welcome, seat_keys, showable
 from cluster.joining.admission.newcomer import Newcomer
@@ -22,6 +22,7 @@ from cluster.joining.mainnet import MAINNET
 from cluster.judge.first_policies import adopt_first
 from cluster.keys.seed import Seed
 from cluster.process.config import Config, read_config, write_config
+from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import opened
 from cluster.process.pending import load_pending, store_pending
 from cluster.roster.public_part import PublicPart
@@ -50,6 +51,8 @@ class EnterOptions:
     socks: str = ""
     bind: str = ""
     kdf_memory_mib: int | None = None
+    gateway: Callable[[str], GatewayConfig | None] = lambda network: None
+    """Returns a new coordinator's gateway for phones on a network, if the owner wants one."""
 
 
 class NewDevice:
@@ -66,6 +69,16 @@ class NewDevice:
         self._seats = ((seats[0], datadir), *((seat, datadir.beside(seat.kind)) for seat in seats[1:]))
         has_coordinator = seats[-1].kind == "coordinator"
         self._places = self._seats if has_coordinator else self._seats[:1]
+        self._gateway = options.gateway(datadir.network)
+        if self._gateway is not None and not has_coordinator:
+            raise UsageError(
+                "--phone sets up a coordinator's gateway, and this invitation has no coordinator; leave it out",
+                code="conflicting-options",
+            )
+        if self._gateway is not None:
+            from assent._device.gateway import gateway_address
+
+            gateway_address(self._gateway, datadir.network)  # the gateway starts only once the change counts
         self._words: tuple[str, ...] = ()
 
     def open(self, owner: Owner) -> tuple[bytes, Seed]:
@@ -105,7 +118,9 @@ class NewDevice:
         for seat, place in self._places:
             config = dataclasses.replace(read_config(place), socks=self._options.socks)
             if seat.kind == "coordinator":
-                config = dataclasses.replace(config, bind=self._options.bind)
+                config = dataclasses.replace(
+                    config, bind=self._options.bind, door=self._gateway or config.door
+                )
             else:
                 config = dataclasses.replace(config, coordinators=moved)
             write_private(place.config_file, write_config(config))

@@ -35,6 +35,19 @@ _NODE_STOPPED = (
     "This node is NOT RUNNING, and the change cannot finish without it; start it with `assent run`. "
 )
 
+_PHONES = """
+A phone cannot reach this coordinator until the change counts. If the change needs a phone's approval, carry it by file:
+  1. On the node that proposed it, run `assent member export members.json`.
+  2. On the phone, load that file under Members, approve, and choose "Save this phone's file".
+  3. On that node, run `assent member import` with the phone's file.
+A phone with a share signs only after the delay, so do this then, with a fresh file.
+Once the change counts, {}run `assent phone link` here, and open the link on each phone."""
+
+_NO_GATEWAY = (
+    "give this coordinator a gateway, which it lacks: add `door:` to {} (see `assent pages on-a-phone`), and run "
+    "`assent stop` and `assent run`. Then "
+)
+
 
 class TerminalNewcomer(TerminalOwner, TerminalCodes):
     """The prompts of a set-up, and the screen with the codes. Implements `NewcomerOwner`."""
@@ -62,6 +75,11 @@ def show_again(call: Call, datadir: DataDir) -> None:
     config = read_config(datadir)
     facts = {"member": True, "name": config.name, "network": datadir.network, "datadir": str(datadir.path)}
     call.output.give(facts, f"{config.name} is now a member; {_FIRST_COMMAND[config.role]}")
+
+
+def _phone_steps(datadir: DataDir) -> str:
+    place = datadir if read_config(datadir).role == "coordinator" else datadir.beside("coordinator")
+    return _PHONES.format("" if read_config(place).door else _NO_GATEWAY.format(place.config_file))
 
 
 def _show(output: Output, applicant: Applicant) -> None:
@@ -98,5 +116,7 @@ def _show(output: Output, applicant: Applicant) -> None:
         f"\n{running}This device is a member once the owners have approved and any delay has passed; then "
         f"{_FIRST_COMMAND[read_config(datadir).role]}. Until then, `assent join` shows this again."
     )
+    if applicant.address:
+        output.talk(_phone_steps(datadir))
     if not applicant.is_proposed:
         output.talk("If `assent member list` on a node does not show this change, ask for a new invitation.")

@@ -9,8 +9,10 @@ from assent._device.joining.progress import Progress, load_progress
 from assent._device.members.entering import EnterOptions
 from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.joining.entering import enter, show_again
+from assent.cli.joining.phone_options import PhoneOptions, phone_options
 from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
+from cluster.errors import UsageError
 from cluster.joining.admission.invitation import MemberInvitation
 from cluster.storage.datadir import DataDir
 
@@ -45,9 +47,17 @@ __all__ = ["join"]
     metavar="ADDRESS:PORT",
     help="For a new coordinator: the local address to listen at, if it differs from the invitation's (NAT).",
 )
+@phone_options
 @click.argument("invitation", default="")
 def join(
-    call: Call, *, treasurer: bool, kdf_memory: int | None, socks: str, bind: str, invitation: str
+    call: Call,
+    *,
+    treasurer: bool,
+    kdf_memory: int | None,
+    socks: str,
+    bind: str,
+    phones: PhoneOptions,
+    invitation: str,
 ) -> None:
     """Add this device to a wallet that another device is creating, or to a running cluster.
 
@@ -55,11 +65,18 @@ def join(
     it. If this command is interrupted, run it again to resume. On a device that waits for the owners to approve it,
     this shows the fingerprint again.
 
+    A device that takes over a coordinator needs --phone and its options, as for `assent start`, to serve phones.
+
     \b
     Examples:
       assent join 192.168.1.20:7711/mdea-vflc-y5sx-gfzp-faqm-s256-u5ox
       assent join --treasurer
     """
+    if phones != PhoneOptions() and MemberInvitation.read(invitation) is None:
+        raise UsageError(
+            "--phone and its options go with the invitation of a new coordinator; give that too",
+            code="conflicting-options",
+        )
     if not invitation:
         datadirs = [
             DataDir.locate(call.datadir, network)
@@ -71,12 +88,9 @@ def join(
         if not any(load_progress(datadir, "node", Progress) for datadir in datadirs):
             invitation = TerminalOwner(call).invitation()
     if (to_cluster := MemberInvitation.read(invitation)) is not None:
+        bind = bind and f"tcp://{bind.removeprefix('tcp://')}"
         enter(
-            call,
-            to_cluster,
-            EnterOptions(
-                call.datadir, call.network, socks, bind and f"tcp://{bind.removeprefix('tcp://')}", kdf_memory
-            ),
+            call, to_cluster, EnterOptions(call.datadir, call.network, socks, bind, kdf_memory, phones.config)
         )
         return
     options = JoinOptions(call.datadir, call.network, invitation, treasurer, socks, kdf_memory)

@@ -1,4 +1,4 @@
-"""The options of `assent start` that let phones join a wallet.
+"""The options of `assent start` and `assent join` that let phones join a wallet.
 
 Phones connect through a gateway, a server on this device that is configured under `door` in config.yaml.
 """

@@ -35,6 +35,11 @@ _KNOWS_FOR_EVER = (
     "even after its removal"
 )
 
+_FOR_PHONES = (
+    "If any member is a phone, add --phone there, with --door and --page as for `assent start`. --page must be the "
+    "address from which the phone has its app, because the browser keeps the phone's key under that address.\n"
+)
+
 
 class TerminalHost(TerminalCodes):
     """The inviter's prompts. Implements `Host`."""
@@ -65,6 +70,8 @@ class TerminalHost(TerminalCodes):
         talk(
             f"\nRun this on {device}, with Assent {self._version} or later:\n\n    assent join {invitation}\n"
         )
+        if any(seat.kind == "coordinator" for seat in seats):
+            talk(_FOR_PHONES)
         if self._gateway is not None:
             link = str(dataclasses.replace(self._gateway, invitation=invitation.invitation, ticket=b""))
             talk(f"On a phone, scan or open this link instead:\n\n    {link}\n\n{qr_text(link)}")
