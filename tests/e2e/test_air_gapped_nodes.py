@@ -79,7 +79,7 @@ def carrier(tmp_path):
         yield Carrier(cluster, stack)
 
 
-def pairs(carrier, inviter, device):
+def pairs(carrier, inviter, device, holders=3):
     """Carry the three bundles of an invitation, and return the fingerprint's words by their numbers."""
     inviter.see("three round trips")
     assert carrier.export()["state"] == "joining"
@@ -91,7 +91,7 @@ def pairs(carrier, inviter, device):
         assert carrier.hand_in()["state"] == "joining"
         at = carrier.reads(device, "join")
     compare(inviter, at)
-    at.see("any 2 of these 3 together")
+    at.see(f"any 2 of these {holders} together")
     at.answer("Old seed phrases(.|\n)*Join with this policy.*: ", "y")
     assert at.end() == 0, at.screen
     assert carrier.hand_in()["state"] == "agreed"
@@ -170,3 +170,25 @@ def test_a_signer_of_release_6_reads_every_bundle_and_pays_until_it_is_upgraded(
     assert carrier.reads("spare").end() == 0
     carrier.hand_in()
     carrier.until(lambda: carrier.stage() == "done")
+
+
+def test_an_air_gapped_node_is_added_and_signs_for_the_same_wallet(carrier):
+    cluster = carrier.cluster
+    inviter = carrier.types(
+        "home", "member", "add", "safe", "--as", "node", "--air-gapped", "--spare", "spare"
+    )
+    words = pairs(carrier, inviter, "safe", holders=4)
+    carrier.unlocks("home", inviter)
+    assert inviter.end() == 0 and "assent offline export --to safe" in inviter.screen, inviter.screen
+    carrier.until(lambda: bool(carrier.shown("office").changes))
+    approval = ("member", "approve", carrier.shown("office").changes[0].id[:16], "--yes", "--fingerprint")
+    cluster.run("office", *approval, " ".join(words[str(n)] for n in range(1, 13)), passphrase=True).need()
+
+    carrier.until(lambda: set(carrier.shown().resharings[-1].not_certified) == {"safe", "spare"})
+    for name in ("safe", "spare", "safe"):
+        carrier.export("--to", name)
+        at = carrier.reads(name)
+        assert at.end() == 0, at.screen
+        carrier.hand_in()
+    carrier.until(lambda: carrier.stage() == "done")
+    carrier.pays_with("safe", lambda: carrier.reads("safe"))
