@@ -45,6 +45,7 @@ __all__ = [
     "check_token_order",
     "create_token",
     "read_tokens",
+    "reissue_tokens",
     "revoke_token",
 ]
 
@@ -128,12 +129,16 @@ def create_token(party: Party, keys: ConnectionKeys, order: TokenOrder) -> NewTo
         max_queued=order.max_queued,
         instruction=None,
     )
-    cluster_id = party.need_roster().cluster_id
-    signed = sign_instruction(keys.identity(), cluster_id, NO_WALLET, _digest(party, unsigned), lasting=True)
-    record = replace(unsigned, instruction=signed)
+    record = _signed(party, keys, unsigned)
     _write_stamp(party.datadir, _stamped_revocations(party.datadir))
     party.append_records(record)
     return NewToken(record, f"assent_{token_id.hex()}_{secret.hex()}")
+
+
+def reissue_tokens(party: Party, keys: ConnectionKeys) -> None:
+    """Sign a stopped client's valid tokens with the keys that it is about to take. This can be repeated."""
+    valid = (token.record for token in read_tokens(party) if token.revoked_ms is None)
+    party.append_records(*[_signed(party, keys, record) for record in valid])
 
 
 def revoke_token(datadir: DataDir, name: str) -> tuple[StoredToken, bool]:
@@ -247,6 +252,13 @@ def _find(tokens: list[StoredToken], name: str) -> StoredToken:
         # The name is not repeated, because it may be most of a token.
         raise UsageError("no single token has this name or id; see `assent token list`", code="unknown-token")
     return matches[0]
+
+
+def _signed(party: Party, keys: ConnectionKeys, record: TokenRecord) -> TokenRecord:
+    cluster_id, digest = party.need_roster().cluster_id, _digest(party, record)
+    return replace(
+        record, instruction=sign_instruction(keys.identity(), cluster_id, NO_WALLET, digest, lasting=True)
+    )
 
 
 def _is_signed(party: Party, record: TokenRecord, client: bytes) -> bool:

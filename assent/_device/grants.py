@@ -79,7 +79,8 @@ def list_grants(datadir: DataDir) -> list[GrantShown]:
         return node.grants()
     with opened(datadir, "node") as party:
         charters = _charters(party)
-        return [_summary(stored, charters, datadir) for stored in _stored_grants(party).all]
+        held = (stored for stored in _stored_grants(party).all if stored.wallet_id in charters)
+        return [_summary(stored, charters, datadir) for stored in held]
 
 
 def revoke_grant(datadir: DataDir, prefix: str) -> str:

@@ -15,11 +15,11 @@ from typing import ClassVar
 from msgspec import Struct
 
 from assent._client.member_news import members_if_known
-from assent._device.json_log import as_text
 from assent._device.locating import RETIRED
 from assent._device.pending import enter_if_admitted, is_equipped
 from assent._device.program import started
 from assent._device.retiring import advance, is_renewing, stop_retired, watching
+from assent._device.run_log import errors_in, first_error, lines_after
 from assent._device.service_settings import settings_fault
 from assent.events import Event, Level, Progress
 from cluster.errors import (
@@ -55,6 +55,8 @@ _WAKE_SIGNALS = (signal.SIGCHLD, signal.SIGALRM)
 
 _LONGEST_RESTART_S = 300
 _TAKE_OVER_S = 5
+_START_TRIES = 20
+_RETRY_S = 0.5
 
 _ONCE_CORRECTED = "the service starts by itself once the file is corrected"
 
@@ -115,15 +117,28 @@ def run_device(
     if not is_renewing(datadir):
         return _run(progress, datadir, read_passphrase, on_ready) or DeviceExit(False, 0)
     passphrase = read_passphrase()  # kept, to start the node with the new seed phrase
-    while (ended := _run(progress, datadir, lambda: passphrase, on_ready)) is None:
-        on_ready = _ignore_roles
-        signal.alarm(0)
-        signal.pthread_sigmask(signal.SIG_UNBLOCK, (*_STOP_SIGNALS, *_WAKE_SIGNALS))
+    ended = _run(progress, datadir, lambda: passphrase, on_ready)
+    while ended is None:
+        ended = _run_changed_over(progress, datadir, passphrase)
     return ended
 
 
-def _ignore_roles(roles: list[str]) -> None:
-    """Report nothing, since readiness has been reported before."""
+def _run_changed_over(progress: Progress, datadir: DataDir, passphrase: bytes) -> DeviceExit | None:
+    """Run the device again. Nobody attends this start, and any command may have a stopped party's lock just then."""
+    for tries_left in reversed(range(_START_TRIES)):
+        signal.alarm(0)
+        signal.pthread_sigmask(signal.SIG_UNBLOCK, (*_STOP_SIGNALS, *_WAKE_SIGNALS))
+        ready: list[str] = []
+        try:
+            ended = _run(progress, datadir, lambda: passphrase, ready.extend)
+        except StateError as error:
+            if error.code != "datadir-in-use" or not tries_left:
+                raise
+        else:
+            if ready or ended is None or not ended.exit_code:
+                break
+        time.sleep(_RETRY_S)
+    return ended
 
 
 def _run(
@@ -133,15 +148,11 @@ def _run(
     on_ready: Callable[[list[str]], None],
 ) -> DeviceExit | None:
     """Run the device's processes. Return None if they were stopped for a node's successor to take over."""
-    needs_retired = is_renewing(datadir) and advance(progress, datadir)
+    needs_retired = is_renewing(datadir) and advance(progress, datadir, read_passphrase())
     parties = parties_of(datadir)
     client = parties.pop("client", None) if len(parties) > 1 else None
     children, service = _start(progress, parties, client, read_passphrase())
-    retired = (
-        [_spawn("node", datadir.beside(RETIRED), "--passphrase-fd", read_passphrase())]
-        if needs_retired
-        else []
-    )
+    retired: list[subprocess.Popen[bytes]] = []
     for number in _WAKE_SIGNALS:
         signal.signal(number, lambda number, frame: None)  # an ignored signal would not wake `sigwait`
     signal.pthread_sigmask(signal.SIG_BLOCK, (*_STOP_SIGNALS, *_WAKE_SIGNALS))
@@ -149,6 +160,7 @@ def _run(
         service.start()
         if all(map(is_ready, children)):
             on_ready([*parties, *(["client"] if service.is_ready() else [])])
+        retired += _start_retired(datadir, read_passphrase()) if needs_retired else []
         with watching(progress, datadir) as due:
             signal_number = _wait(children, service, due.is_set)
     finally:
@@ -290,6 +302,17 @@ def _start(
     return [_spawn(role, party, *secrets[role]) for role, party in parties.items()], service
 
 
+def _start_retired(datadir: DataDir, passphrase: bytes) -> list[subprocess.Popen[bytes]]:
+    """Start the node of the old seed phrase and wait for it, since `watching` could take the lock that it needs."""
+    for _ in range(_START_TRIES):
+        process = _spawn("node", datadir.beside(RETIRED), "--passphrase-fd", passphrase)
+        if is_ready(process):
+            return [process]
+        if process.wait() != StateError.exit_code:
+            break
+    return []
+
+
 def _spawn(role: str, party: DataDir, option: str, secret: bytes) -> subprocess.Popen[bytes]:
     command = ["serve-wallets"] if role == "client" else [role, "run"]
     where = ["--datadir", str(party.root), "--network", party.network]
@@ -369,28 +392,12 @@ def in_background(progress: Progress, datadir: DataDir, passphrase: bytes) -> li
     if _READY not in (report := _first_line(process)):
         process.wait()
         raise StateError(
-            f"this device's processes did not start: {_first_error(log, offset)} (full log: {log})",
+            f"this device's processes did not start: {first_error(log, offset)} (full log: {log})",
             code="start-failed",
         )
     roles = list(json.loads(report)["parties"])
     if "client" not in roles and (fault := settings_fault(datadir.beside("client"))):
         progress(ServiceEnded(f"{fault}; {_ONCE_CORRECTED}"))
-    elif "client" not in roles and (logged := _errors(_lines_after(log, offset))):
+    elif "client" not in roles and (logged := errors_in(lines_after(log, offset))):
         progress(ServiceEnded(logged[0]))
     return roles
-
-
-def _first_error(log: Path, offset: int) -> str:
-    """Return the first error message logged after `offset`, or else the first line."""
-    lines = _lines_after(log, offset)
-    return (_errors(lines) or lines or ["no output"])[0]
-
-
-def _lines_after(log: Path, offset: int) -> list[str]:
-    with log.open("rb") as file:
-        file.seek(offset)
-        return [as_text(line) for line in file.read().decode(errors="replace").splitlines()]
-
-
-def _errors(lines: Sequence[str]) -> list[str]:
-    return [line.removeprefix("assent: ") for line in lines if line.startswith("assent: ")]

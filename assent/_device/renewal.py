@@ -1,15 +1,15 @@
 """A node that takes a new seed phrase (`member replace --new-words`), from the new seed to the old one's deletion.
 
 Until the link counts, the successor waits in `successor/` and does not run. Then the two directories change places,
-and the old node runs in `retired/` for as long as a wallet needs it. The client and coordinator stay as they are.
+and the old node runs in `retired/` for as long as a wallet needs it. The client and coordinator change their keys.
 """
 
 from __future__ import annotations
 
 import os
 import shutil
-from collections.abc import Callable, Collection, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator, Sequence
+from contextlib import closing, suppress
 from dataclasses import dataclass, replace
 from itertools import count
 from pathlib import Path
@@ -17,8 +17,12 @@ from pathlib import Path
 from assent._client.boards import known_board
 from assent._device.anchors import anchor_beside, anchored
 from assent._device.datadir import clear_half_made, kdf_cost, make_datadir, make_part
+from assent._device.device_members import beside
 from assent._device.locating import RETIRED, SUCCESSOR, finish_exchange
+from assent._device.renewed_companions import due_companions, renew_companions, share_board
+from assent._device.renewed_grants import MovedGrants, moved_grants
 from cluster.errors import Refused, StateError, UsageError, Waiting
+from cluster.joining.admission.invitation import CoordinatorAddress
 from cluster.joining.admission.messages import Seat, SeatKeys, seat_keys
 from cluster.keys.seed import Seed
 from cluster.members.board import Board
@@ -26,9 +30,12 @@ from cluster.members.copies import roster_records
 from cluster.members.effective import chain_of
 from cluster.process.config import read_config, write_config
 from cluster.process.device_connection import now
-from cluster.process.party import opened, own_identity_beside, unseal_seed
+from cluster.process.party import Party, opened, own_identity_beside, unseal_seed
+from cluster.process.serving_node import node_of, policy_judge
 from cluster.records.journal import note
-from cluster.records.members import NodeJoined
+from cluster.records.log import Record
+from cluster.records.members import NodeJoined, ProposalAnswered
+from cluster.storage.archive import Archive
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import fsync_directory, write_private
 
@@ -39,6 +46,7 @@ __all__ = [
     "delete_retired",
     "is_due",
     "make_successor",
+    "reconnection_steps",
     "retirement",
     "take_over",
 ]
@@ -53,6 +61,8 @@ class Retirement:
 
     unfinished: tuple[str, ...]
     undealt: tuple[str, ...]
+    old_keys: tuple[str, ...] = ()
+    """The members on this device that keep keys from the old seed phrase, as after a change made by release 7."""
 
     @property
     def is_over(self) -> bool:
@@ -71,6 +81,12 @@ class Retirement:
                 f"KEEP the old seed phrase: wallet {', '.join(self.undealt)} still uses it; move its coins with "
                 f"`assent wallet move`, then run `assent member forget-old-words --moved {self.undealt[0]}`"
             )
+        if self.old_keys:
+            return (
+                f"the new seed phrase is final, but {' and '.join(self.old_keys)} still have keys from the old one; "
+                "copy the new backups off this device, run `assent member forget-old-words`, and then "
+                "`assent member replace NAME --new-words` once more"
+            )
         return (
             "the new seed phrase is final, and the old one is no longer needed; copy the new backups off this device, "
             "then run `assent member forget-old-words`"
@@ -79,7 +95,7 @@ class Retirement:
 
 def check_renewable(datadir: DataDir) -> None:
     """Raise StateError if an earlier change to a new seed phrase is not over."""
-    if datadir.beside(RETIRED).seed_file.exists():
+    if datadir.beside(RETIRED).path.exists():
         raise StateError(
             "this device still has the node of its previous seed phrase; run `assent member forget-old-words` first",
             code="old-words-kept",
@@ -108,11 +124,12 @@ def make_successor(
         config = replace(old, anchor=_next_anchor(datadir, old.anchor), state_store=None)
         with anchored(config, seed):
             make_datadir(place, config, seed, node, passphrase, cost)
-    clients = [
-        make_part(replace(old, role="client", name=s.name), seed.beside("client"), "", ()) for s in seats[1:]
+    companions = [
+        make_part(replace(old, role=s.kind, name=s.name), seed.beside(s.kind), s.endpoint, ())
+        for s in seats[1:]
     ]
     seed.wipe()
-    return tuple(map(seat_keys, (node, *clients)))
+    return tuple(map(seat_keys, (node, *companions)))
 
 
 def _next_anchor(datadir: DataDir, old: str) -> str:
@@ -123,27 +140,67 @@ def _next_anchor(datadir: DataDir, old: str) -> str:
 
 
 def is_due(datadir: DataDir) -> bool:
-    """Return True if the successor has become a member, and has not taken the old node's place yet."""
-    place = datadir.beside(SUCCESSOR)
+    """Return True if the successor has become a member, and the device has not changed over to it completely."""
+    place, coordinator = datadir.beside(SUCCESSOR), datadir.beside("coordinator")
     if not place.seed_file.exists():
-        return False
-    return own_identity_beside(place.database) in known_board(datadir).history.current.nodes.present
+        return bool(_old_key(datadir)) and any(due_companions(datadir, known_board(datadir)))
+    # A coordinator that the link removes may be the only one on this device to have it.
+    parties, key = (datadir, *_if_made(coordinator)), own_identity_beside(place.database)
+    return any(key in known_board(party).history.current.nodes.present for party in parties)
 
 
-def take_over(datadir: DataDir) -> None:
-    """Give the successor its first records and the stopped old node's place. After a crash, call this again."""
+def _if_made(place: DataDir) -> tuple[DataDir, ...]:
+    return (place,) if place.seed_file.exists() and not place.pending_file.exists() else ()
+
+
+def take_over(datadir: DataDir, passphrase: bytes) -> None:
+    """Change a stopped device over to its new seed phrase. After a crash, call `finish_exchange` and this again."""
+    if datadir.beside(SUCCESSOR).seed_file.exists():
+        _exchange(datadir, passphrase)
+    renew_companions(datadir, passphrase)
+
+
+def _exchange(datadir: DataDir, passphrase: bytes) -> None:
+    """Give the successor its first records and the old node's place."""
     place, retired = datadir.beside(SUCCESSOR), datadir.beside(RETIRED)
     with opened(datadir, "node") as old, opened(place, "node") as new:
+        for coordinator in _if_made(datadir.beside("coordinator")):
+            share_board(known_board(coordinator), old)
+        old.load_roster()
+        grants = _grants_to_move(old, new, passphrase)
         if new.roster is None:
-            at_ms, kept = now().wall_ms, [record for record in old.standing if record.kind in _KEPT]
-            new.append([*roster_records(old.need_board().history, at_ms), note(NodeJoined(at_ms)), *kept])
-        # The state store holds the old node's log, under the old node's keys.
-        config = replace(old.config, anchor=new.config.anchor, state_store=None)
+            new.append([*_first_records(old), *grants.given])
+        old.append(grants.revoked)
+        # A state store's id holds one node's log. The default id follows from the seed.
+        store = old.config.state_store and replace(old.config.state_store, store_id="")
+        config = replace(old.config, anchor=new.config.anchor, state_store=store)
         write_private(place.config_file, write_config(config))
         retired.root.mkdir(mode=0o700, exist_ok=True)
         datadir.path.rename(retired.path)
         fsync_directory(retired.root)
         finish_exchange(datadir)
+
+
+def _first_records(old: Party) -> list[Record]:
+    """Return the roster, the owner's approval of the successor, and what the old node passes on."""
+    at_ms, history = now().wall_ms, old.need_board().history
+    change_id = history.current.nodes.departed[old.part.identity].proposal_id
+    joined = ProposalAnswered(at_ms, change_id, yes=True, is_after_delay=False), NodeJoined(at_ms)
+    kept = (record for record in old.standing if record.kind in _KEPT)
+    return [*roster_records(history, at_ms), *map(note, joined), *kept]
+
+
+def _grants_to_move(old: Party, new: Party, passphrase: bytes) -> MovedGrants:
+    old_seed, new_seed = unseal_seed(old.datadir, passphrase), unseal_seed(new.datadir, passphrase)
+    successor, targets = new.keys(new_seed).identity(), old.need_board().history.current.targets
+    dealt = {target.origin.wallet_id for target in targets.values() if successor.public in target.holders}
+    with closing(Archive(old.store)) as archive:
+        judge = policy_judge(old.need_roster(), old.part.identity, archive)
+        node = node_of(old, old.keys(old_seed), judge, (), None, archive)
+        moved = moved_grants(node, judge, dealt, successor, now())
+    old_seed.wipe()
+    new_seed.wipe()
+    return moved
 
 
 def retirement(datadir: DataDir) -> Retirement | None:
@@ -164,12 +221,39 @@ def retirement_of(old: Board, new: Board) -> Retirement:
             undealt.append(first.name)
         elif old.me in chain.final.target.holders:
             unfinished.append(first.name)
-    return Retirement(tuple(unfinished), tuple(undealt))
+    old_keys = (member.name for member in beside(new, old.me) if member.identity in history.current.members)
+    return Retirement(tuple(unfinished), tuple(undealt), tuple(old_keys))
+
+
+def reconnection_steps(datadir: DataDir) -> Iterator[str]:
+    """Yield how other devices reach this one's coordinator, if that took new keys together with the node."""
+    board, place = known_board(datadir), datadir.beside("coordinator")
+    own = board.history.current.members.get(own_identity_beside(place.database))
+    if own is None or own not in beside(board, board.me) or own in beside(board, _old_key(datadir)):
+        return
+    yield (
+        "this device's coordinator has new keys; a computer that cannot reach it runs "
+        f"`assent member connect {CoordinatorAddress(own.endpoint, own.transport)}`"
+    )
+    if read_config(place).door is not None:
+        yield "each phone must open the link that `assent phone link` shows here"
+
+
+def _old_key(datadir: DataDir) -> bytes:
+    return own_identity_beside(datadir.beside(RETIRED).database)
 
 
 def check_forgettable(datadir: DataDir, moved: Collection[str]) -> None:
     """Raise an error unless this device has an old node that only the `moved` wallets could still need."""
+    if is_due(datadir):
+        raise Waiting(
+            "KEEP the old seed phrase: this device has not changed over to the new one yet; restart it with "
+            "`assent stop` and `assent run`",
+            code="old-words-needed",
+        )
     state = retirement(datadir)
+    if state is None and datadir.beside(RETIRED).path.exists():
+        return  # an earlier deletion was interrupted
     if state is None and datadir.beside(SUCCESSOR).seed_file.exists():
         raise Waiting(
             "KEEP the old seed phrase: the change to the new one does not count yet; see `assent member list`",
@@ -183,12 +267,12 @@ def check_forgettable(datadir: DataDir, moved: Collection[str]) -> None:
 
 
 def delete_retired(datadir: DataDir) -> None:
-    """Delete the stopped old node's data directory and anchor file."""
+    """Delete the stopped old node's data directory and anchor file. After a crash, call this again."""
     retired = datadir.beside(RETIRED)
     with retired.lock():
-        if anchor := read_config(retired).anchor:
+        if retired.seed_file.exists() and (anchor := read_config(retired).anchor):
             Path(anchor).unlink(missing_ok=True)
-        retired.seed_file.unlink()
+        retired.seed_file.unlink(missing_ok=True)
         shutil.rmtree(retired.path)
     with suppress(OSError):  # it may hold another network's
         retired.root.rmdir()

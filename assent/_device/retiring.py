@@ -10,7 +10,7 @@ from contextlib import contextmanager, suppress
 from typing import ClassVar
 
 from assent._device.locating import RETIRED, SUCCESSOR
-from assent._device.renewal import is_due, retirement, take_over
+from assent._device.renewal import is_due, reconnection_steps, retirement, take_over
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError
 from cluster.process.control_socket import process_at
@@ -38,10 +38,12 @@ def is_renewing(datadir: DataDir) -> bool:
     return any(datadir.beside(name).seed_file.exists() for name in (SUCCESSOR, RETIRED))
 
 
-def advance(progress: Progress, datadir: DataDir) -> bool:
+def advance(progress: Progress, datadir: DataDir, passphrase: bytes) -> bool:
     """Let a stopped device's successor take over if that is due, and return True if the old node must run too."""
     if is_due(datadir):
-        take_over(datadir)
+        take_over(datadir, passphrase)
+        for step in reconnection_steps(datadir):
+            progress(RenewalNews(step))
     state = retirement(datadir)
     if state is not None:
         progress(RenewalNews(state.describe()))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -89,6 +90,7 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
         write = log.info if state == "connected" else log.warning
         write("coordinator connection", coordinator=name, state=state, message=_LINKS[state].format(name))
 
+    signal.pthread_sigmask(signal.SIG_SETMASK, ())  # `assent run` blocks signals before it starts an old node
     with opened(call.locate(may_be_pending=True), "node") as party:
         keys = load_keys(party, partial(call.unlock, party.datadir), partial(log_swap_risk, log))
         on_ready: Serving = partial(report_ready, call, log=log)

@@ -101,7 +101,9 @@ def _rescue_addresses(judge: Judge, wallet_id: bytes) -> tuple[str, ...]:
 
 def grants_facts(node: Node, judge: Judge, now: Now) -> list[GrantShown]:
     """Return the grants (pre-approvals of payments) that have not been revoked, oldest first."""
-    return [_grant_with_remainder(stored, node, judge, now) for stored in judge.grants.all]
+    # A node with a new seed phrase has its grants before it has their wallets.
+    held = (stored for stored in judge.grants.all if stored.wallet_id in node.keygen.wallets)
+    return [_grant_with_remainder(stored, node, judge, now) for stored in held]
 
 
 def _grant_with_remainder(stored: ActiveGrant, node: Node, judge: Judge, now: Now) -> GrantShown:

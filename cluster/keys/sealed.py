@@ -32,6 +32,7 @@ __all__ = [
     "MAX_SEALED_BYTES",
     "SALT_BYTES",
     "NONCE_BYTES",
+    "cost_of",
     "passphrase_bytes",
     "seal",
     "unseal",
@@ -142,6 +143,11 @@ def unseal(blob: bytes, passphrase: bytes, *, purpose: str) -> bytes:
         )
     except CryptoError:
         raise WrongPassphrase("wrong passphrase") from None
+
+
+def cost_of(blob: bytes, *, purpose: str) -> KdfCost:
+    """Return the cost with which a blob was sealed. Raise StateError like `unseal`."""
+    return _read_header(blob, purpose)[0]
 
 
 def seal_with_key(key: bytes, secret: bytes, *, context: bytes, nonce: bytes) -> bytes:

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from cluster.members.nodes import Nodes
+from cluster.members.nodes import Exit, Nodes
 from cluster.members.statements import NO_EDITS, Edits, Member, NodeEdits, link_id
 from cluster.members.targets import Target, targets_after
 from cluster.messages.codec import decode, encode
@@ -85,6 +85,26 @@ class Epoch:
     def follows(self, other: Epoch) -> bool:
         """Return True if this epoch is `other` or one of its successors."""
         return any(epoch.id == other.id for epoch in self.line())
+
+    def still_works(self, key: bytes, edits: Edits) -> bool:
+        """Return True if these edits remove a party that is not gone, so that approving them must not suspend it.
+
+        That is a node which is neither lost nor stolen, or a client or coordinator that is renewed with its node.
+        """
+        member = self.members.get(key)
+        if member is None:
+            return self.nodes.entry(key) is not None and Exit.in_edits(edits, key) < Exit.LOST
+        heirs = ((entry, self.nodes.heir_of(entry.identity)) for entry in self.nodes.ever())
+        seats = [
+            entry.name
+            for entry, heir in heirs
+            if heir and Exit.in_edits(edits, heir.identity) is Exit.RENEWED
+        ]
+        names = {
+            "client": [f"{s[:24]}-client" for s in seats],
+            "coordinator": [f"{s}-coordinator" for s in seats],
+        }
+        return member.name in names.get(member.kind, ()) and any(new.replaces == key for new in edits.added)
 
     def after(self, proposal_id: bytes, edits: Edits) -> Epoch:
         """Return the epoch that these edits lead to. Raise RosterError, with the reason, if they cannot be made."""

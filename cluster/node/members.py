@@ -18,7 +18,6 @@ from cluster.machine.turn import Turn
 from cluster.members.board import Board, Change
 from cluster.members.exchange import next_serial, publish
 from cluster.members.inherited import inherited_changes, links_to_sign
-from cluster.members.nodes import Exit
 from cluster.members.proposing import propose, withdraw
 from cluster.members.statements import ACKNOWLEDGEMENT, LINK, Answer, Edits, Endorsement, Vote, link_id
 from cluster.messages.codec import Identity
@@ -234,8 +233,7 @@ class MemberHandler:
         if yes:
             self._note_holders(change, turn)
         for key in change.body.edits.removed if yes else ():
-            # A node that still works may be needed until the new shares count.
-            works = self.board.roster.node(key) and Exit.in_edits(change.body.edits, key) < Exit.LOST
+            works = self.board.history.current.still_works(key, change.body.edits)
             if self.board.roster.role_of(key) and key != self.board.me and not works:
                 self.suspend(key, turn)
         if yes and not self.standing(change, turn.now).wait_ms:

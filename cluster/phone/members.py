@@ -22,7 +22,6 @@ from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
 from cluster.members.board import Board, Change
 from cluster.members.exchange import Offer
-from cluster.members.nodes import Exit
 from cluster.messages.codec import encode
 from cluster.node.owner_commands import MembersImported
 from cluster.phone.host import PhoneHost, called
@@ -64,9 +63,9 @@ async def ask_about_members(
 
 
 def suspended_by(change: Change, board: Board) -> list[str]:
-    """Return the names of those whom an approval suspends at once. A node that still works is not one of them."""
+    """Return the names of those whom an approval suspends at once. A party that still works is not one of them."""
     edits, roster = change.body.edits, board.roster
-    gone = (key for key in edits.removed if not roster.node(key) or Exit.in_edits(edits, key) >= Exit.LOST)
+    gone = (key for key in edits.removed if not board.history.current.still_works(key, edits))
     return sorted(roster.name_of(key) for key in gone if roster.role_of(key) and key != board.me)
 
 

@@ -7,21 +7,23 @@ import re
 import shutil
 import time
 from collections.abc import Callable, Iterator
+from datetime import date, timedelta
 from pathlib import Path
 
 import pytest
-from e2e.joined import ASKED, COMMON, OWN, QUICK, Devices, SyncedWallet, root_of
+from e2e.joined import ASKED, COMMON, FRIEND, OWN, QUICK, Devices, SyncedWallet, root_of
 from e2e.terminals import Person, Terminal
 from e2e.tour import free_port
 
 from assent._client.boards import known_members
+from assent._device.processes import parties_of
 from assent._device.profile_files import first_policy
 from assent.demo.regtest import RegtestChain
 from assent.node import Node
 from cluster.errors import ClusterError
 from cluster.judge.profiles import Texts
 from cluster.process.control_socket import process_at
-from cluster.process.party import active_policies, opened
+from cluster.process.party import active_policies, opened, own_identity_beside
 from cluster.records.log import NO_WALLET
 from cluster.wallets.backup import decode_backup
 
@@ -58,6 +60,28 @@ class Owner:
         root = root_of(self.devices, name).root
         until(lambda: shutil.rmtree(root, ignore_errors=True) or not root.exists())
 
+    def loses_and_recovers(self, name: str) -> Terminal:
+        """Restore a device from the seed phrase that its owner wrote down last, and from its newest backup."""
+        backup, words = self.devices.root / "savings.json", self.devices.root / "words"
+        shutil.copy(root_of(self.devices, name).backup_file("savings"), backup)
+        words.touch(0o600)
+        words.write_text(" ".join(self.devices.people[name].paper[str(n)] for n in range(1, 25)))
+        self.loses(name)
+        files = ("--backup", str(backup), "--words-file", str(words))
+        at = self.types(name, "recover", "--name", name, *files, "--yes", *QUICK)
+        at.answer("assphrase[^\n]*: ", f"the passphrase of {name}")
+        at.answer("[Rr]epeat.*: ", f"the passphrase of {name}")
+        assert at.end() == 0, at.screen
+        return at
+
+    def takes_new_words(self, name: str, *more: str) -> Terminal:
+        at = self.types(name, "member", "replace", name, *more, "--new-words", *QUICK)
+        past_spares(at, "Make a new seed phrase.*: ")
+        at.type("y")
+        self.unlocks(name, at)
+        self.devices.people[name].writes_down(at)
+        return at
+
     def joins(self, name: str, invitation: str) -> Terminal:
         self.devices.names = (*self.devices.names, name)
         at = self.types(name, "join", invitation, *QUICK)
@@ -66,8 +90,10 @@ class Owner:
 
     def approves(self, name: str, screen: str) -> None:
         words = dict(re.findall(r"(\d+)\. ([a-z]+)", screen))
-        until(lambda: known_members(root_of(self.devices, name)).changes)
-        at = self.types(name, "member", "approve")
+        place = root_of(self.devices, name)
+        until(lambda: any(not change.in_force for change in known_members(place).changes))
+        [change] = (change for change in known_members(place).changes if not change.in_force)
+        at = self.types(name, "member", "approve", change.id[:16])
         for _ in range(2):
             at.type(words[at.see(r"Word (\d+) of the newcomer's fingerprint: ")[1]])
         at.answer("Approve this change.*: ", "y")
@@ -169,27 +195,9 @@ def test_the_first_computer_is_lost_and_its_successor_signs_for_the_same_address
 
 def test_a_recovered_node_takes_new_words_and_replaces_a_lost_one_in_the_same_change(owner: Owner) -> None:
     devices, place = owner.devices, root_of(owner.devices, "home")
-    backup, words, policy = (devices.root / name for name in ("savings.json", "words", "home.yaml"))
-    shutil.copy(place.backup_file("savings"), backup)
+    policy = devices.root / "home.yaml"
     policy.write_text(Node(place).policies()[0].text)
-    words.touch(0o600)
-    words.write_text(" ".join(devices.people["home"].paper[str(n)] for n in range(1, 25)))
-    owner.loses("home")
-    at = owner.types(
-        "home",
-        "recover",
-        "--name",
-        "home",
-        "--backup",
-        str(backup),
-        "--words-file",
-        str(words),
-        "--yes",
-        *QUICK,
-    )
-    at.answer("assphrase[^\n]*: ", "the passphrase of home")
-    at.answer("[Rr]epeat.*: ", "the passphrase of home")
-    assert at.end() == 0, at.screen
+    owner.loses_and_recovers("home")
     owner.unlocks("home", at := owner.types("home", "policy", "set", str(policy)))
     assert at.end() == 0, at.screen
     owner.starts("home")
@@ -197,11 +205,7 @@ def test_a_recovered_node_takes_new_words_and_replaces_a_lost_one_in_the_same_ch
     until(lambda: all(peer.policies for peer in Node(place).status().heads.peers))
     devices.run("phone", "stop")
 
-    inviter = owner.types("home", "member", "replace", "home", "phone", "--new-words", "--lost", *QUICK)
-    past_spares(inviter, "Make a new seed phrase.*: ")
-    inviter.type("y")
-    owner.unlocks("home", inviter)
-    devices.people["home"].writes_down(inviter)
+    inviter = owner.takes_new_words("home", "phone", "--lost")
     newcomer = owner.joins("laptop", inviter.see(r"assent join (\S+)\n")[1])
     compare(inviter, newcomer)
     assert newcomer.end() == 0, newcomer.screen
@@ -222,3 +226,48 @@ def test_a_recovered_node_takes_new_words_and_replaces_a_lost_one_in_the_same_ch
     }
 
     owner.pays_without_spare("home", "laptop")
+
+
+def test_new_words_survive_a_second_change_and_recover_the_whole_device(owner: Owner) -> None:
+    devices, place = owner.devices, root_of(owner.devices, "home")
+    until(lambda: all(peer.policies for peer in Node(place).status().heads.peers))
+    for name in ("home", "offline"):
+        devices.run(name, "stop")
+    (store := devices.root / "store").mkdir()
+    with place.config_file.open("a") as config:
+        config.write(f"state_store: {{kind: directory, path: {store}}}\n")
+    owner.starts("home")
+    terms = ("--sum", "0.003btc", "--payments", "4", "--until", str(date.today() + timedelta(days=30)))
+    grant = owner.types("home", "grant", "make", "--to", FRIEND, *terms)
+    owner.unlocks("home", grant)
+    assert grant.end() == 0, grant.screen
+    old_keys, [granted] = {member.identity for member in known_members(place).members}, Node(place).grants()
+
+    renewing = owner.takes_new_words("home", "--spare", "offline")
+    assert renewing.end() == 0, renewing.screen
+    owner.approves("phone", renewing.screen)
+    until(lambda: "assent member connect" in devices.run("home", "member", "list").stderr)
+    until(lambda: Node(place.beside("retired")).is_running())
+
+    # The spare never comes, so the old node must also deal for the change that replaces it.
+    inviter = owner.types("home", "member", "replace", "offline", "--lost")
+    newcomer = owner.joins("laptop", past_spares(inviter, r"assent join (\S+)\n")[1])
+    compare(inviter, newcomer)
+    owner.unlocks("home", inviter)
+    assert (newcomer.end(), inviter.end()) == (0, 0), inviter.screen
+    owner.approves("phone", newcomer.screen)
+    until(lambda: "forget-old-words" in devices.run("home", "member", "list").stderr)
+    assert devices.run("home", "member", "forget-old-words", "--yes").returncode == 0
+
+    kept = {member.name for member in known_members(place).members if member.identity in old_keys}
+    assert kept == {"phone", "phone-client"}
+    assert [moved.here for moved in Node(place).grants()] == [granted.here]
+    until(lambda: not Node(place).status().state_store.behind)
+    assert Node(place).status().state_store.confirmed
+    owner.pays_without_spare("home", "laptop")
+
+    until(lambda: decode_backup(place.backup_file("savings").read_bytes()).backup.sharing.final)
+    owner.loses_and_recovers("home")
+    restored = (own_identity_beside(party.database).hex() for party in parties_of(place).values())
+    present = {member.identity: member.kind for member in known_members(root_of(devices, "phone")).members}
+    assert [present[key] for key in restored] == ["coordinator", "node", "client"]

@@ -175,7 +175,8 @@ class Inviting:
             board = voter.board()
             inviter.check_unchanged(board)
             voter.accepts_unreviewed = self.accepts_unreviewed
-            coordinator = next((member for member in edits.added if member.kind == "coordinator"), None)
+            hosts = {seat.name for seat in self.vacancy.seats if seat.kind == "coordinator"}
+            coordinator = next((member for member in edits.added if member.name in hosts), None)
             voter.propose(
                 edits, wait=coordinator is None
             )  # a new coordinator starts only once it has the proposal

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
-from assent._device.members.devices import beside, node_named
+from assent._device.device_members import beside
+from assent._device.members.devices import node_named
 from assent._device.members.voters import Voter
 from cluster.admin.member_checks import removal, spare_keys
 from cluster.admin.member_replies import MembersShown
@@ -33,8 +34,14 @@ class Cluster:
 
     @classmethod
     def at(cls, voter: Voter) -> Cluster:
-        """Ask a node or an approver's device."""
-        return cls(voter.board(), voter.shown(), voter.origins(), now().wall_ms)
+        """Ask a node or an approver's device. A new node also names the wallets that are still being dealt to it."""
+        board = voter.board()
+        awaited = (
+            target.origin
+            for target in board.history.current.targets.values()
+            if board.me in target.holders and target.origin.wallet_id not in board.charters
+        )
+        return cls(board, voter.shown(), (*voter.origins(), *awaited), now().wall_ms)
 
     def holders(self, origin: Origin) -> tuple[bytes, ...]:
         """Return the nodes whose shares of a key count."""

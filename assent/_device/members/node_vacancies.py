@@ -81,12 +81,12 @@ def node_replacement(
     *,
     successor: str = "",
     renewed: NodeEntry | None = None,
-    keeps_client: bool = False,
+    own_coordinator: bytes = b"",
 ) -> Offer:
     """Return the offer of a successor for each of these nodes, which have left in this `way`.
 
-    `renewed` is the voter's own node, if that takes a new seed phrase in the same change. It keeps its coordinator,
-    and with `keeps_client` its client.
+    `renewed` is the voter's own node, if that takes a new seed phrase in the same change. So do its client, and
+    the coordinator on its device, whose identity key is `own_coordinator`.
     """
     cluster = Cluster.at(voter)
     board, old = cluster.board, _nodes_named(cluster, names, way)
@@ -113,7 +113,7 @@ def node_replacement(
     removed = [member.identity for parties in beside.values() for member in parties]
     own = None
     if renewed is not None:
-        own = _own_place(voter, cluster, renewed, keeps_client=keeps_client)
+        own = _own_place(voter, cluster, renewed, own_coordinator)
         choices[renewed.name] = Choice(own.policies, "its present policy")
         leaving[renewed.identity] = Exit.RENEWED
         removed += [seat.replaces for seat in own.seats[1:] if seat.replaces]
@@ -161,14 +161,13 @@ def _nodes_named(cluster: Cluster, names: Sequence[str], way: Exit) -> list[Node
     return nodes
 
 
-def _own_place(voter: Voter, cluster: Cluster, node: NodeEntry, *, keeps_client: bool) -> Place:
+def _own_place(voter: Voter, cluster: Cluster, node: NodeEntry, coordinator: bytes) -> Place:
     assert isinstance(voter, NodeVoter)  # only a node has a seed phrase to renew
     policies = own_policies(voter.node, cluster.board)
     if not policies:
         raise UsageError("this node has no policy to keep; run `assent policy set` first", code="no-policy")
-    # A client without a data directory could be enabled only with the old seed phrase.
-    clients = (m for m in _companions(cluster, node) if m.kind == "client" and not keeps_client)
-    return Place((_node_seat(node, node.name), *(_seat(client, "") for client in clients)), policies)
+    parties = (m for m in _companions(cluster, node) if m.kind == "client" or m.identity == coordinator)
+    return Place((_node_seat(node, node.name), *(_seat(m, m.endpoint) for m in parties)), policies)
 
 
 def _source(voter: Voter, board: Board, options: NodeOptions) -> PolicySource:

@@ -8,8 +8,8 @@ from itertools import product
 
 from msgspec import Struct
 
+from assent._device.device_members import beside
 from assent._device.losses import recognise, wallet_views
-from assent._device.members.devices import beside
 from assent._device.members.voters import NodeVoter, Voter
 from assent.node import Node
 from cluster.admin.member_checks import member_named

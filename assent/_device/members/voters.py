@@ -9,6 +9,8 @@ from contextlib import contextmanager, suppress
 from typing import Protocol
 
 from assent._client.approver import LOOK_S, approver_connection
+from assent._device.locating import RETIRED
+from assent._device.renewal import retirement
 from assent.events import Progress
 from assent.node import Node, Signer
 from cluster.admin.member_checks import check_proposal
@@ -16,11 +18,11 @@ from cluster.admin.member_files import board_of, origins_in
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
 from cluster.admin.node_changes import check_acknowledged
-from cluster.errors import AuthenticationError, ConfigError, PeerError, StateError, Waiting
+from cluster.errors import AuthenticationError, ClusterError, ConfigError, PeerError, StateError, Waiting
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
 from cluster.members.board import Board
-from cluster.members.statements import Edits
+from cluster.members.statements import Edits, NodeEdits
 from cluster.process.config import read_config
 from cluster.process.device_connection import PersonConnection, now
 from cluster.storage.datadir import DataDir
@@ -73,7 +75,8 @@ def open_voter(
     """
     role = read_config(datadir).role
     if role == "node":
-        yield NodeVoter(Node(datadir), lambda: signer_of(unlock(datadir), datadir))
+        is_renewing = datadir.beside(RETIRED).seed_file.exists()
+        yield RenewedVoter(datadir, unlock) if is_renewing else NodeVoter.at(datadir, unlock)
     elif role == "person":
         with approver_connection(datadir, unlock, progress) as (connection, _):
             is_served = needs_coordinator and not datadir.carrier_file.exists()
@@ -108,6 +111,11 @@ class NodeVoter:
         self.node = node
         self.accepts_unreviewed = False
         self._get_signer = get_signer
+
+    @staticmethod
+    def at(datadir: DataDir, unlock: Callable[[DataDir], Seed]) -> NodeVoter:
+        """Return the voter of the node in a data directory."""
+        return NodeVoter(Node(datadir), lambda: signer_of(unlock(datadir), datadir))
 
     def origins(self) -> tuple[Origin, ...]:
         """Return the node's finished wallets whose keys can be dealt again."""
@@ -153,6 +161,44 @@ class NodeVoter:
         while not until(shown := self.shown()) and time.monotonic() < deadline:
             time.sleep(_POLL_S)
         return shown
+
+
+class RenewedVoter(NodeVoter):
+    """Votes on a device with a new seed phrase. Its old node deals only for changes that were approved there too."""
+
+    def __init__(self, datadir: DataDir, unlock: Callable[[DataDir], Seed]) -> None:
+        super().__init__(Node(datadir), lambda: signer_of(unlock(datadir), datadir))
+        self._old = NodeVoter.at(datadir.beside(RETIRED), unlock)
+
+    def propose(self, edits: Edits, *, wait: bool = True) -> bytes:
+        """Propose a change, approve it at both nodes, and return its id."""
+        proposal_id = super().propose(edits, wait=wait)
+        self._approve_at_old_node(proposal_id)
+        return proposal_id
+
+    def answer(self, proposal_id: bytes, *, yes: bool) -> None:
+        """Approve or refuse a change at both nodes."""
+        super().answer(proposal_id, yes=yes)
+        if yes:
+            self._approve_at_old_node(proposal_id)
+        else:
+            with suppress(ClusterError):  # it may have stopped, or not know the change
+                self._old.node.refuse_members(proposal_id.hex())
+
+    def _approve_at_old_node(self, proposal_id: bytes) -> None:
+        change, state = self.board().open.get(proposal_id), retirement(self.node.datadir)
+        if change is None or not isinstance(change.body.edits, NodeEdits) or not (state and state.unfinished):
+            return
+        self._old.accepts_unreviewed = self.accepts_unreviewed
+        try:
+            self._old.node.import_members(self.node.export_members().file)
+            self._old.answer(proposal_id, yes=True)
+        except ClusterError as error:
+            raise StateError(
+                f"the change is approved, but not yet at the old seed phrase's node, which must deal ({error}); "
+                f"keep `assent run` running, and run `assent member approve {proposal_id.hex()[:16]}`",
+                code="command-not-applicable",
+            ) from None
 
 
 class ApproverVoter:

@@ -91,7 +91,7 @@ def list_members(call: Call, *, no_sync: bool) -> None:
             f"\nWhoever approves the change that adds this device needs these words:\n\n{words_table(words)}"
         )
     if is_renewing(datadir):
-        from assent.cli.member.new_nodes import renewal_note
+        from assent.cli.member.new_words import renewal_note
 
         call.output.talk(renewal_note(datadir), Level.WARNING)
 

@@ -13,6 +13,7 @@ from assent._device.members.voters import Voter
 from assent.cli.call import Call
 from assent.cli.member.invitation import invite
 from assent.cli.member.new_nodes import invite_nodes, node_options
+from assent.cli.member.new_words import resume_exchange
 from assent.cli.member.newcomer_options import NewcomerOptions, refuse_given
 from assent.cli.member.repeats import confirm_if_repeated
 from assent.cli.member.theft import answer_theft
@@ -21,6 +22,7 @@ from cluster.admin.member_replies import MembersShown
 from cluster.joining.admission.inviter import Vacancy
 from cluster.members.board import Board
 from cluster.members.nodes import Exit
+from cluster.process.party import own_identity_beside
 
 __all__ = ["Replacement", "run_replacement"]
 
@@ -39,6 +41,8 @@ class Replacement:
 
 def run_replacement(call: Call, wish: Replacement, options: NewcomerOptions) -> None:
     """Invite the successors, and propose the exchange."""
+    if wish.new_words and not options.air_gapped and resume_exchange(call, call.locate()):
+        return
     board = known_board(call.locate())
     confirm_if_repeated(call, board, wish.names, "replace")
     if wish.new_words or any(node_named(board, name) for name in wish.names):
@@ -63,9 +67,12 @@ def _replace_nodes(call: Call, board: Board, wish: Replacement, options: Newcome
     def offer_of(voter: Voter) -> Offer:
         if wish.stolen:  # first, since nothing may hold up the freeze
             answer_theft(call, voter, others)
-        for_nodes, keeps = node_options(call, options), datadir.beside("client").seed_file.exists()
+        for_nodes, own = (
+            node_options(call, options),
+            own_identity_beside(datadir.beside("coordinator").database),
+        )
         return node_replacement(
-            voter, others, way, for_nodes, successor=wish.successor, renewed=renewed, keeps_client=keeps
+            voter, others, way, for_nodes, successor=wish.successor, renewed=renewed, own_coordinator=own
         )
 
     invite_nodes(call, offer_of, options, wish.kdf_memory_mib)

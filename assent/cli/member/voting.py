@@ -10,6 +10,7 @@ from contextlib import AbstractContextManager
 import click
 from msgspec.structs import replace
 
+from assent._device.locating import RETIRED
 from assent._device.members.reviewing import absent_nodes, check_fingerprint, review
 from assent._device.members.voters import Voter, open_voter
 from assent.cli.call import Call
@@ -21,8 +22,10 @@ from assent.events import Level
 from cluster.admin.member_checks import spare_keys
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import UsageError, one_line
+from cluster.keys.seed import Seed
 from cluster.members.statements import Edits
 from cluster.process.config import read_config
+from cluster.storage.datadir import DataDir
 
 __all__ = [
     "acknowledge", "as_voter", "compare_fingerprint", "is_interactive", "propose", "report_outcome", "spare_option",
@@ -43,8 +46,15 @@ def as_voter(call: Call, *, needs_coordinator: bool = True) -> AbstractContextMa
     """Open this node or approver's device for proposing and answering changes of members."""
     datadir = call.locate()
     if read_config(datadir).role == "node":
-        return open_voter(datadir, lambda place: unlock_node(call, place), call.output.report)
+        return open_voter(datadir, lambda place: _unlock_once(call, datadir, place), call.output.report)
     return open_voter(datadir, call.unlock, call.output.report, needs_coordinator=needs_coordinator)
+
+
+def _unlock_once(call: Call, datadir: DataDir, place: DataDir) -> Seed:
+    """Unlock a node. After a new seed phrase the device has two, and one prompt serves both."""
+    if datadir.beside(RETIRED).seed_file.exists():
+        return call.keep_passphrase(place)
+    return unlock_node(call, place)
 
 
 def is_interactive(call: Call, *, yes: bool) -> bool:

@@ -13,7 +13,8 @@ import pytest
 
 from assent.__main__ import run
 from assent._device.json_log import json_stderr
-from assent._device.processes import DeviceExit, ServiceEnded, _first_error
+from assent._device.processes import DeviceExit, ServiceEnded
+from assent._device.run_log import first_error
 from assent.cli import device_run
 from assent.log import FORMAT_VARIABLE, Log
 
@@ -67,7 +68,7 @@ def test_a_failed_start_in_the_background_is_quoted_as_text(tmp_path: Path, caps
     with json_stderr(["run"], "json"):
         print("starting\nassent: the port is in use", file=sys.stderr)
     (tmp_path / "run.log").write_text(capsys.readouterr().err)
-    assert _first_error(tmp_path / "run.log", 0) == "the port is in use"
+    assert first_error(tmp_path / "run.log", 0) == "the port is in use"
 
 
 class FullDisk(StringIO):

@@ -1,0 +1,36 @@
+"""Finds the clients and coordinators that run on a node's device."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.joining.plan import client_name
+from cluster.members.board import Board
+from cluster.members.epoch import Epoch
+from cluster.members.statements import Member
+
+__all__ = ["beside"]
+
+
+def beside(board: Board, node: bytes) -> tuple[Member, ...]:
+    """Return the clients and coordinators that have ever run on the device of the node with this identity key.
+
+    They are named after its seat. A successor keeps that name on another device, so the name says where a party
+    runs only if it joined together with the node. A node that took a new seed phrase has kept its device.
+    """
+    line = list(board.history.current.line())
+    joined = next((epoch for epoch in reversed(line) if node in epoch.nodes.present), None)
+    if joined is None:
+        return ()
+    names = {n for seat in _names_of_seat(joined, node) for n in (client_name(seat), f"{seat}-coordinator")}
+    members = joined.members.values() if joined.parent is None else joined.edits.added
+    own = (m for m in members if m.name in names and m.kind in {"client", "coordinator"})
+    renewed = (n.replaces for n in joined.edits.nodes if n.entry.identity == node)
+    kept = (m for key in renewed if key and key in joined.edits.renewed for m in beside(board, key))
+    return (*kept, *own)
+
+
+def _names_of_seat(epoch: Epoch, node: bytes) -> Iterator[str]:
+    for entry in epoch.nodes.ever():
+        if (heir := epoch.nodes.heir_of(entry.identity)) and heir.identity == node:
+            yield entry.name

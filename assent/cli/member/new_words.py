@@ -1,0 +1,119 @@
+"""The dialogues that `assent member replace --new-words` adds to a change of nodes."""
+
+from __future__ import annotations
+
+import dataclasses
+
+from assent._client.boards import known_board
+from assent._device import renewal
+from assent._device.locating import SUCCESSOR
+from assent._device.processes import in_background, stop_device
+from assent._device.system_services.installing import is_installed
+from assent.cli.call import Call
+from assent.cli.joining.terminal_owner import TerminalOwner
+from assent.cli.output import words_table
+from assent.cli.owner import confirm
+from assent.events import Level
+from cluster.errors import UsageError
+from cluster.joining.admission.vacancies import NodeVacancy
+from cluster.members.board import Board
+from cluster.members.describing import fingerprint
+from cluster.messages.codec import encode
+from cluster.process.config import read_config
+from cluster.process.party import own_identity_beside
+from cluster.roster.roster import digest
+from cluster.storage.datadir import DataDir
+
+__all__ = ["finish_proposing", "renewal_note", "resume_exchange", "with_successor"]
+
+_NEW_KEYS = {
+    "client": (
+        "This device's client gets new keys too, and keeps its history and tokens. A payment that is still unsigned "
+        "when the change counts must be repeated or cancelled."
+    ),
+    "coordinator": (
+        "This device's coordinator gets new keys too. Afterwards each phone must open a new link, and each device "
+        "that was off must run `assent member connect`; `assent member list` here will show both."
+    ),
+}
+
+
+def with_successor(
+    call: Call, datadir: DataDir, vacancy: NodeVacancy, kdf_memory_mib: int | None
+) -> NodeVacancy:
+    """Have the owner confirm and write down the new seed phrase, and return the vacancy with its keys."""
+    assert vacancy.own is not None  # checked by the caller
+    for seat in vacancy.own.seats[1:]:
+        if datadir.beside(seat.kind).seed_file.exists():
+            call.output.talk(_NEW_KEYS[seat.kind])
+    if (store := read_config(datadir).state_store) is not None and store.store_id:
+        call.output.talk(
+            f"The new node uses the same state store under its default id, since {store.store_id} has the old node's "
+            "records; recover it without --store-id."
+        )
+    question = "Make a new seed phrase, propose this change, and restart this device?"
+    confirm(call, question, "not proposed", skip=False)
+    call.keep_passphrase(datadir).wipe()
+    if datadir.beside(SUCCESSOR).seed_file.exists():
+        call.output.talk("the seed phrase that you wrote down at the last attempt is used again")
+    record, passphrase = TerminalOwner(call).record_seed_phrase, call.passphrase.kept[0]
+    keys = renewal.make_successor(datadir, vacancy.own.seats, passphrase, record, kdf_memory_mib)
+    return dataclasses.replace(vacancy, own_keys=keys)
+
+
+def finish_proposing(call: Call, datadir: DataDir, board: Board, proposal_id: bytes) -> None:
+    """Show the words for the approvers, and restart the device so that it can change over by itself."""
+    call.output.talk(f"\n{_words(board, proposal_id)}\n")
+    call.output.talk(
+        "KEEP BOTH seed phrases for now. `assent run` changes over by itself once the change counts, and "
+        "`assent member list` shows these words again, and says when the old phrase may be destroyed.",
+        Level.WARNING,
+    )
+    _restart(call, datadir)
+
+
+def resume_exchange(call: Call, datadir: DataDir) -> bool:
+    """If the new seed phrase counts but the device has not changed over, go on with that and return True."""
+    if not renewal.is_due(datadir):
+        return False
+    call.keep_passphrase(datadir).wipe()
+    _restart(call, datadir)
+    call.output.give({"resumed": True}, renewal_note(datadir))
+    return True
+
+
+def _restart(call: Call, datadir: DataDir) -> None:
+    if is_installed(datadir):
+        advice = "For that, run `assent service install --force` again now, and restart the service."
+        call.output.talk(advice, Level.WARNING)
+        return
+    # Only a run that began with a successor keeps the passphrase, which it needs to start it.
+    try:
+        stop_device(datadir)
+    except UsageError as error:
+        if error.code != "not-running":
+            raise
+    in_background(call.output.report, datadir, call.passphrase.kept[0])
+    call.output.talk("this device has been restarted, and runs in the background; leave it running")
+
+
+def renewal_note(datadir: DataDir) -> str:
+    """Return how far this device's change to a new seed phrase has got, or "" if there is none."""
+    if renewal.is_due(datadir):
+        return "the new seed phrase counts; if this stays, restart this device with `assent stop` and `assent run`"
+    if state := renewal.retirement(datadir):
+        return "\n".join((*renewal.reconnection_steps(datadir), state.describe()))
+    place = datadir.beside(SUCCESSOR)
+    if not place.seed_file.exists():
+        return ""
+    board, key = known_board(datadir), own_identity_beside(place.database)
+    for change in board.open.values():
+        if any(new.entry.identity == key for new in change.body.edits.nodes):
+            return (
+                f"KEEP BOTH seed phrases; approvers are asked for these words:\n\n{_words(board, change.id)}"
+            )
+    return "no open change names this device's new seed phrase; `assent member replace NAME --new-words` proposes it"
+
+
+def _words(board: Board, proposal_id: bytes) -> str:
+    return words_table(fingerprint(proposal_id, digest(encode(board.history.first))))
