@@ -177,6 +177,8 @@ def test_an_air_gapped_node_is_added_and_signs_for_the_same_wallet(carrier):
     inviter = carrier.types(
         "home", "member", "add", "safe", "--as", "node", "--air-gapped", "--spare", "spare"
     )
+    while inviter.see("Is it a spare|(?=three round trips)")[0]:
+        inviter.type("n")  # asked about a node whose first heartbeat is still to come
     words = pairs(carrier, inviter, "safe", holders=4)
     carrier.unlocks("home", inviter)
     assert inviter.end() == 0 and "assent offline export --to safe" in inviter.screen, inviter.screen

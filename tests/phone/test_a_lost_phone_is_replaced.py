@@ -225,7 +225,7 @@ def test_a_phone_approves_the_first_devices_successor_and_gets_its_share_through
         solo = Solo(tmp_path, page := "http://localhost:1/", stack)
         devices, owner, file = solo.devices, solo.old, tmp_path / "members.json"
         assert devices.run("home", "stop").returncode == 0
-        replacing = ("member", "replace", "home", "--lost", "--spare", "phone")
+        replacing = ("member", "replace", "home", "--lost")
         inviter = solo.types("offline", *replacing, "--listen", f"127.0.0.1:{free_port()}")
         invitation = answers(inviter, "offline", r"assent join \S+\n").split()[-1]
         inviter.see("add --phone there")
@@ -244,16 +244,21 @@ def test_a_phone_approves_the_first_devices_successor_and_gets_its_share_through
         def asks(secret=None, **request):
             return owner.does(lambda: owner.phone.ask(request, secret))
 
+        def approves_by_file():
+            solo.result("offline", "member", "export", str(file))
+            owner.does(lambda: owner.phone.live(owner.secret))
+            [change] = asks(do="import-members", file=file.read_text())["changes"]
+            asks(owner.secret, do="answer-members", id=change["id"], yes=True)
+            file.write_text(asks(do="export-members")["file"])
+            solo.result("offline", "member", "import", str(file))
+            file.unlink()
+
+        approves_by_file()
+        owner.does(owner.phone.lock)
         solo.set_clocks(behind_ms=0)
         solo.world.behind_ms = 0
         owner.until(lambda: solo.result("offline", "member", "list")["changes"][0]["signed"], 120)
-        solo.result("offline", "member", "export", str(file))
-        owner.until(lambda: owner.does(lambda: owner.phone.live(None))["needs_secret"])
-        owner.does(lambda: owner.phone.live(owner.secret))
-        [change] = asks(do="import-members", file=file.read_text())["changes"]
-        asks(owner.secret, do="answer-members", id=change["id"], yes=True)
-        file.write_text(asks(do="export-members")["file"])
-        solo.result("offline", "member", "import", str(file))
+        approves_by_file()
 
         owner.until(lambda: devices.run("attic", "member", "list").returncode == 0, 120)
         link = solo.result("attic", "phone", "link")["link"]

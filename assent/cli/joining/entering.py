@@ -40,7 +40,7 @@ A phone cannot reach this coordinator until the change counts. If the change nee
   1. On the node that proposed it, run `assent member export members.json`.
   2. On the phone, load that file under Members, approve, and choose "Save this phone's file".
   3. On that node, run `assent member import` with the phone's file.
-A phone with a share signs only after the delay, so do this then, with a fresh file.
+Do this now, or the delay is the long one. A phone with a share signs only after the delay, so repeat it then.
 Once the change counts, {}run `assent phone link` here, and open the link on each phone."""
 
 _NO_GATEWAY = (
