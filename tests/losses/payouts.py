@@ -56,7 +56,7 @@ def replace_first_device(owners: Owners, lost: str) -> None:
 def rescue_without_first_device(owners: Owners, lost: str) -> None:
     lose_first_device(owners, lost)
     stop, run, use_chain, rescue, look, agree, approve = steps(PAGE, "Rescue without the first device", 7)
-    signers = owners.set_up.nodes[1:][: len(owners.set_up.nodes) // 2 + 1]
+    signers = owners.set_up.nodes[1:][: owners.set_up.threshold]
     endpoint = f"127.0.0.1:{free_port()}"
     owners.called |= {"office": signers[0], "192.168.1.10:7000": endpoint, "0.0.0.0:7000": endpoint}
     for name in signers:

@@ -63,12 +63,24 @@ def wait_out(owners: Owners, delay_s: int, has_happened: Callable[[], object]) -
     owners.until(has_happened, "the delay ends")
 
 
+def past_spares(inviter: Terminal, pattern: str) -> None:
+    """Say that no further node is a spare, until `pattern` comes next on the screen."""
+    while inviter.see(rf"stays off\? [^\n]*: |(?={pattern})")[0]:
+        inviter.type("n")  # a lost node is no spare
+
+
 def introduce(
-    owners: Owners, inviter: Terminal, host: str, join: str, name: str
+    owners: Owners,
+    inviter: Terminal,
+    host: str,
+    join: str,
+    name: str,
+    *,
+    is_node: bool = False,
+    is_unlocked: bool = False,
 ) -> tuple[dict[str, str], str]:
     """Let a new device answer the invitation on `host`'s screen. Return its fingerprint's words and its screen."""
-    while inviter.see(r"stays off\? [^\n]*: |(?=assent join \S+\n)")[0]:
-        inviter.type("n")  # a lost node is no spare
+    past_spares(inviter, r"assent join \S+\n")
     invitation = inviter.see(r"assent join (\S+)\n")[1]
     newcomer = owners.begins(join, name, prompts=True, INVITATION=invitation)
     owners.owner(name).sets_up(newcomer)
@@ -76,7 +88,10 @@ def introduce(
     inviter_code, newcomer_code = inviter.see(OWN)[1], newcomer.see(OWN)[1]
     newcomer.answer(ASKED, inviter_code)
     inviter.answer(ASKED, newcomer_code)
-    inviter.answer("Passphrase[^\n]*: ", owners.owner(host).passphrase)
+    if is_node:
+        newcomer.answer("Join with this policy.*: ", "y")
+    if not is_unlocked:
+        inviter.answer("Passphrase[^\n]*: ", owners.owner(host).passphrase)
     words = newcomer.see(r"this fingerprint:(?s:.*?)12\. [a-z]+\n")[0]
     assert (newcomer.end(), inviter.end()) == (0, 0), (newcomer.screen, inviter.screen)
     return dict(re.findall(r"(\d+)\. ([a-z]+)", words)), newcomer.screen
@@ -98,7 +113,7 @@ def epoch(owners: Owners) -> int:
 
 def other_owners(owners: Owners) -> list[str]:
     """Return as few nodes as a change of members needs, besides the first running one, which proposes."""
-    return owners.running[1 : len(owners.set_up.nodes) // 2 + 1]
+    return owners.running[1 : owners.set_up.threshold]
 
 
 def move_phone_to_computer(owners: Owners) -> None:

@@ -57,13 +57,19 @@ class SetUp:
 
     @property
     def nodes(self) -> tuple[str, ...]:
-        """The first device, the others, and last the spare."""
-        return NODES[self.name]
+        """The first device, the others, and last the spare, or the till that was a node in release 2."""
+        nodes = NODES[self.name]
+        return (*nodes[:-1], "till") if self.earlier and self.name == "shop" else nodes
+
+    @property
+    def threshold(self) -> int:
+        return len(self.nodes) // 2 + 1
 
 
 SOLO, COUPLE, SHOP = SetUp("solo"), SetUp("couple"), SetUp("shop")
 COMPANY = SetUp("company", TREASURERS)
 LOCKED_COMPANY = SetUp("company", TREASURERS[:2], earlier=True)
+LOCKED_SHOP = SetUp("shop", earlier=True)
 
 
 @dataclass(frozen=True)

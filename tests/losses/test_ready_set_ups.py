@@ -20,7 +20,8 @@ from losses.payouts import (
     replace_first_device,
     rescue_without_first_device,
 )
-from losses.set_ups import COMPANY, COUPLE, LOCKED_COMPANY, SHOP, SOLO, Made, SetUp, make
+from losses.set_ups import COMPANY, COUPLE, LOCKED_COMPANY, LOCKED_SHOP, SHOP, SOLO, Made, SetUp, make
+from losses.successors import free_locked_shop, replace_node
 
 pytestmark = pytest.mark.slow
 
@@ -34,9 +35,16 @@ CELLS: list[tuple[SetUp, str, Story]] = [
     *((COMPANY, name, pay_with_successor) for name in COMPANY.treasurers),
     (SHOP, "till", pay_without_till),
     (LOCKED_COMPANY, "theo", free_locked_company),
+    *((set_up, name, replace_node) for set_up in READY for name in set_up.nodes),
+    (LOCKED_SHOP, "phone", free_locked_shop),
 ]
-ROTATION = [(COUPLE, "ann", replace_first_device), (COUPLE, "ann", rescue_without_first_device)]
-"""The cells that always run. Making a set-up costs more than a cell, so they share one."""
+ROTATION = [
+    (COUPLE, "ann", replace_first_device),
+    (COUPLE, "ann", rescue_without_first_device),
+    (COUPLE, "bob", replace_node),
+    (LOCKED_SHOP, "phone", free_locked_shop),
+]
+"""The cells that always run. Making a set-up costs more than a cell, so all but the last share one."""
 
 
 @pytest.fixture(scope="module")
