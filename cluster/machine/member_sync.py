@@ -42,6 +42,7 @@ class _Peer:
     sent: tuple[int, frozenset[Held] | None] | None = None
     """The board's version and the peer's inventory when the last message was sent."""
     sent_at_ms: int = 0
+    sent_older: tuple[bytes, ...] = ()
 
 
 class MemberSync:
@@ -105,20 +106,24 @@ class MemberSync:
             self._assembled_version = self.board.version
 
     def send(self, turn: Turn, older: Callable[[], tuple[bytes, ...]] = tuple) -> None:
-        """Send each peer what it lacks, or this machine's inventory if the two differ or the peer asked."""
-        now_ms = turn.now.monotonic_ms
+        """Send each peer what it lacks, or this machine's inventory if the two differ or the peer asked.
+
+        `older` lists the nodes of an older release. A change of that list is sent too.
+        """
+        now_ms, listed = turn.now.monotonic_ms, older()
         for key, peer in self._peers.items():
             is_gone = not self._peers_only_reply and now_ms - peer.heard_at_ms > SILENT_AFTER_MS
             if is_gone or (peer.inventory is None and self.board.is_empty):
                 continue
             items, inventory = self._catalogue(key)
             differs, state = peer.inventory != inventory, (self.board.version, peer.inventory)
-            if (differs or peer.wants_reply) and (state != peer.sent or now_ms - peer.sent_at_ms >= RETRY_MS):
+            is_fresh = state != peer.sent or now_ms - peer.sent_at_ms >= RETRY_MS
+            if ((differs or peer.wants_reply) and is_fresh) or listed != peer.sent_older:
                 offer = Offer() if peer.inventory is None else lacking(items, peer.inventory)
                 turn.send(
-                    Kind.MEMBERS, key, Members(tuple(items), offer.links, offer.statements, differs, older())
+                    Kind.MEMBERS, key, Members(tuple(items), offer.links, offer.statements, differs, listed)
                 )
-                peer.wants_reply, peer.sent, peer.sent_at_ms = False, state, now_ms
+                peer.wants_reply, peer.sent, peer.sent_at_ms, peer.sent_older = False, state, now_ms, listed
 
     def has_greeted(self, key: bytes) -> bool:
         """Return True if a peer has been heard that reads roster changes."""
