@@ -116,8 +116,9 @@ class Owners:
         words = shlex.split(line, comments=True)
         known = {option for parameter in found(list(words))[0].params for option in parameter.opts}
         file = self.root / at / "passphrase"
-        file.touch(0o600)
-        file.write_text(self.owner(at).passphrase)
+        if not file.exists():  # a command that has just begun may be reading it
+            file.touch(0o600)
+            file.write_text(self.owner(at).passphrase)
         values = {"--yes": [], "--passphrase-file": [str(file)], "--kdf-memory": ["19"]}
         for option in known.intersection((*answered, "--kdf-memory")):
             words += [option, *values[option]]
