@@ -35,6 +35,7 @@ from cluster.requests.approvals import Approval, read_approval
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed, Subject
 from cluster.roster.roster import Roster, digest
+from cluster.wallets.origin import resharing_obstacle
 from cluster.wallets.scheme import Part, Signer
 from policy.judging import tags
 from policy.quorum import Seat
@@ -85,7 +86,7 @@ class Orders:
             signers = _signers(subject, approvals, order)
             holder = _holder(subject, approvals, signers, message.header.sender, turn.now.wall_ms)
         except BadMessage as bad:
-            is_other_epoch = subject.wallet.holders is not None and bad.code in _WRONG_MEMBERS
+            is_other_epoch = bad.code in _WRONG_MEMBERS and self._may_fit_elsewhere(subject, message, order)
             if not is_other_epoch and bad.code not in {"approval-expired", "order-nonces-expired"}:
                 raise
             # Lateness is not misbehaviour, and others wait for a reply.
@@ -131,6 +132,17 @@ class Orders:
         self._sign(ticket, signers, order_digest, message.header.sender, holder, turn)
         self._beats.keep(
             [statement for a in approvals if (statement := statement_of(a.verdict_message)) is not None], turn
+        )
+
+    def _may_fit_elsewhere(self, subject: Subject, message: Message, order: Order) -> bool:
+        """Return True if an order's signers may be right in a share epoch that this node is not in."""
+        wallet, session_id = subject.wallet, message.header.session_id
+        if resharing_obstacle(wallet.first_charter) or (wallet.holders is None and session_id == NO_ID):
+            return False
+        from cluster.evidence.orders import order_fault
+
+        return not order_fault(
+            (subject.with_wallet(wallet.origin), subject), self._roster.first, order, session_id
         )
 
     def _unmet_condition(self, ticket: Ticket, approvals: tuple[Approval, ...]) -> str | None:
