@@ -11,16 +11,26 @@ from collections.abc import Callable
 from pathlib import Path
 
 from cluster.admin.node_facts import backup_file_of
-from cluster.errors import StateError
+from cluster.errors import ConfigError, StateError
 from cluster.judge.judgement import Judge
-from cluster.members.copies import open_backup, with_history
+from cluster.members.copies import history_of, joint_history, open_backup, with_history
 from cluster.members.history import History, id_of
 from cluster.members.share_chain import is_share_link
 from cluster.node.node import Node
 from cluster.node.wallet_proposals import WalletProposal
 from cluster.process.party import Party
 from cluster.storage.files import move, read_file, write_private
-from cluster.wallets.backup import MAX_FILE_BYTES, Backup, BackupError, backup_of, decode_backup, is_newer
+from cluster.wallets.backup import (
+    MAX_FILE_BYTES,
+    Backup,
+    BackupError,
+    backup_of,
+    decode_backup,
+    is_newer,
+    made_ms_in,
+    write_backup,
+)
+from cluster.wallets.backup_swaps import swaps_in
 
 __all__ = ["refresh_backups"]
 
@@ -49,9 +59,20 @@ def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletPro
     stored = read_file(file, max_bytes=MAX_FILE_BYTES) if file.exists() else b""
     if is_newer(stored):
         return f"the backup {file} is from a newer release, so it is not updated; upgrade Assent"
-    if not _is_outdated(stored, party, node, plan):
+    wallets, history, old = node.keygen.wallets, node.members.board.history, _decoded(stored)
+    wallet = wallets[plan.charter.wallet_id]
+    own = with_history(
+        backup_of(party.roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history
+    )
+    thresholds = {plan.charter.t, wallet.charter.t}
+    if old is not None and not _is_outdated(old, own, history, thresholds):
         return ""
     content = backup_file_of(node, judge, party.roster_exact, plan).file.encode()
+    if old is not None and (joint := _joint_history(own, old)):
+        merged = with_history(own, joint)
+        if not _is_outdated(old, merged, joint, thresholds):
+            return ""
+        content = write_backup(merged, made_ms_in(content), swaps_in(content)[0])
     backup, _ = open_backup(content)  # a recovery must accept it
     _write_and_read_back(file, content)
     if backup.sharing:
@@ -63,23 +84,30 @@ def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletPro
     return f"the backup {file} was updated; copy it again, to replace the copies that you made earlier"
 
 
-def _is_outdated(stored: bytes, party: Party, node: Node, plan: WalletProposal) -> bool:
-    wallets = node.keygen.wallets
-    wallet = wallets[plan.charter.wallet_id]
-    history = node.members.board.history
-    current = with_history(
-        backup_of(party.roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history
-    )
+def _decoded(stored: bytes) -> Backup | None:
     try:
-        old = decode_backup(stored).backup
+        return decode_backup(stored).backup
     except BackupError:
-        return True
-    if old.recovery_data != current.recovery_data:
+        return None
+
+
+def _joint_history(own: Backup, old: Backup) -> History | None:
+    """Return the links of both backups, or None if the old one has none that can be used.
+
+    A node from an old disk learns the roster links before the share links, and may never get those again.
+    """
+    try:
+        return joint_history([history_of(own), history_of(old)]) if old.links else None
+    except (BackupError, ConfigError):
+        return None
+
+
+def _is_outdated(old: Backup, new: Backup, history: History, thresholds: set[int]) -> bool:
+    if old.recovery_data != new.recovery_data:
         return False  # another wallet's
-    if old.with_links(()) != current.with_links(()):
+    if old.with_links(()) != new.with_links(()) or (new.sharing and new.sharing != old.sharing):
         return True
-    thresholds = {plan.charter.t, wallet.charter.t}
-    return bool(_milestones(current, history, thresholds) - _milestones(old, history, thresholds))
+    return bool(_milestones(new, history, thresholds) - _milestones(old, history, thresholds))
 
 
 def _milestones(backup: Backup, history: History, thresholds: set[int]) -> set[tuple[bytes | int, str]]:
