@@ -20,6 +20,7 @@ from cluster.records.journal import CopyConfirmed, KeygenFailed, UsedRecord, Wal
 from cluster.records.log import Body
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter, check_charter
+from cluster.wallets.origin import holders_in
 from cluster.wallets.scheme import KeygenError
 from cluster.wallets.used import vouched_indexes
 from cluster.wallets.wallet import Wallet, known_keys, read_wallet
@@ -81,7 +82,8 @@ class HeldWallets:
             held = replace(held, request=())  # its proposal proves nothing now, but the acknowledgements do
         if held.request and not self._was_proposed(held):
             raise BadMessage("held-wallet", "no enrolled client proposed the wallet")
-        if not held.acks and not held.request:
+        # A share link proves the wallet too, and its first members may be gone.
+        if not held.acks and not held.request and holders_in(self._roster, wallet) is None:
             self._hold_unproven(node, held, wallet)
             return
         self._store(held, wallet, (), turn)

@@ -295,7 +295,13 @@ class KeygenHandler:
             for keygen in self.makings.values():
                 waits = keygen.stage == Stage.COMPLETE and state.stage == NodeStage.COPIED
                 if waits and keygen.charter.wallet_id == state.wallet_id:
-                    self._replies.repeat(keygen, turn, only=node)
+                    self._complete_at(node, keygen, turn)
+
+    def _complete_at(self, node: bytes, keygen: Keygen, turn: Turn) -> None:
+        if keygen.charter.participant(node) is not None:
+            self._replies.repeat(keygen, turn, only=node)
+        elif self.wallets[keygen.charter.wallet_id].charter.participant(node) is not None:
+            self._replies.repeat_final(keygen, node, turn)  # it joined later
 
 
 def _progress(keygen: Keygen) -> tuple[str, int, int, int, int]:

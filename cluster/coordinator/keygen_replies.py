@@ -104,7 +104,11 @@ class KeygenReplies:
             certificate = KeygenCertificate(keygen.certificate, keygen.recovery_data)
             self._resend(Kind.KEYGEN_CERTIFICATE, node, certificate, keygen, turn)
         elif keygen.stage == Stage.COMPLETE:
-            self._resend(Kind.KEYGEN_FINAL, node, final_of(keygen), keygen, turn)
+            self.repeat_final(keygen, node, turn)
+
+    def repeat_final(self, keygen: Keygen, node: bytes, turn: Turn) -> None:
+        """Resend a complete wallet's acknowledgements to one node."""
+        self._resend(Kind.KEYGEN_FINAL, node, final_of(keygen), keygen, turn)
 
     def _resend(
         self,

@@ -58,12 +58,6 @@ def recovery_records(
         entries: list[Body] = [WalletRecord(at_ms, backup.charter, sealed)]
         if wallet.first_charter.participant(entry.identity) is not None:
             entries.append(CopyConfirmed(at_ms, vault.acknowledge(wallet.origin, random(32))))
-        elif not backup.acks:
-            raise ConfigError(
-                f"node {entry.name} joined wallet {wallet.charter.name} later, so its backup must have the owners' "
-                "acknowledgements; add the ASSENT1/ACKS codes",
-                code="invalid-backup",
-            )
         if backup.acks:
             entries.append(WalletComplete(at_ms, backup.acks))
         records += [note(body, wallet.wallet_id) for body in entries]
@@ -74,7 +68,8 @@ def _derive_share(vault: Vault, wallet: Wallet, entry: NodeEntry, known: Known) 
     name = wallet.charter.name
     if wallet.charter.participant(entry.identity) is None:
         raise ConfigError(
-            f"node {entry.name} is not a member of wallet {name}; if it got its share later, use a newer backup",
+            f"node {entry.name} is not a member of wallet {name}; if it got its share later, use a newer backup, "
+            "and otherwise leave out this one",
             code="not-a-member",
         )
     try:

@@ -141,7 +141,9 @@ class WalletProposals:
         plan = self.all.setdefault(
             digest(charter_bytes), WalletProposal(charter, charter_bytes, Stage.MADE, 0)
         )
-        plan.stage, plan.sealed = Stage.MADE, sealed
+        # A node that joined later has nothing to acknowledge.
+        is_maker = charter.participant(self._me) is not None
+        plan.stage, plan.sealed = Stage.MADE if is_maker else Stage.COPIED, sealed
         return plan
 
     def of_wallet(self, wallet_id: bytes) -> WalletProposal:

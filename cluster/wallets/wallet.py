@@ -76,9 +76,9 @@ class Wallet:
         """True if this party has seen enough backup confirmations from the members to allow spending.
 
         A node needs its own owner's confirmation, a coordinator needs a signing quorum's, and a client needs
-        every member's. `acked` stays empty until then.
+        every member's. `acked` stays empty until then. Only a finished wallet is reshared, so that needs none.
         """
-        return bool(self.acked)
+        return bool(self.acked) or self.holders is not None
 
     @property
     def may_receive(self) -> bool:

@@ -89,14 +89,11 @@ def test_the_limit_two_old_seed_phrases_still_spend_a_wallet_that_is_now_3_of_4(
 def test_who_cannot_be_recovered_from_which_backup(kept, tmp_path):
     first, linked, final = kept.files.values()
     removed = error_of(tmp_path, "node", "node1", linked)
-    assert removed.code == "member-removed" and "--epoch below 2" in str(removed)
+    assert removed.code == "member-removed" and "--epoch 1 (wallet vault: 2 of" in str(removed)
     assert error_of(tmp_path, "node", "office", first).code == "not-in-roster"
     assert error_of(tmp_path, "node", "node1", first, seat="new1").code == "wrong-seed"
     assert error_of(tmp_path, "node", "office", linked).code == "not-a-member"
     assert error_of(tmp_path, "node", "node0", final, epoch=3).code == "unknown-epoch"
-    backup = replace(open_backup(final.read_bytes())[0], acks=())
-    (tmp_path / "paper").write_text("\n".join(qr_parts(backup)))
-    assert "ACKS" in str(error_of(tmp_path, "node", "office", tmp_path / "paper"))
     assert not (tmp_path / "new").exists()
     assert recovered(tmp_path, "node", "office", first, final, linked).wallets == ("vault",)
 
