@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Protocol, TypeVar
 
@@ -50,6 +50,9 @@ __all__ = [
 ]
 
 E = TypeVar("E", bound=Reachable)
+
+Sharings = Callable[[bytes], Sequence[str]]
+"""Describes the epochs in which the node with this identity key has a share."""
 
 
 class RecoveryOptions(Struct, frozen=True, kw_only=True):
@@ -110,14 +113,16 @@ def check_network(expected: str | None, roster: Roster) -> None:
         )
 
 
-def entry_named(roster: Roster, entries: Sequence[E], role: str, name: str) -> E:
+def entry_named(
+    roster: Roster, entries: Sequence[E], role: str, name: str, sharings: Sharings | None = None
+) -> E:
     """Return the entry called `name`. Raise ConfigError if it was removed, or UsageError if there never was one."""
     for entry in entries:
         if entry.name == name:
             return entry
     for former in roster.former:
         if former.name == name and roster.has_left(former.identity):
-            raise removed(roster, former.identity)
+            raise removed(roster, former.identity, sharings)
     names = ", ".join(entry.name for entry in entries) or "none"
     later = f"; if it joined after epoch {roster.epoch}, use a newer backup, on paper with its LINKS codes"
     raise UsageError(
@@ -125,23 +130,26 @@ def entry_named(roster: Roster, entries: Sequence[E], role: str, name: str) -> E
     )
 
 
-def entry_of_seed(roster: Roster, entries: Sequence[E], named: E, seed: Seed) -> E:
+def entry_of_seed(
+    roster: Roster, entries: Sequence[E], named: E, seed: Seed, sharings: Sharings | None = None
+) -> E:
     """Return the seed's own entry of that name, or else `named`. Raise ConfigError if the seed's owner was removed.
 
     A successor can have the name of its predecessor, which a wallet with a high threshold may still keep.
     """
     identity = seed.keys(roster.network).identity().public
     if roster.has_left(identity):
-        raise removed(roster, identity)
+        raise removed(roster, identity, sharings)
     return next((entry for entry in entries if (entry.name, entry.identity) == (named.name, identity)), named)
 
 
-def removed(roster: Roster, identity: bytes) -> ConfigError:
+def removed(roster: Roster, identity: bytes, sharings: Sharings | None = None) -> ConfigError:
     """Return the error for a removed member. A node's old share may still be needed, so that one names a way."""
     error = removed_error(roster.name_of(identity))
     if roster.node_ever(identity) is None:
         return error
-    way = f"if too few other shares are left, recover every device from a backup with an --epoch below {roster.epoch}"
+    epochs = " or ".join(sharings(identity) if sharings else ()) or f"an --epoch below {roster.epoch}"
+    way = f"if too few other shares are left, recover every device from a backup with {epochs}"
     return ConfigError(f"{error}; {way}", code="member-removed")
 
 

@@ -6,6 +6,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
+from msgspec.structs import replace
+
 from assent._client.backups import read_backup_file
 from assent._device.roster import read_history
 from cluster.devices.taking import Read
@@ -48,12 +50,34 @@ def _until(history: History, number: int) -> History:
             code="unknown-epoch",
         )
     line = {epoch.id for epoch in history.current.line() if epoch.number <= number}
-    earlier = verified_history(history.first, (link for key, link in history.links.items() if key in line))
+    kept = line | _dealt_on_the_way(history, line)
+    links = (
+        link if key in line else replace(link, acknowledgements=())
+        for key, link in history.links.items()
+        if key in kept
+    )
+    earlier = verified_history(history.first, links)
     for link in filter(is_share_link, history.all_links()):
         with suppress(RosterError):  # it belongs to a later change
             if news := earlier.verified(link):
                 earlier.add(news)
     return earlier
+
+
+def _dealt_on_the_way(history: History, line: set[bytes]) -> set[bytes]:
+    """Return the roster epochs that lost to `line`, but whose shares were dealt on to it, with their ancestors."""
+    on_line = {target.id for key in line for target in history.epochs[key].targets.values()}
+    dealt = (shares for chain in history.shares.values() for shares in chain.epochs.values())
+    needed = {
+        earlier.target.id for shares in dealt if shares.target.id in on_line for earlier in shares.line()
+    }
+    needed -= on_line
+    found: set[bytes] = set()
+    for epoch in history.epochs.values():  # parents first
+        if new := needed.intersection(target.id for target in epoch.targets.values()):
+            needed -= new
+            found.update(earlier.id for earlier in epoch.line())
+    return found
 
 
 def _in_epoch(history: History, read: Read) -> Read:

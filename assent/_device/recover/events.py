@@ -14,6 +14,7 @@ __all__ = [
     "CoordinatorRestored",
     "EpochRestored",
     "NewWordsNeeded",
+    "OtherSharings",
     "RestoredFromBackups",
     "RestoredFromStore",
     "StoreVerified",
@@ -111,6 +112,20 @@ class NewWordsNeeded(Event, frozen=True):
         )
 
 
+class OtherSharings(Event, frozen=True):
+    """A restored node's seed phrase also has a share among other holders, or under another threshold."""
+
+    sharings: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return the options that restore those shares."""
+        lines = "".join(f"\n  {sharing}" for sharing in self.sharings)
+        return (
+            "Shares of different epochs do not add up. If too few seed phrases of these holders are left, recover "
+            f"every device again, into a new --datadir, with:{lines}"
+        )
+
+
 class RestoredFromBackups(Event, frozen=True):
     """A node got its keys and shares back from wallet backups, but none of its other state."""
 
@@ -148,7 +163,8 @@ class AcknowledgementsMissing(Event, frozen=True):
         if self.role == "node":
             how = (
                 "It gets them once it runs, and has met a node that still has them; an air-gapped signer gets them "
-                "with its next bundle.\nIf every disk was lost, recover every node: they acknowledge the wallet again."
+                "with its next bundle.\nIf every disk was lost, recover every node that made the wallet: they "
+                "acknowledge it again. If one has been replaced, move the coins."
             )
         return (
             f"The backup of wallet {self.wallet} lacks the owners' acknowledgements, so this device shows no "

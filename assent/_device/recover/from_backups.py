@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from assent._client.backup_swaps import records_of_swaps, swaps_of_file
@@ -26,7 +27,14 @@ from assent._device.recover.common import (
 )
 from assent._device.recover.companions import recover_companions
 from assent._device.recover.epochs import known_epochs
-from assent._device.recover.events import AnchorSuggested, EpochRestored, NewWordsNeeded, RestoredFromBackups
+from assent._device.recover.events import (
+    AnchorSuggested,
+    EpochRestored,
+    NewWordsNeeded,
+    OtherSharings,
+    RestoredFromBackups,
+)
+from assent._device.recover.sharings import other_sharings
 from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.node.recovering import recovery_records
@@ -62,18 +70,20 @@ def recover_from_backups(
 
     `anchor` is the path for a new anchor file (rollback detection), or "".
     """
-    backups, history, roster = known_epochs(backup_files, None, options.epoch)
+    whole, whole_history, _ = newest = known_epochs(backup_files, None, 0)
+    backups, history, roster = known_epochs(backup_files, None, options.epoch) if options.epoch else newest
+    sharings = partial(other_sharings, whole_history, [wallet for _, wallet in backups])
     check_network(options.network, roster)
-    entry = entry_named(roster, roster.nodes, "node", options.name)
+    entry = entry_named(roster, roster.nodes, "node", options.name, sharings)
     datadir = unused_datadir(options.root, roster.network)
     config = Config("node", entry.name, roster.network, anchor=new_anchor(anchor, "node", datadir))
     seed = prompts.seed()
-    entry = entry_of_seed(roster, roster.nodes, entry, seed)
+    entry = entry_of_seed(roster, roster.nodes, entry, seed, sharings)
     part = verified_part(roster, config, seed, entry)
     confirm_roster(prompts, roster)
     records = recovery_records(backups, seed.keys(roster.network), entry, at_ms=now_ms(), random=os.urandom)
     records += _wallet_records(options, backup_files, backups, progress)
-    files = _backup_files(backup_files, backups)
+    files = _backup_files(backup_files, whole)
     passphrase = prompts.new_passphrase()
     companions = recover_companions(options, datadir, seed, history, roster, passphrase, backups, progress)
     if (
@@ -85,8 +95,7 @@ def recover_from_backups(
     seed.wipe()
     for name, content in files.items():
         write_private(datadir.backup_file(name), content)
-    for backup, wallet in backups:
-        report_shares(wallet.charter.name, backup.sharing, progress)
+    _report_shares(backups, () if options.epoch else sharings(entry.identity), progress)
     _report_next_steps(config, datadir, history.current.number, progress)
     report_incomplete(backups, "node", progress)
     return RecoveredNode(
@@ -118,6 +127,13 @@ def _backup_files(paths: Sequence[Path], backups: Sequence[Read]) -> dict[str, b
         given = read_user_file(path, max_bytes=MAX_FILE_BYTES)
         files[wallet.charter.name] = write_backup(backup, made_ms_in(given), swaps_in(given)[0])
     return files
+
+
+def _report_shares(backups: Sequence[Read], others: tuple[str, ...], progress: Progress) -> None:
+    for backup, wallet in backups:
+        report_shares(wallet.charter.name, backup.sharing, progress)
+    if others:
+        progress(OtherSharings(others))
 
 
 def _report_next_steps(config: Config, datadir: DataDir, epoch: int, progress: Progress) -> None:
