@@ -5,23 +5,23 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from cluster.roster.roster import Holders
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
-from cluster.wallets.backup import Sharing
 
 __all__ = ["has_complete_copy_outside", "has_copy_outside", "has_shares_outside", "store_copy"]
 
 
 def store_copy(
-    datadir: DataDir, wallet_id: str, copy: Path, *, is_complete: bool, shares: Sharing | None
+    datadir: DataDir, wallet_id: str, copy: Path, *, is_complete: bool, holders: Holders | None
 ) -> None:
     """Record the path of a verified backup copy, if it is on another disk than `datadir`.
 
-    `is_complete` says that the copy has every owner's acknowledgement, and `shares` which shares it restores.
+    `is_complete` says that the copy has every owner's acknowledgement, and `holders` which later shares it restores.
     """
     if copy.exists() and os.stat(copy).st_dev != os.stat(datadir.path).st_dev:
         kinds = ["outside", "complete"] if is_complete else ["outside"]
-        for kind in kinds + ([f"shares-{shares.epoch}"] if shares else []):
+        for kind in kinds + ([_shares_kind(holders)] if holders else []):
             write_private(_marker(datadir, wallet_id, kind), f"{copy.absolute()}\n".encode())
 
 
@@ -35,9 +35,14 @@ def has_complete_copy_outside(datadir: DataDir, wallet_id: str) -> bool:
     return _marker(datadir, wallet_id, "complete").exists()
 
 
-def has_shares_outside(datadir: DataDir, wallet_id: str, share_epoch: int) -> bool:
+def has_shares_outside(datadir: DataDir, wallet_id: str, holders: Holders) -> bool:
     """Return True if such a copy is known to restore the shares of this epoch."""
-    return share_epoch == 1 or _marker(datadir, wallet_id, f"shares-{share_epoch}").exists()
+    of_release_7 = f"shares-{holders.number}"
+    return any(_marker(datadir, wallet_id, kind).exists() for kind in (_shares_kind(holders), of_release_7))
+
+
+def _shares_kind(holders: Holders) -> str:
+    return f"shares-{holders.id.hex()[:16]}"  # not the epoch's number, which a rival can have too
 
 
 def _marker(datadir: DataDir, wallet_id: str, kind: str) -> Path:

@@ -18,10 +18,11 @@ from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.devices.taking import import_records
 from cluster.errors import ConfigError, UsageError
 from cluster.members.copies import copied_links, history_of, open_backup, sharing_in, with_history
+from cluster.members.effective import chain_of
 from cluster.members.exchange import Offer, accept
 from cluster.members.history import History, acknowledgements_last, id_of
 from cluster.members.holders import LIMIT
-from cluster.members.share_chain import is_share_link
+from cluster.members.share_chain import ShareChain, is_share_link
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.records.journal import WalletCreationTime, note
@@ -43,6 +44,7 @@ from cluster.wallets.wallet import Wallet
 __all__ = [
     "BackupShares",
     "CopyHasOldShares",
+    "CopyHasRivalShares",
     "CopyIncomplete",
     "CopyOutdated",
     "ExportedBackup",
@@ -102,6 +104,20 @@ class CopyHasOldShares(Event, frozen=True):
             f"{self.file} restores only earlier shares (it has share epoch {self.share_epoch}, and this device "
             f"{self.current_share_epoch}), and none of a node that joined since; make a new copy with "
             "`assent backup show`"
+        )
+
+
+class CopyHasRivalShares(Event, frozen=True):
+    """An intact copy of a backup leads to shares that do not follow from this device's."""
+
+    level = Level.WARNING
+    file: str
+
+    def describe(self) -> str:
+        """Return the advice to make the copy again."""
+        return (
+            f"{self.file} restores the shares of a rival change of nodes, not those that count on this device; once "
+            "`assent member list` shows the change as done, make a new copy with `assent backup show`"
         )
 
 
@@ -207,7 +223,9 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
         report_epoch(path, copy, history_of(original), progress)
     if role == "node":
         stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage
-        store_copy(datadir, wallet.wallet_id.hex(), path, is_complete=wallet.may_receive, shares=copy.sharing)
+        store_copy(
+            datadir, wallet.wallet_id.hex(), path, is_complete=wallet.may_receive, holders=wallet.holders
+        )
     if not wallet.may_receive:
         progress(CopyIncomplete(str(path)))
     words, epoch = match_words("wallet", copy.recovery_data), copy.epoch
@@ -271,8 +289,16 @@ def report_epoch(path: Path, copy: Backup, own: History, progress: Progress) -> 
     report_shares(first.name, shares, progress, current)
     if shares.epoch < current.epoch:
         progress(CopyHasOldShares(str(path), shares.epoch, current.epoch))
+    elif not _follows(chain_of(copied, first), chain_of(own, first)):
+        progress(CopyHasRivalShares(str(path)))
     elif any(not is_share_link(link) and id_of(link) not in copied.links for link in copied_links(own)):
         progress(CopyOutdated(str(path), copied.current.number, own.current.number))
+
+
+def _follows(copied: ShareChain | None, own: ShareChain | None) -> bool:
+    if own is None or own.current.parent is None:
+        return True
+    return copied is not None and copied.current.follows(own.current)
 
 
 def _import_wallet(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet, progress: Progress) -> str:

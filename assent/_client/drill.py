@@ -9,12 +9,15 @@ from pathlib import Path
 
 from assent._client.backups import check_copy, clients_backup, read_backup_file, report_epoch
 from assent._client.drill_results import store_drilled
+from assent._client.keygen import with_newest_roster
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent.events import Event
+from cluster.devices.client_wallets import Proposed
 from cluster.errors import PeerError, Refused
 from cluster.process.device_connection import now
 from cluster.requests.drills import copy_digest
+from cluster.wallets.backup import Backup
 
 __all__ = ["CopyIntact", "DrillResult", "NodeOutcome", "run_drill"]
 
@@ -68,12 +71,10 @@ def run_drill(client: ClientSession, wallet_name: str, backup: Path | None, time
         PeerError: the test took longer than `timeout_s` seconds.
     """
     entry = wallet_of(client.book, wallet_name)
-    wallet = entry.wallet
-    assert wallet is not None  # wallet_of returns only finished wallets
-    if backup is not None:
-        copy, _ = read_backup_file(backup)
-        check_copy(backup, copy, clients_backup(client.party, client.book, entry))
-        client.progress(CopyIntact(str(backup), wallet.charter.name))
+    copy = None if backup is None else _intact_copy(client, entry, backup)
+    client = with_newest_roster(client)  # other nodes may hold the key by now
+    wallet = client.book.by_id[entry.charter.wallet_id]
+    if backup is not None and copy is not None:
         report_epoch(backup, copy, client.party.need_board().history, client.progress)
     with client.line() as connection:
         drill_id, step = connection.client.drill(wallet, copy_digest(wallet), now(), os.urandom(32))
@@ -97,6 +98,13 @@ def run_drill(client: ClientSession, wallet_name: str, backup: Path | None, time
             endpoint, fault, [node.node for node in nodes if node.outcome == "silent"], is_heard=is_heard
         )
     return DrillResult(wallet.charter.name, view.whole, nodes)
+
+
+def _intact_copy(client: ClientSession, entry: Proposed, path: Path) -> Backup:
+    copy, _ = read_backup_file(path)
+    check_copy(path, copy, clients_backup(client.party, client.book, entry))
+    client.progress(CopyIntact(str(path), entry.charter.name))
+    return copy
 
 
 def _timeout(endpoint: str, fault: str, silent: Sequence[str], *, is_heard: bool) -> PeerError:

@@ -38,7 +38,6 @@ from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
 from cluster.transport.connector import LinkState
 from cluster.walletdb.backends import connect_backends
-from cluster.wallets.backup import decode_backup
 from policy.linting.losses import Can, abilities, single_losses
 
 __all__ = ["Problem", "ProblemCode", "find_problems", "lacks_wallet"]
@@ -299,11 +298,11 @@ def _check_backups(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
 
 
 def _check_copied_shares(datadir: DataDir, name: str, wallet_id: str) -> Iterator[Problem]:
-    shares = decode_backup(Node(datadir).backup(name).file.encode()).backup.sharing
-    if shares and not has_shares_outside(datadir, wallet_id, shares.epoch):
+    holders = open_backup(Node(datadir).backup(name).file.encode())[1].holders
+    if holders and not has_shares_outside(datadir, wallet_id, holders):
         yield Problem(
             ProblemCode.BACKUP_COPY_OUTDATED,
-            f"the verified copy of wallet {name}'s backup lacks the present shares (share epoch {shares.epoch})",
+            f"the verified copy of wallet {name}'s backup lacks the present shares (share epoch {holders.number})",
             f"make a new copy with `assent backup show --wallet {name} --out FILE`, then run "
             "`assent backup check FILE`",
         )

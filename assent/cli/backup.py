@@ -13,6 +13,8 @@ from assent.cli.call import Call, common
 from assent.cli.output import words_table
 from assent.events import Level
 from cluster.members.copies import open_backup
+from cluster.process.config import read_config
+from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
 from cluster.wallets.backup import Sharing, qr_parts, qr_png, qr_text
 
@@ -51,7 +53,8 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
       assent backup show --out /media/usb/vault.json
       assent backup show --qr
     """
-    exported = export_backup(call.locate(), wallet)
+    datadir = call.locate()
+    exported = export_backup(datadir, wallet)
     copy, _ = open_backup(exported.content)
     parts = qr_parts(copy) if qr else ()
     files = [] if out is None else _write_files(out, exported.content, parts)
@@ -59,6 +62,7 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
         f"wallet {exported.name}: store a copy off this device, then verify it with `assent backup check FILE`"
     )
     report_shares(exported.name, copy.sharing, call.output.report)
+    _say_if_client(call, datadir)
     if copy.sharing and parts:
         call.output.talk(
             "Keep the ASSENT1/LINKS codes too: without them, the others restore only the first shares."
@@ -82,6 +86,14 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
         },
         text,
     )
+
+
+def _say_if_client(call: Call, datadir: DataDir) -> None:
+    if read_config(datadir).is_client_or_viewer:
+        call.output.talk(
+            "This device learns of changes of members only when it connects. If there has been one, run "
+            "`assent member list`, and then this command again."
+        )
 
 
 def _shares_field(shares: Sharing | None) -> dict[str, object]:
@@ -114,7 +126,9 @@ def backup_check(call: Call, *, file: Path) -> None:
     Examples:
       assent backup check /media/usb/vault.json
     """
-    copy = verify_copy(call.locate(), file, call.output.report)
+    datadir = call.locate()
+    copy = verify_copy(datadir, file, call.output.report)
+    _say_if_client(call, datadir)
     name = copy.wallet.charter.name
     if copy.local_name != name:
         call.output.talk(f"another wallet here is named {name}, so this one is called {copy.local_name}")

@@ -1,6 +1,7 @@
 """After a change of nodes every disk burns, and real processes rescue the coins from seed phrases and backups."""
 
 import json
+from dataclasses import replace
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -18,7 +19,6 @@ from assent.demo.local_cluster import CLIENT, NETWORK
 from assent.node import Node
 from cluster.members.holders import LIMIT
 from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import Sharing
 
 pytestmark = pytest.mark.slow
 
@@ -31,8 +31,9 @@ def recover(cluster, party, seat, backup, *more):
     for file, text in ((words, " ".join(seed_of(seat).words())), (passphrase, "another\n")):
         file.write_text(text)
         file.chmod(0o600)
+    source = ("--backup", str(backup)) if backup else ()
     done = cluster.run(
-        party, "recover", "--network", NETWORK, "--backup", str(backup), "--yes", "--words-file", str(words),
+        party, "recover", "--network", NETWORK, *source, "--yes", "--words-file", str(words),
         "--kdf-memory", "19", *more, passphrase=True,
     )  # fmt: skip
     done.need()
@@ -63,10 +64,10 @@ def test_a_client_from_the_first_backup_rescues_with_the_present_holders(tmp_pat
         assert cluster.run("office", "backup", "check", str(final)).need()["shares"]["final"]
         assert "restores only earlier shares" in cluster.run("office", "backup", "check", str(first)).talk
         datadir, wallet_id = DataDir(cluster.datadir("office"), NETWORK), world.wallet.wallet_id.hex()
-        for epoch, expected in ((1, ["copy-outdated"]), (2, [])):
-            store_copy(
-                datadir, wallet_id, Path("/dev/null"), is_complete=True, shares=Sharing(epoch, 3, (), True)
-            )
+        present = world.current(world.wallet).holders
+        rival = replace(present, id=bytes(32))
+        for holders, expected in ((None, ["copy-outdated"]), (rival, ["copy-outdated"]), (present, [])):
+            store_copy(datadir, wallet_id, Path("/dev/null"), is_complete=True, holders=holders)
             status = SimpleNamespace(wallets=Node(datadir).wallets())
             assert [problem.code for problem in _check_backups(datadir, status)] == expected
         asking = cluster.begin(
