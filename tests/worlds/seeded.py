@@ -45,6 +45,7 @@ class SeededWorld(MemberWorld):
     """A world whose keys come from seeds, so that its parties can be recovered."""
 
     vouched = False
+    listen = "tcp://127.0.0.1:5555"
 
     def _secrets(self, name, index):
         return seed_of(name).keys("regtest").secrets(index)
@@ -55,7 +56,7 @@ class SeededWorld(MemberWorld):
         return replace(
             super()._roster(),
             nodes=tuple(entry(name, "node", roles=(name,)) for name in self.node_names),
-            coordinators=(entry("coord", "coordinator", listen="tcp://127.0.0.1:5555"),),
+            coordinators=(entry("coord", "coordinator", listen=self.listen),),
             clients=(entry("client", "client"),),
             people=tuple(entry(name, "person", roles=roles) for name, roles in self.people.items()),
         )
