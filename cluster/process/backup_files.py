@@ -96,10 +96,16 @@ def _joint_history(own: Backup, old: Backup) -> History | None:
 
     A node from an old disk learns the roster links before the share links, and may never get those again.
     """
+    if not old.links:
+        return None
     try:
-        return joint_history([history_of(own), history_of(old)]) if old.links else None
+        mine, stored = history_of(own), history_of(old)
+        joint = joint_history([mine, stored])
     except (BackupError, ConfigError):
         return None
+    # After `assent recover --epoch`, the members can go on from an earlier epoch than the file's.
+    has_forked = mine.current.id not in stored.epochs and not joint.current.follows(mine.current)
+    return None if has_forked else joint
 
 
 def _is_outdated(old: Backup, new: Backup, history: History, thresholds: set[int]) -> bool:
