@@ -14,6 +14,7 @@ from cluster.admin.member_replies import MembersShown
 from cluster.admin.resharing_advice import for_new_backup, for_stolen_share
 from cluster.admin.resharing_replies import ResharingShown
 from cluster.errors import ClusterError
+from cluster.members.effective import chain_of
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
@@ -34,9 +35,11 @@ def without_finished_steps(datadir: DataDir, shown: MembersShown) -> MembersShow
 def _finished(datadir: DataDir, done: ResharingShown) -> Iterator[str]:
     name = done.holders.wallet
     with suppress(ClusterError):  # what cannot be read stays to be done
-        for wallet_id, charter in known_board(datadir).charters.items():
+        board = known_board(datadir)
+        for wallet_id, charter in board.charters.items():
             if charter.name == name:
-                if has_shares_outside(datadir, wallet_id.hex(), done.share_epoch):
+                chain = chain_of(board.history, charter)
+                if chain and has_shares_outside(datadir, wallet_id.hex(), chain.current.holders):
                     yield for_new_backup(name)
                 if for_stolen_share(name) in done.next_steps and _is_moved(datadir, wallet_id):
                     yield for_stolen_share(name)
