@@ -18,6 +18,9 @@ FIRST_SEED = 200_001
 SHAPES = {Shape(2, 3): 6, Shape(2, 3, 2): 2, Shape(2, 4): 2, Shape(2, 4, 2): 1, Shape(3, 4): 1}
 """The first clusters, and their relative frequencies."""
 
+RIVALS_EVERY = 10
+"""Every tenth seed begins with two rival share links, which chance alone almost never produces."""
+
 MOMENTS = ("before", "committed", "sent")
 
 
@@ -44,11 +47,14 @@ class Story:
         [shape] = random.choices(list(SHAPES), list(SHAPES.values()))
         self.world = AttackedWorld(shape, seed)
         self.owners = NodeOwners(self.world)
-        self.attacker = Attacker(self.world, random) if random.random() < 0.5 else None
+        self.has_rivals = seed % RIVALS_EVERY == 0
+        self.attacker = Attacker(self.world, random) if random.random() < 0.5 or self.has_rivals else None
         self.liars = () if self.attacker is None else self.attacker.liars
 
     def tell(self) -> Ending:
         """Run the history, let all be well again, and check the result."""
+        if self.has_rivals:
+            self.attacker.make_rivals(self.owners)
         for _ in range(self.random.randint(1, 3)):
             self.owners.propose(self.random.choice(CHANGES), self.random.randrange(1_000))
             for _ in range(self.random.randint(1, 5)):

@@ -97,6 +97,29 @@ class Attacker:
         if self.random.random() < 0.2:
             self._be_called_stolen(owners)
 
+    def make_rivals(self, owners: NodeOwners) -> None:
+        """Stall one change until the owners replace this node, and finish it at a node that misses the next link."""
+        world = self.world
+
+        def agree() -> None:
+            for _ in range(3):
+                owners.approve()
+                world.run(ms=2_500)
+
+        world.moods[self.name] = "late certificate"
+        owners.submit("node0")
+        agree()
+        self._read_disks()
+        late = [link for attempt in self._attempts.values() if (link := self._finished(attempt))]
+        self._be_called_stolen(owners)
+        agree()
+        victim = self.random.choice([name for name in world.running if name != self.name])
+        world.uninformed = {victim}
+        owners.admit()
+        world.run(ms=self.random.choice((20, 2_500, 5_500)))
+        self.forger.deliver(victim, late)
+        world.faults["late rival"] += len(late)
+
     def give_up(self) -> None:
         """Finish what can be finished, for the last time, and stop cheating."""
         self._read_disks()
@@ -155,17 +178,20 @@ class Attacker:
     def _finish_late(self) -> None:
         """Add the certificate that alone is missing from a change, however old, and deliver its link."""
         for attempt in self._attempts.values():
-            signed = attempt.certificates()
-            if (
-                signed
-                and set(attempt.target.holders) - signed.keys() == {self.key}
-                and self.random.random() < 0.5
-            ):
-                body = next(iter(signed.values()))
-                own = self._certified(attempt, body.contributions, body.transcript)
-                attempt.said[own.id] = own
-                if link := attempt.link():
-                    self._deliver("late certificate", links=[link])
+            if self._is_last(attempt) and self.random.random() < 0.5 and (link := self._finished(attempt)):
+                self._deliver("late certificate", links=[link])
+
+    def _is_last(self, attempt: Attempt) -> bool:
+        signed = attempt.certificates()
+        return bool(signed) and set(attempt.target.holders) - signed.keys() == {self.key}
+
+    def _finished(self, attempt: Attempt) -> Link | None:
+        if not self._is_last(attempt):
+            return None
+        body = next(iter(attempt.certificates().values()))
+        own = self._certified(attempt, body.contributions, body.transcript)
+        attempt.said[own.id] = own
+        return attempt.link()
 
     def _acknowledge(self) -> None:
         """Acknowledge every share epoch, also rivals, and show some nodes all that another machine has."""

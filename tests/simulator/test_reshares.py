@@ -2,17 +2,19 @@
 
 import pytest
 from simulator.ranges import tell
-from simulator.reshares import FIRST_SEED, run_seed
+from simulator.reshares import FIRST_SEED, RIVALS_EVERY, run_seed
 from worlds.histories import HistoryWorld, Shape
 from worlds.node_owners import NodeOwners
 from worlds.settling import Settling
 from worlds.share_checks import broken_keys
 
+from cluster.members.share_chain import ShareChain
 from cluster.node.dealing import DealingHandler
 
 pytestmark = pytest.mark.slow
 
 SEEDS = range(FIRST_SEED, FIRST_SEED + 8)
+RIVAL_SEEDS = range(FIRST_SEED + 9, FIRST_SEED + 20, RIVALS_EVERY)
 
 
 def test_nodes_change_safely_under_faults_and_attacks():
@@ -36,6 +38,18 @@ def test_a_seed_is_the_same_every_time():
 def test_a_planted_stall_is_found(owner, name, violation, monkeypatch):
     monkeypatch.setattr(owner, name, lambda *_: None)
     assert any(violation in run_seed(seed).faulty for seed in SEEDS)
+
+
+def test_of_two_rival_share_epochs_only_one_becomes_final():
+    endings = [run_seed(seed) for seed in RIVAL_SEEDS]
+    assert [(ending.faulty, ending.faults["late rival"]) for ending in endings] == [("", 1)] * len(
+        RIVAL_SEEDS
+    )
+
+
+def test_a_planted_bug_that_makes_two_rivals_final_is_found(monkeypatch):
+    monkeypatch.setattr(ShareChain, "awaited", lambda *_: frozenset())  # final without acknowledgements
+    assert any(run_seed(seed).faulty == "two rival share epochs are final" for seed in RIVAL_SEEDS)
 
 
 def test_shares_that_do_not_change_are_found():
