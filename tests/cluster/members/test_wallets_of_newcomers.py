@@ -7,9 +7,10 @@ from worlds.liars import Liar
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN, started
 
+from cluster.members.dealing_statements import Declined
 from cluster.members.nodes import Exit
 from cluster.members.statements import Resharing, statement_id
-from cluster.node.dealing import DealingHandler
+from cluster.node.dealing import DealingHandler, Hold
 from cluster.node.owner_commands import MembersAnswered, NothingToAnswer
 from cluster.node.wallet_copies import copy_of
 from cluster.wallets.origin import origin_of
@@ -154,3 +155,83 @@ def test_a_newcomer_believes_a_high_address_index_if_t_holders_report_it(
     world.admit_node("office", OPEN, "node0")
     world.settle(12_000)
     assert world.node("office").keygen.wallets[world.wallet.wallet_id].next_indexes == (0, believed)
+
+
+@pytest.mark.parametrize("fault", ["no copy", "unacknowledged", "another wallet"])
+def test_a_newcomer_signs_nothing_without_a_copy_that_all_first_members_acknowledged(
+    world, monkeypatch, fault
+):
+    other = world.make_wallet(1, "other")
+    monkeypatch.setattr(DealingHandler, "_pass_on", lambda *_: None)
+    edits = world.node_edits("node0", world.new_node("office"))
+    attempt = linked(world, replace(edits, wallets=edits.wallets[:1]), "node0", "node1")
+    wallet = other if fault == "another wallet" else world.wallet
+    copy = copy_of(wallet, world.node("node0").keygen.plan_of(wallet.wallet_id), attempt.target.id)
+    if fault != "no copy":
+        copy = replace(copy, acks=copy.acks[:2]) if fault == "unacknowledged" else copy
+        forger = Forger(world, ["node2"])
+        forger.deliver("node0", statements=[forger.signatures.statement(copy, world.seats["node2"].identity)])
+    world.admit_node("office", OPEN)
+    assert [duty.hold for duty in world.node("office").dealing.duties()] == [Hold.NO_WALLET]
+
+
+def test_a_newcomer_acknowledges_only_once_it_has_stored_the_wallet(world, monkeypatch):
+    liar = Liar(world, "node2")
+    attempt = linked(world, world.node_edits("node0", world.new_node("office")), "node0", "node1")
+    world.admit_node("office", OPEN)
+    monkeypatch.setattr("cluster.node.dealing.received", lambda *_: None)
+    liar.forger.deliver("node0", [liar.finished(attempt)])
+    world.settle(12_000)
+    chain = world.shares("office", world.wallet)
+    assert chain.awaited(chain.current) == {world.key("node2"), world.key("office")}
+
+
+# Conflicts that no honest owner has approved.
+
+
+def forced(world, edits, *others):
+    """Make a roster link with the keys of `node1`, `node2` and these others."""
+    forger = Forger(world, ["node1", "node2", *others])
+    link = forger.link(forger.proposal("node1", edits), world.board("node0").history.current)
+    forger.deliver("node0", [replace(link, acknowledgements=())])
+    world.settle(6_000)
+    assert world.epochs("node0") == {link.number}
+
+
+def declined(world, seat):
+    attempts = world.board(seat).dealings.attempts.values()
+    return [
+        (attempt.target.origin.t, body.reason)
+        for attempt in attempts
+        for author, _, body in attempt.of_kind(Declined)
+        if author == world.key(seat)
+    ]
+
+
+def alike(world, member, same):
+    fields = {"index": 1, same: getattr(origin_of(world.wallet), same)} if same else {"index": 1}
+    return invented(world, member, **fields)
+
+
+@pytest.mark.parametrize("same", ["index", "name", "wallet_id"])
+def test_a_node_declines_a_key_with_the_index_name_or_id_of_its_wallet_once(world, same):
+    forced(world, replace(world.node_edits("node0"), wallets=(alike(world, "node0", same),)))
+    records = len(world.seats["node0"].disk)
+    world.settle(3_000)
+    assert declined(world, "node0") == [(1, "conflict")]
+    assert "member-statement" not in {record.kind for record in world.seats["node0"].disk[records:]}
+
+
+@pytest.mark.parametrize("same", ["index", "name", "wallet_id", ""])
+def test_of_two_keys_that_are_alike_a_newcomer_declines_the_second(world, same):
+    forced(world, world.node_edits("node0", world.new_node("office")))
+    forced(world, replace(world.node_edits("node0"), wallets=(alike(world, "office", same),)), "office")
+    world.admit_node("office", OPEN)
+    assert declined(world, "office") == ([(1, "conflict")] if same else [])
+
+
+def test_a_key_of_other_nodes_is_no_conflict(world):
+    forced(world, replace(world.node_edits("node0"), wallets=(invented(world, "node1"),)))
+    forced(world, world.node_edits("node0", world.new_node("office")))
+    world.admit_node("office", OPEN)
+    assert not declined(world, "office")
