@@ -135,6 +135,7 @@ def waiting():
 
 def test_a_node_that_leaves_receives_nothing(waiting):
     assert not holds(waiting, "node3") and not stored(waiting, "node3", "share-certified")
+    assert not any("no usable share" in notice.text for notice in waiting.seats["node3"].told)
 
 
 def test_before_the_roster_link_only_valid_contributions_are_stored(waiting, monkeypatch):

@@ -1,5 +1,7 @@
 """A new node gets the real wallet, and no other that would use the same host key."""
 
+import dataclasses
+
 import pytest
 from msgspec.structs import replace
 from worlds.forging import Forger
@@ -7,12 +9,14 @@ from worlds.liars import Liar
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN, started
 
-from cluster.members.dealing_statements import Declined
+from cluster.members.dealing_statements import Declined, WalletCopy
 from cluster.members.nodes import Exit
-from cluster.members.statements import Resharing, statement_id
+from cluster.members.statements import Resharing, read_statement, statement_id
 from cluster.node.dealing import DealingHandler, Hold
-from cluster.node.owner_commands import MembersAnswered, NothingToAnswer
-from cluster.node.wallet_copies import copy_of
+from cluster.node.owner_commands import Freeze, MembersAnswered, NothingToAnswer, Thaw
+from cluster.node.wallet_copies import copy_of, has_conflict
+from cluster.node.wallet_proposals import Stage
+from cluster.records.journal import read
 from cluster.wallets.origin import origin_of
 from taproot import FURTHER
 
@@ -124,6 +128,29 @@ def test_copies_outlast_snapshots_until_the_newcomer_has_the_wallet(world):
     assert world.is_final("new", world.wallet)
 
 
+def copies_by(world, seat):
+    """Return how many copies of a wallet a node has published."""
+    statements = (read(r).statement for r in world.seats[seat].disk if r.kind == "member-statement")
+    return sum(s.author == world.key(seat) and isinstance(read_statement(s), WalletCopy) for s in statements)
+
+
+def test_only_dealers_publish_the_wallet_once_and_only_for_newcomers(world):
+    world.change_nodes(world.node_edits("node0"), OPEN, "node0", "node1")
+    assert [copies_by(world, seat) for seat in world.node_names] == [0, 0, 0]
+    world.change_nodes(world.node_edits("node0", world.new_node("office")), OPEN, "node0", "node1")
+    assert [copies_by(world, seat) for seat in world.node_names] == [1, 1, 0, 0]
+
+
+def test_another_nodes_copy_does_not_keep_a_dealer_from_publishing_its_own(world):
+    world.answer("node0", Freeze(world.wallet.wallet_id))
+    attempt = linked(world, world.node_edits("node0", world.new_node("office")), "node0", "node1")
+    Liar(world, "node2").says(WalletCopy(attempt.target.id, b"", b"", (), 0, 0, 0))
+    assert not copies_by(world, "node0")
+    world.answer("node0", Thaw(world.wallet.wallet_id))
+    world.settle()
+    assert copies_by(world, "node0") == 1
+
+
 HIGH = 5 * FURTHER
 
 
@@ -175,11 +202,12 @@ def test_a_newcomer_signs_nothing_without_a_copy_that_all_first_members_acknowle
     assert [duty.hold for duty in world.node("office").dealing.duties()] == [Hold.NO_WALLET]
 
 
-def test_a_newcomer_acknowledges_only_once_it_has_stored_the_wallet(world, monkeypatch):
+@pytest.mark.parametrize(("check", "result"), [("received", None), ("has_conflict", True)])
+def test_a_newcomer_acknowledges_only_once_it_has_stored_the_wallet(world, monkeypatch, check, result):
     liar = Liar(world, "node2")
     attempt = linked(world, world.node_edits("node0", world.new_node("office")), "node0", "node1")
     world.admit_node("office", OPEN)
-    monkeypatch.setattr("cluster.node.dealing.received", lambda *_: None)
+    monkeypatch.setattr(f"cluster.node.dealing.{check}", lambda *_: result)
     liar.forger.deliver("node0", [liar.finished(attempt)])
     world.settle(12_000)
     chain = world.shares("office", world.wallet)
@@ -235,3 +263,24 @@ def test_a_key_of_other_nodes_is_no_conflict(world):
     forced(world, world.node_edits("node0", world.new_node("office")))
     world.admit_node("office", OPEN)
     assert not declined(world, "office")
+    assert not any(duty.is_dealing for duty in world.node("office").dealing.duties())
+
+
+def test_a_wallet_that_was_never_made_is_no_conflict(world):
+    plan, origin = world.node("node0").keygen.plan_of(world.wallet.wallet_id), invented(world, "node0").origin
+    assert has_conflict(origin, [plan]) and not has_conflict(
+        origin, [dataclasses.replace(plan, stage=Stage.DECLINED)]
+    )
+
+
+def test_the_holders_that_earlier_changes_added_count_for_the_same_index(world):
+    real = world.node_edits("node0").wallets
+    forced(world, replace(world.node_edits("node0", world.new_node("office")), wallets=()))
+    refresh = replace(world.node_edits("node0"), wallets=(invented(world, "office"),))
+    forced(world, refresh, "office")
+    world.node("node0").dealing.check(refresh)
+    forced(
+        world, replace(refresh, nodes=(world.new_node("shop"),), wallets=(*refresh.wallets, *real)), "office"
+    )
+    with pytest.raises(ValueError, match="same host key"):
+        world.node("node0").dealing.check(refresh)
