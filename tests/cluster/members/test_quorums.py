@@ -88,3 +88,11 @@ def test_a_share_link_proves_only_the_threshold_that_all_its_holders_signed():
     ):
         with pytest.raises(RosterError, match="not acknowledged"):
             is_quorum(replace(link, wallet=false), parent, edits)
+
+
+def test_undoing_a_change_does_not_remove_a_party_that_another_change_added(world):
+    till = world.newcomer("till", "viewer")
+    parent = world.board("node0").history.current.after(b"1" * 32, world.edits(till))
+    parent = parent.after(b"2" * 32, world.node_edits("node0", world.new_node("a")))
+    edits = replace(world.node_edits("node0"), removed=(world.key("a"), till.identity))
+    assert not suffices(world, parent, edits, "node0", "node1")
