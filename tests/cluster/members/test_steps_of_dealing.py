@@ -220,3 +220,22 @@ def test_a_share_link_for_a_change_that_has_no_roster_link_is_refused(waiting):
         waiting.board("coord").history.verified(
             finished_by(waiting, waiting.attempt, proposal, waiting.node_names)
         )
+
+
+def test_the_limit_on_a_nodes_statements_holds_for_each_kind(waiting):
+    assert waiting.board("node0").dealings.admits(
+        said_by(waiting, "node0", Declined(waiting.attempt.proposal.id, "forgot"))
+    )
+
+
+@pytest.mark.parametrize("way", Exit)
+def test_a_lost_or_stolen_holder_is_no_dealer(waiting, way):
+    target = dataclasses.replace(waiting.attempt.target, exits={waiting.key("node3"): way})
+    assert len(dataclasses.replace(waiting.attempt, target=target).dealers) == (3 if way >= Exit.LOST else 4)
+
+
+def test_a_dealer_need_not_have_approved_the_changes_that_were_dealt_before(waiting):
+    attempt = waiting.attempt
+    later = dataclasses.replace(attempt.target, changes=attempt.target.changes | {b"later"})
+    parent = dataclasses.replace(attempt.parent, target=attempt.target)
+    assert dataclasses.replace(attempt, target=later, parent=parent).changes == {b"later"}
