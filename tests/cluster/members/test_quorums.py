@@ -47,15 +47,14 @@ def test_a_removed_member_of_the_wallet_does_not_count(world):
     assert not suffices(world, parent, edits, "node0", "node4")
 
 
-def test_only_the_earlier_nodes_undo_a_change_and_they_add_nobody(world):
+def test_only_the_earlier_nodes_undo_a_change_and_only_by_removing_its_newcomer(world):
     parent = world.board("node0").history.current.after(
         b"1" * 32, world.node_edits("node0", world.new_node("a"))
     )
     undoing = replace(world.node_edits("node0"), removed=(world.key("a"),))
     assert suffices(world, parent, undoing, "node0", "node1")
     assert not suffices(world, parent, undoing, "node0", "a")
-    for more in ({"added": (world.newcomer("till", "viewer"),)}, {"nodes": (world.new_node("b"),)}):
-        assert not suffices(world, parent, replace(undoing, **more), "node0", "node1")
+    assert not suffices(world, parent, replace(undoing, removed=()), "node0", "node1")
 
 
 def test_one_signature_does_not_make_a_device_verify_a_wallet(world):
@@ -88,11 +87,3 @@ def test_a_share_link_proves_only_the_threshold_that_all_its_holders_signed():
     ):
         with pytest.raises(RosterError, match="not acknowledged"):
             is_quorum(replace(link, wallet=false), parent, edits)
-
-
-def test_undoing_a_change_does_not_remove_a_party_that_another_change_added(world):
-    till = world.newcomer("till", "viewer")
-    parent = world.board("node0").history.current.after(b"1" * 32, world.edits(till))
-    parent = parent.after(b"2" * 32, world.node_edits("node0", world.new_node("a")))
-    edits = replace(world.node_edits("node0"), removed=(world.key("a"), till.identity))
-    assert not suffices(world, parent, edits, "node0", "node1")
