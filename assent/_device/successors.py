@@ -8,11 +8,11 @@ from __future__ import annotations
 from typing import ClassVar
 
 from assent._client.boards import known_board, members_at_node, node_beside
-from assent._device.losses import wallet_views
+from assent._device.losses import WalletView, wallet_views
 from assent.events import Event, Level, Progress
 from assent.node import Node
 from cluster.admin.member_effects import harm_of
-from cluster.errors import Refused, UsageError
+from cluster.errors import ClusterError, Refused, UsageError
 from cluster.process.device_connection import now
 from cluster.storage.datadir import DataDir
 from cluster.wallets.charter import Charter
@@ -37,7 +37,14 @@ def check_holders(client: DataDir, new: Charter, progress: Progress) -> None:
 
     An open change that calls a holder stolen gives only a warning, since the thief could propose one too.
     """
-    if (node := node_beside(client)) is None or (shown := members_at_node(node)) is None:
+    try:
+        if (node := node_beside(client)) is None or (shown := members_at_node(node)) is None:
+            return
+        board = known_board(node)
+    except ClusterError as error:  # a broken node must not keep the coins from moving
+        progress(
+            SuccessorDoubted(f"cannot ask this device's node whether it has suspended a holder ({error})")
+        )
         return
     holders = [m for m in shown.members if new.participant(bytes.fromhex(m.identity)) is not None]
     if suspended := [member.name for member in holders if member.suspended]:
@@ -46,7 +53,6 @@ def check_holders(client: DataDir, new: Charter, progress: Progress) -> None:
             f"out with --exclude {suspended[0]} (and --start-over if the move has begun), or wait until it is replaced",
             code="invalid-successor",
         )
-    board = known_board(node)
     for change in board.open.values():
         for name in (m.name for m in holders if bytes.fromhex(m.identity) in change.body.edits.stolen):
             text = (
@@ -62,11 +68,7 @@ def check_can_pay(
     """Raise Refused if the policies need a node that the finished successor lacks, unless that `is_accepted`."""
     if {m.identity for m in old.members} == {m.identity for m in new.members} and old.t == new.t:
         return
-    place = node_beside(client)
-    node = None if place is None else Node(place)
-    views = (
-        {view.name: view for view in wallet_views(node, node.status())} if node and node.is_running() else {}
-    )
+    views = _views_beside(client)
     if (before := views.get(old.name)) is None:
         text = (
             f"wallet {new.name} has other nodes or another threshold, and this device cannot check that its policies "
@@ -87,3 +89,14 @@ def check_can_pay(
             code="no-way-to-pay",
         )
     progress(SuccessorDoubted(f"wallet {new.name} {why}"))
+
+
+def _views_beside(client: DataDir) -> dict[str, WalletView]:
+    """Return the wallets of this device's node by name, or none if it cannot say."""
+    try:
+        if (place := node_beside(client)) is None:
+            return {}
+        node = Node(place)
+        return {view.name: view for view in wallet_views(node, node.status())}
+    except ClusterError:
+        return {}

@@ -11,6 +11,7 @@ from worlds.nodes import OPEN
 
 from assent._device import losses, successors
 from cluster.admin.requests import GetBackup, GetStatus, ListPolicies
+from cluster.errors import StateError
 from cluster.judge.profiles import Texts
 from cluster.members.nodes import Exit
 
@@ -25,7 +26,6 @@ def at_home(solo: MovingWorld, monkeypatch: pytest.MonkeyPatch) -> MovingWorld:
     """The solo set-up with a coin, whose client is on the device of the node home."""
     node = SimpleNamespace(
         datadir=None,
-        is_running=lambda: True,
         status=lambda: call(solo, "home", GetStatus()),
         backup=lambda name: call(solo, "home", GetBackup(name)),
     )
@@ -90,6 +90,16 @@ def test_no_coins_go_to_a_successor_that_lacks_a_node_which_its_policies_need(at
 def test_a_client_without_a_node_says_that_it_cannot_check_the_policies(solo):
     solo(*MOVE, "--exclude", "phone")
     assert "cannot check that its policies still let it pay" in solo.said
+
+
+def test_a_broken_node_beside_the_client_is_named_and_stops_nothing(at_home, monkeypatch):
+    def broken(name):
+        raise StateError("damaged")
+
+    monkeypatch.setattr(successors, "members_at_node", broken)
+    monkeypatch.setattr(successors, "Node", broken)
+    assert at_home(*MOVE, "--exclude", "phone")["done"]
+    assert "cannot ask this device's node" in at_home.said and "cannot check" in at_home.said
 
 
 def test_an_open_payment_to_a_successor_that_was_given_up_must_be_cancelled(solo):
