@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass
 
-from cluster.members.epoch import with_members
+from cluster.members.epoch import Epoch, with_members
 from cluster.members.history import History
 from cluster.members.nodes import Exit, Nodes
 from cluster.members.share_chain import ShareChain
@@ -175,12 +175,23 @@ def _nodes_of(history: History, wallet: _Signers) -> set[bytes]:
     dealt_out = frozenset().union(*(keys for keys, _ in wallet.sharings)) - holders
     inside = set(wallet.admitted) - (dealt_out & history.removed)
     for epoch in sorted(history.epochs.values(), key=lambda epoch: epoch.rank):
-        signers, edits = history.signers(epoch.proposal_id), epoch.edits
+        edits = epoch.edits
         for _, key in sorted((-Exit.in_edits(edits, key), key) for key in edits.removed if key in inside):
-            # Its own signature does not show that the wallet can do without it.
-            if not wallet.missing_to_remove(signers - {key}) and len((inside & holders) - {key}) >= t:
+            signers = _signers_without(key, history, epoch)
+            if not wallet.missing_to_remove(signers) and len((inside & holders) - {key}) >= t:
                 inside.remove(key)
     return inside
+
+
+def _signers_without(key: bytes, history: History, removal: Epoch) -> frozenset[bytes]:
+    """Return the signers of a node's removal that show that a wallet can do without it.
+
+    That leaves out the node, and also its successors and the change's newcomers, which may sign by themselves.
+    """
+    seat_of, signers = history.current.nodes.last_in_seat, history.signers(removal.proposal_id)
+    seats = set(map(seat_of, (key, *(new.entry.identity for new in removal.edits.nodes))))
+    earlier = (removal.parent or removal).nodes.present
+    return frozenset(node for node in signers - {key} if node in earlier or seat_of(node) not in seats)
 
 
 def _members_of(history: History, wallet: _Signers) -> set[bytes]:

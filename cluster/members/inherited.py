@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterator
 
 from cluster.members.board import Board
 from cluster.members.history import History
+from cluster.members.statements import Answer
 
 
 def inherited_changes(history: History, me: bytes, approved: Collection[bytes]) -> frozenset[bytes]:
@@ -27,11 +28,14 @@ def inherited_changes(history: History, me: bytes, approved: Collection[bytes]) 
 def links_to_sign(board: Board, inherited: Collection[bytes]) -> Iterator[bytes]:
     """Yield the ids of the inherited links that lack signatures only in wallets which this node helped to make.
 
-    A wallet that is older than this node needs its owner's approval and the delay, as for any change.
+    A wallet that is older than this node needs its owner's approval and the delay, as for any change. A change that
+    its owner has refused is left out.
     """
     own = {c.name for c in board.charters.values() if c.participants({board.me})}
     for change in board.open.values():
-        if change.id in inherited and board.me not in board.history.signers(change.id):
+        vote = board.votes(change.id).get(board.me)
+        is_refused = vote is not None and vote.body.answer is Answer.NO
+        if change.id in inherited and not is_refused and board.me not in board.history.signers(change.id):
             short, link = board.short_wallets(change), board.linked(change.id)
             if link is not None and short and short.keys() <= own:
                 yield link

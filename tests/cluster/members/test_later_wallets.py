@@ -28,8 +28,9 @@ def succeed(world, lost, *signers, way=Exit.LOST, others=()):
     )
 
 
-def later_wallet(world, t):
-    nodes = world.board("coord").history.current.nodes.present.values()
+def later_wallet(world, t, without=""):
+    present = world.board("coord").history.current.nodes.present
+    nodes = (node for key, node in present.items() if world._by_key[key] != without)
     members = tuple(CharterMember(node.identity, *wallet_keys(node, 1)) for node in nodes)
     charter = replace(world.charter(1, "later"), t=t, members=members)
     world.charter = lambda *_: charter
@@ -106,6 +107,32 @@ def test_a_successor_repeats_nothing_that_an_older_wallet_still_waits_for():
     assert counts_at(world, "dora", later_wallet(world, 2)) == {False}
     assert world.key("new1") not in world.board("node0").history.signers(change)
     assert not world.node("node0").roster.counts_in(world.key("dora"), strict.wallet_id)
+
+
+def test_a_successor_repeats_nothing_that_its_owner_has_refused():
+    world = started(2, 4)
+    world.t = 3
+    world.make_wallet(2, "strict")
+    change = add(world, "dora", "client", "node0", "node1")
+    succeed(world, "node1", "node0", "node2", "node3")
+    later_wallet(world, 3)
+    world.vote(change, "new1", yes=False)
+    world.vote(change, "node2")
+    world.wait(15 * DAY_MS)
+    assert world.board("new1").short_wallets(world.board("new1").open[change]) == {"later": 1}
+    assert world.key("new1") not in world.board("node0").history.signers(change)
+
+
+@pytest.mark.parametrize("replaces", ["node1", ""], ids=["successor", "new-seat"])
+def test_a_newcomers_signature_takes_no_needed_node_out_of_the_wallet_that_is_to_be_moved(replaces):
+    world = started()
+    world.stop("node2")  # so the new shares never count
+    new, client = world.new_node("new1", replaces=replaces), world.newcomer("desk", "client")
+    edits = world.node_edits("node0", new, others=Edits((client,)), node1=Exit.RETIRED)
+    world.change_nodes(edits, OPEN, "node0", "node1")
+    assert world.signers(world.wallet) == {"node0", "node1"}
+    assert counts_at(world, "desk", later_wallet(world, 2, without="node2")) == {True}
+    assert world.signers(world.wallet) == {"node0", "node1"}
 
 
 def test_a_node_and_its_successor_count_once_in_a_removal():
