@@ -10,6 +10,7 @@ from cluster.members.dealing_statements import WalletCopy
 from cluster.members.epoch import Epoch
 from cluster.members.lies import copied_wallet
 from cluster.members.statements import Edits
+from cluster.members.targets import Target
 from cluster.node.wallet_proposals import SIGNED, WalletProposal
 from cluster.wallets.charter import Charter
 from cluster.wallets.origin import Origin
@@ -39,9 +40,9 @@ def received(board: Board, origin: Origin) -> Received | None:
     if not valid:
         return None
     epoch = board.history.shares[origin.key_id].current
-    t = (epoch.parent or epoch).target.t
-    next_receive = _highest_plausible([(copy.next_receive, author) for author, copy in valid], t)
-    next_change = _highest_plausible([(copy.next_change, author) for author, copy in valid], t)
+    dealers = (epoch.parent or epoch).target
+    next_receive = _highest_plausible([(copy.next_receive, author) for author, copy in valid], dealers)
+    next_change = _highest_plausible([(copy.next_change, author) for author, copy in valid], dealers)
     return Received(valid[0][1], (next_receive, next_change), min(copy.made_ms for _, copy in valid))
 
 
@@ -81,11 +82,12 @@ def _is_valid(copy: WalletCopy, origin: Origin) -> bool:
     return wallet is not None and wallet.acknowledged(copy.acks)
 
 
-def _highest_plausible(reports: list[tuple[int, bytes]], t: int) -> int:
+def _highest_plausible(reports: list[tuple[int, bytes]], dealers: Target) -> int:
     """Return the highest reported index, but at most FURTHER above one that t different dealers have reached.
 
-    Fewer than t must not make the newcomer accept change at an index that no scan would reach.
+    Fewer than t must not make the newcomer accept change at an index that no scan would reach. Holders of other
+    epochs do not count, since t of them may be too few to have the key.
     """
     by_author = {author: index for index, author in sorted(reports)}
-    indexes = sorted(by_author.values(), reverse=True)
-    return min(indexes[0], FURTHER + (indexes[t - 1] if len(indexes) >= t else 0))
+    indexes = sorted((by_author.get(holder, 0) for holder in dealers.holders), reverse=True)
+    return min(max(by_author.values()), FURTHER + indexes[dealers.t - 1])

@@ -284,3 +284,23 @@ def test_the_holders_that_earlier_changes_added_count_for_the_same_index(world):
     )
     with pytest.raises(ValueError, match="same host key"):
         world.node("node0").dealing.check(refresh)
+
+
+def test_an_old_and_a_new_holder_cannot_raise_the_address_index_of_a_3_of_5(world, monkeypatch):
+    edits = world.node_edits("node0", world.new_node("office"), world.new_node("shop"), t=3)
+    target = linked(world, edits, "node0", "node1").target
+    copy = copy_of(world.wallet, world.node("node0").keygen.plan_of(world.wallet.wallet_id), target.id)
+    forger = Forger(world, ["node2", "shop"])
+    lies = [
+        forger.signatures.statement(replace(copy, next_change=HIGH), world.seats[seat].identity)
+        for seat in forger.evil
+    ]
+    with monkeypatch.context() as patch:  # as if the lies had come in one message with the share link
+        patch.setattr(DealingHandler, "_take_wallet", lambda *_: None)
+        world.admit_node("office", OPEN)
+        world.admit_node("shop", OPEN)
+        world.settle(12_000)
+        forger.deliver("office", statements=lies)
+    world.restart("office")
+    world.settle()
+    assert world.node("office").keygen.wallets[world.wallet.wallet_id].next_indexes == (0, FURTHER)
