@@ -27,6 +27,7 @@ from cluster.requests.approvals import CLOCK_SKEW_MS, check_cluster, open_relaye
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from policy.budget.clock import SPREAD_MS
+from policy.budget.elapsed import Moment
 from policy.profile.profile import DEFAULT_FREEZE_MS
 from policy.profile.wording import duration, remaining
 
@@ -204,7 +205,9 @@ class FreezeHandler:
 
     def _rest_ms(self, issued: Issued, turn: Turn) -> int:
         """Return the freeze's length less its age in whole hours, so that it ends everywhere at about one time."""
-        age_ms = max(0, self._judge.budget_time(turn.now) - issued.policy_ms)
+        # The clock may have been behind when the freeze was issued, and catching up must not shorten it.
+        issued_at = Moment(issued.policy_ms, sure=False)
+        age_ms = self._judge.corrections.elapsed_ms(issued_at, self._judge.budget_time(turn.now))
         return issued.wanted_ms - age_ms // _HOUR_MS * _HOUR_MS
 
     def _needs_resend(self, issued: Issued, turn: Turn) -> bool:

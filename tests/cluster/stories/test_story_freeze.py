@@ -285,6 +285,21 @@ def test_a_freeze_that_is_heard_by_a_slow_clock_holds_in_full() -> None:
     assert left_ms(world, "node1", wallet) > 71 * HOUR_MS
 
 
+def test_a_freeze_that_is_issued_by_a_slow_clock_reaches_a_late_node_in_full() -> None:
+    world, wallet = made()
+    world.stop("node0")
+    world.advance(2 * DAY_MS)
+    world.stop("node1")
+    silent_clocks(world)
+    world.restart("node0")
+    freeze(world, wallet)
+    world.answer("node0", ClockConfirmed())
+    world.run(ms=20_000)
+    world.restart("node1")
+    assert world.run(lambda: bool(held(world, "node1")), ms=60_000)
+    assert left_ms(world, "node1", wallet) > 71 * HOUR_MS
+
+
 # A coordinator that lies.
 
 
