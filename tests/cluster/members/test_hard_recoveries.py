@@ -122,6 +122,16 @@ def test_a_node_that_is_catching_up_keeps_the_share_links_in_its_backup(tmp_path
     assert refreshed(world, "node0", file) == backup and file.stat().st_ino == written
 
 
+def test_a_node_that_goes_on_from_an_earlier_epoch_writes_its_own_line(tmp_path):
+    world, file = Rivals(), tmp_path / "vault"
+    first = world.history.current
+    world.deal(world.refresh(world.refresh(first)))
+    file.write_bytes(write_backup(world.copy()))
+    own = world.refresh(first)
+    world.forger.deliver("node0", world.links[-1:])
+    assert history_of(refreshed(world, "node0", file)).current.id == own.id
+
+
 @pytest.fixture(scope="module")
 def twice(tmp_path_factory):
     """2 of (node0, node1, node2), then 3 of (node0, new1, node2, office), a new viewer, and `new2` for node2."""

@@ -10,7 +10,10 @@ from worlds.nodes import OPEN, NodeWorld
 from worlds.pairings import raises_code
 from worlds.phone_owner import READY
 from worlds.seated_phone import SECRET, InvitedHost, JoinedPhone, MemoryHost, take_seat
+from worlds.world import Seat as WorldSeat
 
+from assent.cli.commands import run
+from cluster.admin.node_facts import backup_file_of
 from cluster.errors import Refused, StateError
 from cluster.joining.admission.inviter import Inviter
 from cluster.joining.admission.messages import Seat
@@ -19,8 +22,13 @@ from cluster.joining.gateway import GatewayLink
 from cluster.joining.mainnet import ACKNOWLEDGEMENT
 from cluster.judge.first_policies import starting_policy
 from cluster.judge.profiles import Texts
+from cluster.keys.seed import Seed
 from cluster.members.nodes import Exit
+from cluster.messages.codec import encode
+from cluster.node.vault import Vault
 from cluster.phone.phone import Phone
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
 from cluster.wallets.origin import origin_of
 
 LINK = f"#j={InvitedHost.invitation}"
@@ -136,6 +144,36 @@ def test_a_recovered_phone_has_its_current_share_and_needs_new_words_for_another
         shown = phone.asks("members")
         assert shown["needs_new_words"] and shown["resharings"][0]["share_epoch"] == 3
         assert phone.signs_with(new.wallet, "node2") == {"node0", "new1"}
+
+
+def test_a_phones_seed_phrase_gives_its_share_to_a_computer(new, tmp_path):
+    world = new.world
+    new.compares()
+    new.waits()
+    with new.opens():
+        assert world.is_final("node0", new.wallet)
+    world.stop("new1")
+    node, judge = world.node("node0"), world.watch.judges["node0"].inner
+    backup = backup_file_of(node, judge, encode(world.roster), node.keygen.plan_of(new.wallet.wallet_id))
+    command = ["recover", "--name", "node1", "--yes", "--kdf-memory", "19", "--datadir", str(tmp_path / "pc")]
+    for option, text in (("backup", backup.file), ("words-file", new.words), ("passphrase-file", "horse")):
+        (tmp_path / option).touch(0o600)
+        (tmp_path / option).write_text(text)
+        command += [f"--{option}", str(tmp_path / option)]
+    assert run(command) == 0
+
+    keys = Seed.from_words(new.words).keys("regtest")
+    with opened(DataDir(tmp_path / "pc", "regtest")) as party:
+        world.seats["new1"] = WorldSeat("new1", keys.identity(), disk=list(party.records))
+    new_vault = world.new_vault
+    world.new_vault = lambda seat: (
+        Vault(keys.secrets, keys.sealing_key()) if seat == "new1" else new_vault(seat)
+    )
+    world.node_names, world.vouched = (*world.node_names, "new1"), False
+    world.restart("new1")
+    world.adopt("new1", OPEN)
+    world.settle(20_000)
+    assert world.signers(new.wallet, "node2") == {"node0", "new1"}
 
 
 def test_a_phone_that_is_recovered_before_it_had_a_wallet_certifies_nothing(new):
