@@ -21,6 +21,7 @@ from cluster.admin.facts import address_window
 from cluster.admin.replies import AddressWindow
 from cluster.devices.client_wallets import NO_REQUEST, Proposed
 from cluster.errors import ChainError, UsageError
+from cluster.members.thefts import deposit_warning
 from cluster.process.party import Party, opened
 from cluster.records.journal import AddressRecord, UsedRecord
 from cluster.records.payments import MAX_KEY_CHARS, AddressKeyRecord
@@ -51,11 +52,13 @@ class NewAddress(Struct, frozen=True):
     """A receiving address that has just been handed out.
 
     `warning` is "" if the wallet was synced with the chain first. Otherwise it says what is not known.
+    `theft` is "" unless a stolen node has a share, and then says not to pay into the wallet.
     """
 
     address: str
     index: int
     warning: str = ""
+    theft: str = ""
 
 
 def hand_out_address(
@@ -239,7 +242,7 @@ def _hand_out_for_key(party: Party, wallet: SyncedWallet, key: str, *, for_progr
     address = _address_within_gap(complete.public, index, _gap_start(entry, book))
     wallet.ledger.append([AddressRecord(now_ms, index), AddressKeyRecord(now_ms, key, index)])
     why_unsynced = wallet.trouble or ("`assent balance` syncs it" if never_synced else "")
-    return NewAddress(address, index, _warning(book, why_unsynced))
+    return NewAddress(address, index, _warning(book, why_unsynced), _theft(party, entry))
 
 
 def _next_index(party: Party, entry: Proposed, book: WalletDb) -> int:
@@ -259,7 +262,12 @@ def _check_some_are_left(party: Party, entry: Proposed, book: WalletDb, advice: 
 
 def _hand_out(party: Party, entry: Proposed, book: WalletDb, why_unsynced: str) -> NewAddress:
     index = _next_index(party, entry, book)
-    return NewAddress(_record(party, entry, book, index), index, _warning(book, why_unsynced))
+    address = _record(party, entry, book, index)
+    return NewAddress(address, index, _warning(book, why_unsynced), _theft(party, entry))
+
+
+def _theft(party: Party, entry: Proposed) -> str:
+    return "" if party.board is None else deposit_warning(party.board.history, entry.charter)
 
 
 def _warning(book: WalletDb, why_unsynced: str) -> str:

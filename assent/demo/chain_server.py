@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 import json
+import sys
 import threading
 from collections.abc import Callable
 from hashlib import sha256
 from socketserver import StreamRequestHandler, ThreadingTCPServer
-from typing import Self
+from typing import Any, Self
 
 from assent.demo.regtest import RegtestChain
 from chain.source import ChainTx
@@ -20,6 +21,11 @@ __all__ = ["ChainServer"]
 class _Server(ThreadingTCPServer):
     allow_reuse_address = True
     daemon_threads = True
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        """Print an error, unless a client has only hung up or has sent something other than JSON."""
+        if not isinstance(sys.exception(), ConnectionError | json.JSONDecodeError | UnicodeDecodeError):
+            super().handle_error(request, client_address)
 
 
 class ChainServer:

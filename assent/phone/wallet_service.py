@@ -173,7 +173,7 @@ class PhoneWalletService:
             assert wallet.ledger.party is not None  # the service runs on a client
             wallet.sync()
             new = hand_out_address(wallet.ledger.party, wallet, for_device=True)
-            taken = payloads.AddressTaken(new.index, reports.short(new.warning))
+            taken = payloads.AddressTaken(new.index, reports.short(new.theft or new.warning))
             self._addresses.update(wallet, device, wish.token, taken)
             if wish.label:
                 wallet.labels.put("addr", new.address, wish.label)

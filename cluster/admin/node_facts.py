@@ -54,7 +54,7 @@ def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> 
         frozen=judge.frozen(wallet_id),
         frozen_by_owner=bool(judge.holds.own(wallet_id)),
         frozen_by=tuple(Hold(name_of(who), left_ms) for who, left_ms in holds if left_ms),
-        frozen_everywhere=None if issued is None else _everywhere(node, issued),
+        frozen_everywhere=None if issued is None else _everywhere(node, issued, policy_ms),
         drill_passed_ms=drilled_ms,
         drill_due=is_drill_due(drilled_ms, now.wall_ms),
         is_resharing=_is_resharing(node.members.board.history, wallet_id),
@@ -67,12 +67,13 @@ def _is_resharing(history: History, wallet_id: bytes) -> bool:
     return any(chain.current is not chain.final or not chain.has_reached(target) for chain, target in chains)
 
 
-def _everywhere(node: Node, issued: Issued) -> FrozenEverywhere:
+def _everywhere(node: Node, issued: Issued, policy_ms: int) -> FrozenEverywhere:
     name_of = node.roster.name_of
     taken = {
         name_of(peer): Receipt(receipt.code, receipt.left_ms) for peer, receipt in issued.receipts.items()
     }
-    return FrozenEverywhere(issued.wanted_ms, taken, tuple(map(name_of, node.freezes.missing(issued))))
+    missing = () if issued.is_over(policy_ms) else node.freezes.missing(issued)
+    return FrozenEverywhere(issued.wanted_ms, taken, tuple(map(name_of, missing)))
 
 
 def replaced_here(judge: Judge, subject: Subject) -> tuple[Earlier, ...]:

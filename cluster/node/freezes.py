@@ -49,6 +49,10 @@ class Issued:
     receipts: dict[bytes, FreezeReceipt] = field(default_factory=dict)
     said_ms: int | None = None
 
+    def is_over(self, policy_ms: int) -> bool:
+        """Return True if the time that was asked for has passed."""
+        return policy_ms >= self.policy_ms + self.wanted_ms
+
 
 class FreezeHandler:
     """Freezes and thaws wallets at this node, and exchanges freeze requests with the other nodes."""
@@ -211,8 +215,7 @@ class FreezeHandler:
         return issued.wanted_ms - age_ms // _HOUR_MS * _HOUR_MS
 
     def _needs_resend(self, issued: Issued, turn: Turn) -> bool:
-        is_over = self._judge.budget_time(turn.now) >= issued.policy_ms + issued.wanted_ms
-        return not is_over and bool(self.missing(issued))
+        return not issued.is_over(self._judge.budget_time(turn.now)) and bool(self.missing(issued))
 
     def missing(self, issued: Issued) -> tuple[bytes, ...]:
         """Return the identity keys of the wallet's other nodes that have not acknowledged this freeze."""

@@ -77,7 +77,9 @@ def nodes_of(
         except ValueError as error:
             raise ConfigError(f"config.yaml, chain: {error}") from None
     if not SEEDS[network]:
-        raise ChainFault("no chain backend is set: run `assent chain use HOST:PORT`, or `assent regtest`")
+        raise ChainFault(
+            "no chain backend is set: run `assent chain use` with HOST:PORT or a URL, or `assent regtest`"
+        )
     file = folder / "peers.sqlite3"
     create_private(file)
     return PublicPeers(file, network, connector)

@@ -99,7 +99,7 @@ class Budget:
         show = self.measure.show
         part = f"{show(self.part)} (this node's part of {show(self.limit)})"
         if self.exhausted:
-            text = f"counts as used up since the recovery: 0 of {part} left"
+            text = f"counts as used up since the recovery or joining: 0 of {part} left"
         else:
             text = f"{show(self.used)} of {part} used, {show(self.left)} left"
         if self.more_ms is not None and self.all_ms is not None and (self.used or self.exhausted):

@@ -182,7 +182,10 @@ class _WindowCheck(Struct, frozen=True):
         recovery.
         """
         window = self.rule.window
-        text = f"this node was recovered and cannot know what it signed in {window.past}: the budget counts as used up"
+        text = (
+            f"this node is new or was recovered and cannot know what it signed in {window.past}: "
+            "the budget counts as used up"
+        )
         match window:
             case Rolling():
                 end_ms = (self.book.exhausted_since_ms or 0) + window.length_ms

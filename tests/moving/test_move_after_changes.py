@@ -6,6 +6,7 @@ import pytest
 from worlds.btcd import MINER
 from worlds.moving import MovingWorld
 
+from assent._device.airgap.answering import _finish_pairing
 from cluster.members.nodes import Exit
 
 MOVE = ("wallet", "move", "--fee", "2sat/vB")
@@ -40,6 +41,21 @@ def test_the_successor_of_a_stolen_node_holds_the_new_wallet_and_signs(started, 
     world.stop("spare")
     world.approving = {"home", "new"}
     assert world("pay", MINER, "1.5btc", "--fee", "2sat/vB")["state"] == "confirmed"
+
+
+@pytest.mark.parametrize("way", [Exit.LOST, Exit.STOLEN])
+def test_no_device_invites_a_deposit_to_a_wallet_with_a_stolen_share(solo, way):
+    solo.earn(BTC // 2)
+    replace_phone(solo, way)
+    assert solo(*MOVE)["done"]
+    assert solo("receive", "--wallet", "savings")["synced"]
+    assert ("do not pay into wallet savings" in solo.said) is (way is Exit.STOLEN)
+    events, node = [], solo.node("new")
+    shown = _finish_pairing(
+        solo.datadir, [solo.wallets["savings"]], node.members.board.history, events.append
+    )
+    assert bool(shown) is (way is Exit.LOST)
+    assert ["do not pay" in event.describe() for event in events] == [way is Exit.STOLEN]
 
 
 def test_the_request_to_move_the_coins_ends_with_the_move(solo):

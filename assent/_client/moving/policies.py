@@ -39,7 +39,7 @@ class PoliciesCompared(Event, frozen=True):
         """Return the nodes, and what an equal policy does not cover."""
         return (
             f"wallet {self.successor} has the old wallet's policy at {', '.join(self.nodes)}; "
-            "its budgets start unused, and grants do not carry over"
+            "its budgets start unused, except at new or recovered nodes, and grants do not carry over"
         )
 
 

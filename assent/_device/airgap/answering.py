@@ -18,6 +18,8 @@ from cluster.joining.retries import tries
 from cluster.judge.profiles import Texts
 from cluster.keys.seed import Seed
 from cluster.members.describing import lines
+from cluster.members.history import History
+from cluster.members.thefts import deposit_warning
 from cluster.messages.codec import decode
 from cluster.messages.kinds import SignedMessage
 from cluster.node.owner_commands import PolicyProposed
@@ -148,7 +150,7 @@ def answer_bundle(
                 _report_changes(run, progress)
             signer.refresh_backups(progress)
             new = (wallet for key, wallet in run.node.keygen.wallets.items() if key not in complete)
-            addresses = _finish_pairing(party.datadir, new, progress)
+            addresses = _finish_pairing(party.datadir, new, run.node.members.board.history, progress)
     state: State = "signed" if run.signed else "refused" if run.verdict else "answered" if answer else "done"
     return BundleResult(
         state, answer, party.config.name, verified.header.request_id, len(run.signed), addresses
@@ -205,16 +207,22 @@ def _report_changes(run: OfflineRun, progress: Progress) -> None:
         progress(PoolChanged(run.node.keygen.wallets[wallet_id].charter.name, pool.left, pool.words))
 
 
-def _finish_pairing(datadir: DataDir, wallets: Iterable[Wallet], progress: Progress) -> dict[str, str]:
+def _finish_pairing(
+    datadir: DataDir, wallets: Iterable[Wallet], history: History, progress: Progress
+) -> dict[str, str]:
     """Announce the wallets that can now receive funds, and return the first address of each by wallet name.
 
     If there is such a wallet, this device's set-up is over, so its set-up progress files are deleted.
     """
     complete = [wallet for wallet in wallets if wallet.may_receive]
-    addresses = {wallet.charter.name: wallet.public.address(WalletPath(RECEIVE, 0)) for wallet in complete}
-    for name, address in addresses.items():
-        progress(WalletReady(name, address))
-    if addresses:
+    addresses = {}
+    for wallet in complete:
+        if warning := deposit_warning(history, wallet.first_charter):
+            progress(NodeNotice(warning))
+        else:
+            address = addresses[wallet.charter.name] = wallet.public.address(WalletPath(RECEIVE, 0))
+            progress(WalletReady(wallet.charter.name, address))
+    if complete:
         delete_progress(datadir, "node")
         participant_file(datadir).unlink(missing_ok=True)
     return addresses

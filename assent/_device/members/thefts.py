@@ -15,6 +15,7 @@ from assent.node import Node
 from cluster.admin.replies import Receipt
 from cluster.errors import ClusterError
 from cluster.joining.set_ups import is_plain_address
+from cluster.members.thefts import ever_held
 
 __all__ = ["FREEZE_MS", "Secured", "secure_wallets"]
 
@@ -42,10 +43,7 @@ def secure_wallets(voter: Voter, names: Sequence[str]) -> tuple[Secured, ...]:
     board, secured = voter.board(), []
     stolen = {node.identity for name in names if (node := node_named(board, name))}
     for first, charter in zip(board.charters.values(), board.current_charters(), strict=True):
-        chains = (key for key, chain in board.history.shares.items() if chain.origin.describes(first))
-        if first.participants(stolen) or any(
-            board.history.has_held(c, key) for c in chains for key in stolen
-        ):
+        if stolen & ever_held(board.history, first):
             others = [board.roster.name_of(m.identity) for m in charter.members if m.identity not in stolen]
             secured.append(_secure(voter, charter.name, others))
     return tuple(secured)

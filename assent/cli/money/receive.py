@@ -50,15 +50,13 @@ def receive(call: Call, *, wallet: str, name: str, key: str | None, qr: bool, no
         datadir = client_datadir(call)
         new, is_new = keyed_address(call.output.report, datadir, wallet, key, sync=not no_sync)
         keyed = {"key": key, "is_new": is_new}
-        if new.warning:
-            call.output.talk(new.warning, Level.WARNING)
+        _warn(call, new)
     elif is_relayed(call):
         from assent._client.relayed.reading import take_address
         from assent.cli.money.relayed import first_device
 
         datadir, new = call.locate(), take_address(first_device(call, wallet), name)
-        if new.warning:
-            call.output.talk(new.warning, Level.WARNING)
+        _warn(call, new)
     else:
         datadir = client_datadir(call)
         new = hand_out(call, datadir, wallet, sync=not no_sync)
@@ -75,6 +73,10 @@ def receive(call: Call, *, wallet: str, name: str, key: str | None, qr: bool, no
 def hand_out(call: Call, datadir: DataDir, wallet: str, *, sync: bool, strict: bool = True) -> NewAddress:
     """Hand out the wallet's next address, with a warning if it could not be checked against the chain."""
     new = new_address(call.output.report, datadir, wallet, sync=sync, strict=strict)
-    if new.warning:
-        call.output.talk(new.warning, Level.WARNING)
+    _warn(call, new)
     return new
+
+
+def _warn(call: Call, new: NewAddress) -> None:
+    for warning in filter(None, (new.warning, new.theft)):
+        call.output.talk(warning, Level.WARNING)

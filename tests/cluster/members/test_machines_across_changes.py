@@ -10,6 +10,7 @@ from worlds.outside import Outsiderly
 from worlds.spends import STRANGER, payment
 from worlds.twins import unlike
 
+from cluster.admin.node_facts import wallet_of_node
 from cluster.members.dealing_statements import Certified
 from cluster.members.nodes import Exit
 from cluster.members.share_chain import is_share_link
@@ -186,6 +187,21 @@ def test_a_successor_does_not_prolong_the_freeze_after_a_theft():
     assert world.node("new1")._judge.frozen(world.wallet.wallet_id)
     world.wait(3 * HOUR_MS)
     assert not any(world.node(seat)._judge.frozen(world.wallet.wallet_id) for seat in ("new1", "node2"))
+
+
+def test_a_freeze_that_is_over_awaits_no_receipt():
+    def silent():
+        node = world.node("node0")
+        facts = wallet_of_node(node, node._judge, node.keygen.plan_of(world.wallet.wallet_id), world.now)
+        return facts.frozen_everywhere.not_heard_of
+
+    world = started()
+    world.stop("node1")
+    world.answer("node0", Freeze(world.wallet.wallet_id, 72 * HOUR_MS))
+    world.settle()
+    assert silent() == ("node1",)
+    world.wait(73 * HOUR_MS)
+    assert silent() == ()
 
 
 def test_a_successor_consents_to_a_policy_change_in_its_predecessors_role(start):

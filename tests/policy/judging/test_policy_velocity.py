@@ -224,7 +224,7 @@ def test_a_recovered_node(window: Rolling | Calendar | Lifetime, until_ms: int |
     rule = Velocity(window, sum_sats=10**9, count=10, fees_sats=10**9, recipients=9)
     for check, *_ in CASES:
         assert said(check, rule, recovered) == [
-            f"this node was recovered and cannot know what it signed in {ending}"
+            f"this node is new or was recovered and cannot know what it signed in {ending}"
         ]
     later = NOW_MS + 9_000 * DAY if until_ms is None else until_ms
     assert (kept(rule, profile(rule), replace(recovered, clock=ClockReading(later, False))) is None) == bool(
