@@ -264,7 +264,8 @@ def test_new_words_survive_a_second_change_and_recover_the_whole_device(owner: O
     assert [moved.here for moved in Node(place).grants()] == [granted.here]
     until(lambda: not Node(place).status().state_store.behind)
     assert Node(place).status().state_store.confirmed
-    owner.pays_without_spare("home", "laptop")
+    until(lambda: process_at(place.beside("client").control_socket))
+    owner.wallet.pays(150_000)  # only the grant spares the new node's owner the question
 
     until(lambda: decode_backup(place.backup_file("savings").read_bytes()).backup.sharing.final)
     owner.loses_and_recovers("home")
