@@ -14,6 +14,7 @@ from dataclasses import dataclass, replace
 from itertools import count
 from pathlib import Path
 
+from assent._client.backup_copies import has_shares_outside
 from assent._client.boards import known_board
 from assent._device.anchors import anchor_beside, anchored
 from assent._device.datadir import clear_half_made, kdf_cost, make_datadir, make_part
@@ -21,7 +22,7 @@ from assent._device.device_members import beside
 from assent._device.locating import RETIRED, SUCCESSOR, finish_exchange
 from assent._device.renewed_companions import due_companions, renew_companions, share_board
 from assent._device.renewed_grants import MovedGrants, moved_grants
-from cluster.errors import Refused, StateError, UsageError, Waiting
+from cluster.errors import ClusterError, Refused, StateError, UsageError, Waiting
 from cluster.joining.admission.invitation import CoordinatorAddress
 from cluster.joining.admission.messages import Seat, SeatKeys, seat_keys
 from cluster.keys.seed import Seed
@@ -54,6 +55,9 @@ __all__ = [
 _KEPT = frozenset({"policy", "policy-lists", "suspended", "resumed", "frozen", "thawed"})
 """The kinds of record that the successor takes over, so that it allows nothing which the old node would refuse."""
 
+_RESTARTING = frozenset({"datadir-in-use", "not-running", "control-connection-lost"})
+"""The codes of the errors from reading a node that is just starting or stopping."""
+
 
 @dataclass(frozen=True, slots=True)
 class Retirement:
@@ -63,6 +67,8 @@ class Retirement:
     undealt: tuple[str, ...]
     old_keys: tuple[str, ...] = ()
     """The members on this device that keep keys from the old seed phrase, as after a change made by release 7."""
+    uncopied: tuple[str, ...] = ()
+    """The wallets of which this device has verified no copy of the new backup on another disk."""
 
     @property
     def is_over(self) -> bool:
@@ -81,15 +87,26 @@ class Retirement:
                 f"KEEP the old seed phrase: wallet {', '.join(self.undealt)} still uses it; move its coins with "
                 f"`assent wallet move`, then run `assent member forget-old-words --moved {self.undealt[0]}`"
             )
+        if self.uncopied:
+            return f"{self.copy_request()}\nthen run `assent member forget-old-words`"
         if self.old_keys:
             return (
                 f"the new seed phrase is final, but {' and '.join(self.old_keys)} still have keys from the old one; "
-                "copy the new backups off this device, run `assent member forget-old-words`, and then "
-                "`assent member replace NAME --new-words` once more"
+                "run `assent member forget-old-words`, and then `assent member replace NAME --new-words` once more"
             )
+        return "the new seed phrase is final, and the old one is no longer needed; run `assent member forget-old-words`"
+
+    def copy_request(self) -> str:
+        """Return the commands that copy and check the new backups in `uncopied`."""
+        commands = (
+            f"\n  assent backup show --wallet {name} --out /media/usb/{name}.json"
+            f"\n  assent backup check /media/usb/{name}.json"
+            for name in self.uncopied
+        )
         return (
-            "the new seed phrase is final, and the old one is no longer needed; copy the new backups off this device, "
-            "then run `assent member forget-old-words`"
+            f"KEEP the old seed phrase: no copy of the new backup of wallet {', '.join(self.uncopied)} has been "
+            "checked here, and the new seed phrase recovers nothing with an old backup. Copy it to another disk, "
+            f"and check it:{''.join(commands)}"
         )
 
 
@@ -208,7 +225,14 @@ def retirement(datadir: DataDir) -> Retirement | None:
     retired = datadir.beside(RETIRED)
     if not retired.seed_file.exists():
         return None
-    return retirement_of(known_board(retired), known_board(datadir))
+    old, new = known_board(retired), known_board(datadir)
+    uncopied = (
+        chain.origin.name
+        for chain in new.history.shares.values()
+        if new.me in chain.current.target.holders
+        and not has_shares_outside(datadir, chain.origin.wallet_id.hex(), chain.current.holders)
+    )
+    return replace(retirement_of(old, new), uncopied=tuple(uncopied))
 
 
 def retirement_of(old: Board, new: Board) -> Retirement:
@@ -243,8 +267,21 @@ def _old_key(datadir: DataDir) -> bytes:
     return own_identity_beside(datadir.beside(RETIRED).database)
 
 
-def check_forgettable(datadir: DataDir, moved: Collection[str]) -> None:
-    """Raise an error unless this device has an old node that only the `moved` wallets could still need."""
+def check_forgettable(datadir: DataDir, moved: Collection[str]) -> Retirement:
+    """Return the old node's state. Raise an error unless only the `moved` wallets could still need that node."""
+    try:
+        return _forgettable(datadir, moved)
+    except ClusterError as error:
+        if error.code not in _RESTARTING:
+            raise
+        raise Waiting(
+            "KEEP the old seed phrase: a node on this device is starting or changing over, and cannot say yet whether "
+            "the new shares are final; leave it running, and see `assent member list` in a minute",
+            code="old-words-needed",
+        ) from None
+
+
+def _forgettable(datadir: DataDir, moved: Collection[str]) -> Retirement:
     if is_due(datadir):
         raise Waiting(
             "KEEP the old seed phrase: this device has not changed over to the new one yet; restart it with "
@@ -253,7 +290,7 @@ def check_forgettable(datadir: DataDir, moved: Collection[str]) -> None:
         )
     state = retirement(datadir)
     if state is None and datadir.beside(RETIRED).path.exists():
-        return  # an earlier deletion was interrupted
+        return Retirement((), ())  # an earlier deletion was interrupted
     if state is None and datadir.beside(SUCCESSOR).seed_file.exists():
         raise Waiting(
             "KEEP the old seed phrase: the change to the new one does not count yet; see `assent member list`",
@@ -264,6 +301,7 @@ def check_forgettable(datadir: DataDir, moved: Collection[str]) -> None:
     left = Retirement(state.unfinished, tuple(name for name in state.undealt if name not in moved))
     if not left.is_over:
         raise (Waiting if left.unfinished else Refused)(left.describe(), code="old-words-needed")
+    return state
 
 
 def delete_retired(datadir: DataDir) -> None:

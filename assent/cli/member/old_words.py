@@ -6,11 +6,12 @@ import click
 
 from assent.cli.call import Call, common
 from assent.cli.member.options import yes_option
+from assent.events import Level
 
 __all__ = ["forget_old_words"]
 
 _NEXT = """\
-Now destroy the paper with the OLD seed phrase, and every copy of the old data directory, such as disk images and the \
+destroy the paper with the OLD seed phrase, and every copy of the old data directory, such as disk images and the \
 old state store. Deleted files can often be read back from a disk, so keep this one's passphrase secret."""
 
 
@@ -38,7 +39,9 @@ def forget_old_words(call: Call, *, moved: tuple[str, ...], yes: bool) -> None:
     from cluster.members.holders import LIMIT
 
     datadir = call.locate()
-    check_forgettable(datadir, moved)
+    state = check_forgettable(datadir, moved)
+    if state.uncopied:
+        call.output.talk(state.copy_request(), Level.WARNING)
     confirm(
         call,
         "Have you the NEW seed phrase on paper, and the new backups? Delete the old node?",
@@ -48,4 +51,7 @@ def forget_old_words(call: Call, *, moved: tuple[str, ...], yes: bool) -> None:
     stop_retired(datadir)
     delete_retired(datadir)
     call.output.give({"deleted": True}, "the old node has been deleted from this device")
-    call.output.talk(f"{_NEXT}\n{LIMIT}")
+    when = (
+        "Only AFTER you have copied and checked the new backups as shown above," if state.uncopied else "Now"
+    )
+    call.output.talk(f"{when} {_NEXT}\n{LIMIT}")

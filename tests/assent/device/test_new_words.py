@@ -17,12 +17,15 @@ from worlds.renewing import ENDPOINT, PASSPHRASE, RenewingWorld
 from worlds.seeded import seed_of
 from worlds.spends import STRANGER, payment
 
+from assent._client.backup_copies import _marker, _shares_kind
 from assent._client.boards import known_board
 from assent._client.tokens import TokenOrder, TokenStore, create_token, revoke_token
 from assent._device import renewal
 from assent._device.grants import list_grants
 from assent._device.locating import RETIRED, SUCCESSOR, find_datadir
 from assent._device.retiring import advance
+from assent.cli.commands import run
+from assent.cli.member.new_words import renewal_note
 from assent.events import ignore
 from cluster.errors import ClusterError
 from cluster.joining.admission.messages import Seat
@@ -217,6 +220,57 @@ def test_an_interrupted_deletion_of_the_old_node_can_be_repeated(world, tmp_path
         renewal.delete_retired(datadir)
         renewal.check_renewable(datadir)
     assert step > 3
+
+
+@pytest.fixture(scope="module")
+def finished() -> RenewingWorld:
+    """The shares of the new seed phrase are final."""
+    world = RenewingWorld()
+    edits = world.renewal()
+    world.vote(world.propose_members("node0", edits), "node1", "node2")
+    world.wait(3 * DAY_MS)
+    world.admit("new-coord", edits.added[1])
+    world.admit_node("new0", OPEN)
+    world.settle(24_000)
+    return world
+
+
+def forget(datadir: DataDir, *options: str) -> int:
+    return run(["member", "forget-old-words", "--datadir", str(datadir.root), *options])
+
+
+@pytest.mark.parametrize("is_copied", [False, True])
+def test_the_old_words_are_kept_until_the_new_backup_is_copied(
+    finished, tmp_path, monkeypatch, capsys, is_copied
+):
+    datadir = finished.write_device(tmp_path / "device")
+    finished.write_device(datadir.beside(RETIRED).root)
+    board, asked = finished.board("new0"), []
+    monkeypatch.setattr(
+        renewal, "known_board", lambda at: board if at.path == datadir.path else finished.board("node0")
+    )
+    monkeypatch.setattr(renewal, "is_due", lambda datadir: False)
+    monkeypatch.setattr("click.confirm", lambda question, **more: not asked.append(capsys.readouterr().err))
+    [chain] = board.history.shares.values()
+    if is_copied:
+        _marker(datadir, finished.wallet.wallet_id.hex(), _shares_kind(chain.current.holders)).touch()
+
+    listed = renewal_note(datadir)
+    assert "forget-old-words" in listed and ("no longer needed" in listed) == is_copied
+    assert forget(datadir) == 0
+    for text in (listed, *asked):
+        assert ("KEEP the old" in text and "assent backup show --wallet vault" in text) != is_copied
+    assert asked and ("Now destroy the paper" in capsys.readouterr().err) == is_copied
+
+
+def test_the_old_words_are_kept_while_the_device_changes_over(world, tmp_path, capsys):
+    datadir = device_of(world, tmp_path)
+    advance(ignore, datadir, PASSPHRASE)
+    with datadir.lock():
+        assert forget(datadir, "--yes") == 5
+    said = capsys.readouterr().err
+    assert "KEEP the old seed phrase" in said and "changing over" in said and "stop it" not in said
+    assert datadir.beside(RETIRED).seed_file.exists()
 
 
 @pytest.mark.parametrize(
