@@ -25,7 +25,13 @@ from assent.cli.member.old_words import forget_old_words
 from assent.cli.member.options import spare_option, threshold_option, unreviewed_option, yes_option
 from assent.cli.member.repeats import confirm_if_repeated
 from assent.cli.member.replace import replace
-from assent.cli.member.screens import change_text, members_text, show_review, warn_of_older_releases
+from assent.cli.member.screens import (
+    change_text,
+    members_text,
+    show_review,
+    warn_if_recovered,
+    warn_of_older_releases,
+)
 from assent.cli.member.theft import answer_theft
 from assent.cli.member.voting import (
     acknowledge,
@@ -222,6 +228,7 @@ def approve(call: Call, *, typed_id: str, words: str, accept_unreviewed: bool, y
             why = change.void or "it has just been made or withdrawn"
             raise Refused(f"the change cannot be approved, because {why}", code="member-change-void")
         show_review(call.output, review(voter, proposal.body.edits))
+        warn_if_recovered(call.output, shown, change.id)
         if change.adds and (words or change.answer != "approved"):
             compare_fingerprint(call, voter, change.id, words)
         voter.accepts_unreviewed = acknowledge(

@@ -17,7 +17,7 @@ from assent._device.members.voters import DELIVERY_S, Voter
 from assent._device.profile_files import read_profile_files
 from assent.cli.call import Call
 from assent.cli.member.invitation import TerminalHost, next_steps
-from assent.cli.member.new_words import finish_proposing, with_successor
+from assent.cli.member.new_words import absence_warning, finish_proposing, with_successor
 from assent.cli.member.newcomer_options import NewcomerOptions, refuse_given
 from assent.cli.member.screens import show_review
 from assent.cli.member.voting import (
@@ -129,12 +129,7 @@ def _reviewed(call: Call, voter: Voter, offer: Offer, vacancy: NodeVacancy) -> N
     assert reviewed.nodes is not None  # these are edits of nodes
     show_review(call.output, replace(reviewed, nodes=replace(reviewed.nodes, newcomers=())))
     if vacancy.own is not None and (absent := absent_nodes(voter, edits)):
-        talk(
-            f"warning: {', '.join(absent)} must receive a new share too, and is not connected; if it is lost, "
-            "stop here and replace it in the same change: "
-            f"`assent member replace {voter.shown().me} {absent[0]} --new-words --lost`",
-            Level.WARNING,
-        )
+        talk(absence_warning(voter.shown().me, absent), Level.WARNING)
     return (
         replace(edits, spares=with_offered_spares(voter, edits).spares)
         if is_interactive(call, yes=False)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import dataclasses
+from collections.abc import Sequence
 
 from assent._client.boards import known_board
 from assent._device import renewal
@@ -24,7 +25,7 @@ from cluster.process.party import own_identity_beside
 from cluster.roster.roster import digest
 from cluster.storage.datadir import DataDir
 
-__all__ = ["finish_proposing", "renewal_note", "resume_exchange", "with_successor"]
+__all__ = ["absence_warning", "finish_proposing", "renewal_note", "resume_exchange", "with_successor"]
 
 _NEW_KEYS = {
     "client": (
@@ -36,6 +37,15 @@ _NEW_KEYS = {
         "that was off must run `assent member connect`; `assent member list` here will show both."
     ),
 }
+
+
+def absence_warning(me: str, absent: Sequence[str]) -> str:
+    """Return what to do about holders that are not connected. Only the owner knows whether one of them is lost."""
+    return (
+        f"warning: not connected: {', '.join(absent)}. Every holder must receive a new share, so after the delay "
+        "switch a spare on, or take a bundle to an air-gapped signer. Only if a node is gone for good, stop here and "
+        f"replace it in the same change: `assent member replace {me} NAME --new-words --lost`"
+    )
 
 
 def with_successor(

@@ -10,6 +10,7 @@ from assent._client.member_news import older_releases
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
+from cluster.admin.resharing_advice import for_hold
 from cluster.admin.resharing_replies import ResharingShown
 from cluster.errors import one_line
 from policy.profile.wording import duration
@@ -17,7 +18,14 @@ from policy.profile.wording import duration
 if TYPE_CHECKING:
     from assent._device.members.reviewing import Review
 
-__all__ = ["change_text", "members_text", "resharing_text", "show_review", "warn_of_older_releases"]
+__all__ = [
+    "change_text",
+    "members_text",
+    "resharing_text",
+    "show_review",
+    "warn_if_recovered",
+    "warn_of_older_releases",
+]
 
 
 def members_text(shown: MembersShown) -> str:
@@ -131,6 +139,15 @@ def show_review(output: Output, review: Review) -> None:
             output.talk(f"  warning: {one_line(warning)}", Level.WARNING)
     for note in () if review.nodes is None else review.nodes.notes():
         output.talk(note, Level.WARNING)
+
+
+def warn_if_recovered(output: Output, shown: MembersShown, change_id: str) -> None:
+    """Warn if a change deals a share to this node, which can receive none until it takes a new seed phrase."""
+    [advice] = for_hold("forgot", "", shown.me)
+    if any(change_id in r.changes and advice in r.next_steps for r in shown.resharings):
+        if any(change.id == change_id and change.proposer == shown.me for change in shown.changes):
+            advice += f"; first withdraw this change with `assent member refuse {change_id[:16]}`"
+        output.talk(f"warning: this change cannot finish as it is: {advice}", Level.WARNING)
 
 
 def warn_of_older_releases(output: Output, shown: MembersShown) -> None:

@@ -15,7 +15,13 @@ from assent._device.members.reviewing import absent_nodes, check_fingerprint, re
 from assent._device.members.voters import Voter, open_voter
 from assent.cli.call import Call
 from assent.cli.member.options import spare_option
-from assent.cli.member.screens import change_text, resharing_text, show_review, warn_of_older_releases
+from assent.cli.member.screens import (
+    change_text,
+    resharing_text,
+    show_review,
+    warn_if_recovered,
+    warn_of_older_releases,
+)
 from assent.cli.owner import confirm, unlock_node
 from assent.cli.unreviewed import acknowledge
 from assent.events import Level
@@ -128,6 +134,8 @@ def report_outcome(call: Call, voter: Voter, change_id: str, answer: str) -> Non
     call.output.give(facts, "\n".join(rows))
     if not shown.delivered and not in_force:
         call.output.talk("warning: no coordinator has this yet; the node keeps trying", Level.WARNING)
+    if answer == "proposed" and not dealt:
+        warn_if_recovered(call.output, shown, change_id)
     warn_of_older_releases(call.output, shown)
 
 

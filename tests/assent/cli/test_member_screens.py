@@ -18,6 +18,7 @@ from assent.cli import freeze, status
 from assent.cli.call import Call
 from assent.cli.commands import run
 from assent.cli.member import commands, replacing, voting
+from assent.cli.member.new_words import absence_warning
 from assent.cli.member.screens import change_text, members_text
 from assent.cli.output import Output
 from cluster.admin.member_checks import check_proposal
@@ -27,6 +28,8 @@ from cluster.members.copies import open_backup
 from cluster.members.describing import lines
 from cluster.members.limit import LIMIT
 from cluster.members.nodes import Exit
+from cluster.records.clocks import RecoveredRecord
+from cluster.records.journal import note
 
 
 def replacement(world, way=Exit.STOLEN):
@@ -172,6 +175,45 @@ def test_a_command_states_the_limit_once(proposed, capsys):
         )
         out, err = capsys.readouterr()
         assert (err.count(LIMIT), LIMIT in out) == (1, as_json)
+
+
+def voter_at(world, seat):
+    return SimpleNamespace(
+        board=lambda: world.board(seat),
+        shown=lambda: shown(world, seat),
+        wait=lambda until, seconds: shown(world, seat),
+    )
+
+
+@pytest.fixture(scope="module")
+def forgetful():
+    """node2 was recovered, and has proposed new shares."""
+    world = started()
+    world.seats["node2"].disk.append(note(RecoveredRecord(world.now.wall_ms, False)))
+    world.restart("node2")
+    world.settle(6_000)
+    world.change_id = propose(world, refreshment(cluster_at(world)), "node2").hex()
+    return world
+
+
+@pytest.mark.parametrize("seat", ["node1", "node2"])
+def test_only_a_recovered_node_is_sent_to_new_words_when_it_approves_or_proposes(
+    forgetful, terminal, monkeypatch, capsys, seat
+):
+    voter = voter_at(forgetful, seat)
+    monkeypatch.setattr(commands, "as_voter", lambda call: nullcontext(voter))
+    run(["member", "approve", forgetful.change_id])
+    before_question = capsys.readouterr().err
+    assert terminal == ["Approve this change?"]
+    voting.report_outcome(Call(Output(as_json=False), None, None), voter, forgetful.change_id, "proposed")
+    for said in (before_question, capsys.readouterr().err):
+        assert (f"`assent member replace {seat} --new-words`" in said) == (seat == "node2")
+        assert ("first withdraw" in said) == (seat == "node2")
+
+
+def test_a_node_that_is_not_connected_is_not_called_lost():
+    advice, command, _ = absence_warning("home", ["spare"]).split("`")
+    assert "air-gapped" in advice and "spare" not in command and "--lost" in command
 
 
 def test_a_text_with_several_wallets_states_the_limit_once(capsys):
