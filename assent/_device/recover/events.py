@@ -15,6 +15,7 @@ __all__ = [
     "EpochRestored",
     "NewWordsNeeded",
     "OtherSharings",
+    "OtherWallets",
     "RestoredFromBackups",
     "RestoredFromStore",
     "StoreVerified",
@@ -123,6 +124,21 @@ class OtherSharings(Event, frozen=True):
         return (
             "Shares of different epochs do not add up. If too few seed phrases of these holders are left, recover "
             f"every device again, into a new --datadir, with:{lines}"
+        )
+
+
+class OtherWallets(Event, frozen=True):
+    """The links in a restored node's backups give it a share of further wallets, whose backups were not given."""
+
+    level = Level.WARNING
+    wallets: tuple[str, ...]
+
+    def describe(self) -> str:
+        """Return the wallets that were not restored, and how to restore them."""
+        return (
+            f"NOT restored: this node also has a share of wallet {', '.join(self.wallets)}. Each wallet needs its own "
+            "backup.\nUnless `assent status` lists them once this node has met its peers, stop it and recover it again "
+            "into a new --datadir, with one --backup for each wallet."
         )
 
 

@@ -32,11 +32,13 @@ from assent._device.recover.events import (
     EpochRestored,
     NewWordsNeeded,
     OtherSharings,
+    OtherWallets,
     RestoredFromBackups,
 )
 from assent._device.recover.sharings import other_sharings
 from assent.events import Progress
 from cluster.devices.taking import Read
+from cluster.members.history import History
 from cluster.node.recovering import recovery_records
 from cluster.process.config import Config
 from cluster.records.journal import UsedRecord, note
@@ -98,6 +100,7 @@ def recover_from_backups(
     _report_shares(backups, () if options.epoch else sharings(entry.identity), progress)
     _report_next_steps(config, datadir, history.current.number, progress)
     report_incomplete(backups, "node", progress)
+    _report_other_wallets(history, entry.identity, backups, progress)
     return RecoveredNode(
         *recovered_fields(config, datadir),
         anchor=config.anchor,
@@ -134,6 +137,13 @@ def _report_shares(backups: Sequence[Read], others: tuple[str, ...], progress: P
         report_shares(wallet.charter.name, backup.sharing, progress)
     if others:
         progress(OtherSharings(others))
+
+
+def _report_other_wallets(history: History, me: bytes, backups: Sequence[Read], progress: Progress) -> None:
+    restored = {wallet.wallet_id for _, wallet in every_wallet(backups)}
+    held = (target.origin for target in history.current.targets.values() if me in target.holders)
+    if others := sorted(origin.name for origin in held if origin.wallet_id not in restored):
+        progress(OtherWallets(tuple(others)))
 
 
 def _report_next_steps(config: Config, datadir: DataDir, epoch: int, progress: Progress) -> None:
