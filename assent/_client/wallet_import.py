@@ -101,6 +101,7 @@ def import_wallets(
     Otherwise colluding nodes could pass off a fake wallet. The data directory is unlocked while `confirm` runs.
     """
     search, missing = _search(client, needs_used=not client.party.is_viewer)
+    client.party.load_roster()  # the search may have brought links that name later holders
     chosen = _choose(client, missing, name)
     client.party.leave()
     if chosen and not confirm([wallet for _, wallet in chosen]):
