@@ -19,6 +19,7 @@ from cluster.members.share_chain import is_share_link
 from cluster.node.node import Node
 from cluster.node.wallet_proposals import WalletProposal
 from cluster.process.party import Party
+from cluster.roster.roster import digest
 from cluster.storage.files import move, read_file, write_private
 from cluster.wallets.backup import (
     MAX_FILE_BYTES,
@@ -73,6 +74,9 @@ def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletPro
         if not _is_outdated(old, merged, joint, thresholds):
             return ""
         content = write_backup(merged, made_ms_in(content), swaps_in(content)[0])
+    elif old is not None and old.links:
+        # The new file lacks its links, and they may be the only way to some shares.
+        write_private(file.with_name(f"{file.name}.{digest(stored).hex()[:8]}.old"), stored)
     backup, _ = open_backup(content)  # a recovery must accept it
     _write_and_read_back(file, content)
     if backup.sharing:

@@ -126,10 +126,11 @@ def test_a_node_that_goes_on_from_an_earlier_epoch_writes_its_own_line(tmp_path)
     world, file = Rivals(), tmp_path / "vault"
     first = world.history.current
     world.deal(world.refresh(world.refresh(first)))
-    file.write_bytes(write_backup(world.copy()))
+    file.write_bytes(before := write_backup(world.copy()))
     own = world.refresh(first)
     world.forger.deliver("node0", world.links[-1:])
     assert history_of(refreshed(world, "node0", file)).current.id == own.id
+    assert [kept.read_bytes() for kept in tmp_path.glob("vault.*.old")] == [before]
 
 
 @pytest.fixture(scope="module")
