@@ -52,7 +52,7 @@ def invite(owners: Owners) -> dict[str, str]:
     """Let both newcomers join, and return the words of the fingerprint by position."""
     add, join = steps(PAGE, "From 2-of-3 to 3-of-5", 2)
     inviter, newcomers = owners.begins(add, "home", prompts=True), []
-    while inviter.see(r"stays off\? [^\n]*: |(?=assent join \S+\n)")[0]:
+    while inviter.see(r"on purpose\? [^\n]*: |(?=assent join \S+\n)")[0]:
         inviter.type("n")  # asked about nodes whose first heartbeat is still to come
     for name in NEWCOMERS:
         invitation = inviter.see(r"assent join (\S+)\n")[1]

@@ -65,7 +65,7 @@ def wait_out(owners: Owners, delay_s: int, has_happened: Callable[[], object]) -
 
 def past_spares(inviter: Terminal, pattern: str) -> None:
     """Say that no further node is a spare, until `pattern` comes next on the screen."""
-    while inviter.see(rf"stays off\? [^\n]*: |(?={pattern})")[0]:
+    while inviter.see(rf"on purpose\? [^\n]*: |(?={pattern})")[0]:
         inviter.type("n")  # a lost node is no spare
 
 

@@ -115,7 +115,7 @@ class Solo:
 
 def answers(at, name, until, words=None):
     """Confirm whatever a command asks, up to the pattern `until`, and return its match."""
-    prompts = r"Word (\d+) of the newcomer[^\n]*: |(Passphrase)[^\n]*: |(stays off\?)[^\n]*: |\[y/N\]: "
+    prompts = r"Word (\d+) of the newcomer[^\n]*: |(Passphrase)[^\n]*: |(on purpose\?)[^\n]*: |\[y/N\]: "
     while not (found := at.see(f"{prompts}|(?P<end>{until})"))["end"]:
         word, passphrase, spare = found.groups()[:3]
         at.type(
