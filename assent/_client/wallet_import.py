@@ -201,10 +201,11 @@ def _choose(client: ClientSession, missing: list[Read], name: str) -> list[Read]
         chosen = find_by_name(name, client.book, missing)
         if not chosen:
             available = ", ".join(full_name(wallet.first_charter) for _, wallet in missing) or "none"
-            raise UsageError(
-                f"the coordinators list no wallet {name} that this client lacks; available: {available}",
-                code="unknown-wallet",
-            )
+            own = client.book.wallets
+            why = f"the coordinators list no wallet {name} that this client lacks; available: {available}"
+            if name in own or any(full_name(entry.charter) == name for entry in own.values()):
+                why = f"this client already has wallet {name}; wallets that it lacks: {available}"
+            raise UsageError(why, code="unknown-wallet")
         return chosen
     chosen = unambiguous(client.book, missing)
     for backup, wallet in missing:

@@ -22,7 +22,7 @@ _HINTS = {
     "leaf-not-movable": "--drop-leaf NAME leaves it out",
     "lockup-unknown": "with --lockup TX and --fee RATE, no backend is needed",
     "move-coins-left": "--fee RATE sets the fee rate, and --leave-rest finishes without these coins",
-    "move-differs": "leave out the options to continue, or choose another successor with --start-over",
+    "move-differs": "--start-over chooses another successor",
     "no-datadir": "--datadir chooses another directory",
     "metrics-need-tls": "give --certificate, --key and --token-file, or listen on 127.0.0.1",
     "no-payee": "give PAYEE AMOUNT, --batch FILE, or --all PAYEE",

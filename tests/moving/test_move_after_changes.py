@@ -120,4 +120,6 @@ def test_resharing_does_not_make_a_wallet_fit_as_a_successor_again(solo, way):
     refused = solo(*MOVE, "--wallet", "vault", "--to", "savings-2", fails=2)["error"]
     assert (refused["code"], "removed node phone" in refused["text"]) == ("invalid-successor", True)
     # Late deposits still follow a successor that has only repaired a loss.
-    solo(*MOVE, "--wallet", "savings", fails=3 if way is Exit.STOLEN else 0)
+    result = solo(*MOVE, "--wallet", "savings", fails=3 if way is Exit.STOLEN else 0)
+    if way is Exit.STOLEN:
+        assert result["error"]["text"].endswith("node phone; --start-over chooses another successor")

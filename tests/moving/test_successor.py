@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from worlds.homely import PASS
 from worlds.members import DAY_MS
 
 from cluster.node.owner_commands import Answer
@@ -59,7 +60,8 @@ def test_other_options_make_a_second_successor_only_with_start_over(solo):
         ("--threshold", "3"),
         ("--scheme", "musig2"),
     ):
-        assert code(solo(*MOVE, *options, fails=3)) == "move-differs"
+        error = solo(*MOVE, *options, fails=3)["error"]
+        assert error["code"] == "move-differs" and "leave out the options" in error["text"]
     assert proposals(solo) == ["savings", "savings-2"]
     result = solo(*MOVE, "--exclude", "phone", "--start-over")
     assert (result["done"], result["default"], holders(solo, "savings-3")) == (
@@ -88,7 +90,8 @@ def test_a_successor_moves_on_only_if_named_and_late_deposits_follow(solo):
     solo(*MOVE)
     assert solo(*MOVE, "--wallet", "savings-2")["default"] == "savings-3"
     solo.earn(5_000_000)
-    assert code(solo(*MOVE, "--wallet", "savings", fails=3)) == "move-differs"
+    error = solo(*MOVE, "--wallet", "savings", fails=3)["error"]
+    assert error["code"] == "move-differs" and "leave out" not in error["text"]
     result = solo(*MOVE, "--wallet", "savings", "--to", "savings-3", "--start-over")
     assert (result["done"], len(result["parts"])) == (True, 1)
 
@@ -158,3 +161,10 @@ def test_a_co_signer_is_never_dropped_silently(started):
     assert code(world(*MOVE, "--scheme", "frost", fails=2)) == "invalid-charter"
     assert world(*MOVE, "--scheme", "frost", "--exclude", "heir")["done"]
     assert world.wallets["savings-2"].charter.outsiders == ()
+
+
+def test_taking_a_successor_that_the_client_already_has_says_so(solo):
+    solo(*MOVE)
+    for name, text in (("savings-2", "already has wallet savings-2"), ("typo", "list no wallet typo")):
+        error = solo("wallet", "take", name, *PASS, fails=2)["error"]
+        assert error["code"] == "unknown-wallet" and text in error["text"]

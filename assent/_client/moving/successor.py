@@ -48,14 +48,14 @@ def plan_move(board: Board, book: ClientWallets, name: str, wishes: Wishes) -> M
     earlier = _earlier_successor(book, old)
     _check_names(board.roster, _present(old), wishes)
     if earlier is not None and not earlier.failed:
-        obstacle = _removed_holder(board, earlier, Exit.STOLEN) or _obstacle(
-            board.roster, book, earlier, wishes
-        )
+        unsafe = _removed_holder(board, earlier, Exit.STOLEN)
+        obstacle = unsafe or _obstacle(board.roster, book, earlier, wishes)
         if not obstacle:
             return Move(old, Proposal(earlier.charter, earlier), is_recorded=True)
         if not wishes.start_over:
+            advice = "" if unsafe or earlier.is_moved else "; leave out the options to continue with it"
             raise ConfigError(
-                f"the successor of wallet {old.charter.name} is {earlier.charter.name}, which {obstacle}",
+                f"the successor of wallet {old.charter.name} is {earlier.charter.name}, which {obstacle}{advice}",
                 code="move-differs",
             )
     if wishes.to:
