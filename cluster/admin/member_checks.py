@@ -88,7 +88,7 @@ def change_with(shown: MembersShown, prefix: str) -> MemberChange:
     """Return the open change whose id starts with `prefix`, or the only one. Raise UsageError if that is unclear."""
     matches = [change for change in shown.changes if change.id.startswith(prefix)]
     if len(matches) > 1:
-        listed = ", ".join(f"{c.id[: len(prefix) + 8]} ({one_line('; '.join(c.lines))})" for c in matches)
+        listed = ", ".join(f"{c.id[: len(prefix) + 8]} ({_title(c)})" for c in matches)
         raise UsageError(f"several changes of members are open; give one id: {listed}", code="ambiguous-id")
     if not matches:
         raise UsageError(
@@ -97,6 +97,10 @@ def change_with(shown: MembersShown, prefix: str) -> MemberChange:
             code="unknown-id",
         )
     return matches[0]
+
+
+def _title(change: MemberChange) -> str:
+    return one_line("; ".join((*change.lines[:1], "...") if change.lines[1:] else change.lines))
 
 
 def _keys(members: Iterable[MemberShown]) -> tuple[bytes, ...]:

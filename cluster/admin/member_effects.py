@@ -17,6 +17,7 @@ from cluster.members.board import Board
 from cluster.members.effective import current_charter
 from cluster.members.epoch import with_members
 from cluster.members.holders import targets_of
+from cluster.members.nodes import Exit
 from cluster.members.statements import NO_EDITS, Edits, NodeEdits
 from cluster.roster.roster import NodeEntry
 from cluster.wallets.charter import Charter
@@ -68,7 +69,8 @@ def effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: int) ->
     for charter in board.charters.values():
         before, after = (_membership(board, charter, e, known) for e in (NO_EDITS, edits))
         if before != after:
-            lines = _side_by_side(_lines(before, now_ms), _lines(after, now_ms))
+            was, left = (_removed_holders(board, charter, e) for e in (NO_EDITS, edits))
+            lines = _side_by_side(_lines(before, was, now_ms), _lines(after, left, now_ms))
             warnings = tuple(_guesses(before, after, board.roster.name_of(board.me), now_ms))
             found.append(
                 WalletEffect(charter.name, *lines, _assumed(after if after.profiles else before), warnings)
@@ -122,6 +124,21 @@ def _holders(board: Board, first: Charter, edits: Edits) -> tuple[int, tuple[Nod
     ) else nodes  # it keeps those that it needs
 
 
+def _removed_holders(board: Board, first: Charter, edits: Edits) -> str:
+    """Name the nodes that no longer count in a wallet but hold one of its newest shares, as the end of a line."""
+    if any(wallet.origin.describes(first) for wallet in edits.wallets):
+        return ""
+    counted = {node.identity for node in _holders(board, first, edits)[1]}
+    keys = (m.identity for m in current_charter(board.history, first).members if m.identity not in counted)
+    departed = board.history.current.nodes.departed
+    stolen = {*edits.stolen, *(key for key in departed if departed[key].exit is Exit.STOLEN)}
+    return "".join(
+        f"; the {'STOLEN' if key in stolen else 'removed'} node {board.history.nodes[key].name} also holds a "
+        "valid share"
+        for key in keys
+    )
+
+
 def _profiles(
     nodes: Iterable[NodeEntry], edits: Edits, known: Mapping[str, Profile]
 ) -> Iterator[Profile | None]:
@@ -164,13 +181,19 @@ def _guesses(before: Membership, after: Membership, me: str, now_ms: int) -> Ite
         yield f"if the policy of {', '.join(unknown)} is like this node's, the wallet {harm[1]}"
 
 
-def _lines(wallet: Membership, now_ms: int) -> tuple[str, ...]:
+def _lines(wallet: Membership, removed_holders: str, now_ms: int) -> tuple[str, ...]:
     people = (f"{person.name} ({', '.join(person.roles) or 'no role'})" for person in wallet.people)
+    keys = ", ".join((*(node.name for node in wallet.nodes), *wallet.outsiders))
+    nodes = f"nodes: any {wallet.threshold} of {keys}"
+    if wallet.profiles:
+        true_threshold, *rest = overview(wallet, now_ms=now_ms).lines()
+        spending = [nodes, true_threshold + removed_holders, *rest]
+    else:
+        spending = [nodes + removed_holders]
     return (
         f"people: {', '.join(people) or 'none'}",
         f"clients: {', '.join(client.name for client in wallet.clients) or 'none'}",
-        f"nodes: any {wallet.threshold} of {', '.join((*(node.name for node in wallet.nodes), *wallet.outsiders))}",
-        *(overview(wallet, now_ms=now_ms).lines() if wallet.profiles else ()),
+        *spending,
     )
 
 

@@ -216,8 +216,7 @@ def _waits(
     elif board.linked(change.id):
         for wallet, count in board.short_wallets(change).items():
             yield f"the signatures of {count} more of the nodes, before it applies to wallet {wallet}"
-        if any(change.id in attempt.changes for attempt in board.dealings.attempts.values()):
-            yield "the new shares to be dealt and received"
+        yield from _dealing_waits(change, board)
     else:
         if lacking > 0:
             owners = ", ".join(_names_in(change, board, silent))
@@ -228,3 +227,18 @@ def _waits(
         yield f"{remaining(standing.wait_ms)} of this node's delay of {duration(standing.delay.ms)}"
     if asks_again:
         yield "your second approval, now that the delay has passed"
+
+
+def _dealing_waits(change: Change, board: Board) -> Iterator[str]:
+    """Name the dealings that keep a change open. That of a wallet which it does not name opens it again."""
+    named = {wallet.origin.key_id for wallet in change.body.edits.wallets}
+    is_attempted = any(change.id in attempt.changes for attempt in board.dealings.attempts.values())
+    undealt = list(board.undealt_wallets(change.id))
+    others = [origin.name for origin in undealt if origin.key_id not in named]
+    if is_attempted and (len(others) < len(undealt) or not others):
+        yield "the new shares to be dealt and received"
+    for name in others:
+        yield (
+            f"the new shares that a later change gives wallet {name}; this change is already in force, and is "
+            "listed because that wallet's dealers must have signed it too"
+        )

@@ -116,6 +116,8 @@ def _left_out(board: Board, edits: Edits) -> Iterator[WalletLeftOut]:
 
 
 def _warnings(board: Board, edits: Edits, suspended: Collection[bytes]) -> Iterator[str]:
+    departed = board.history.current.nodes.departed
+    stolen = {*edits.stolen, *(key for key in departed if departed[key].exit is Exit.STOLEN)}
     for before, after in targets_of(board, edits):
         name, lowest = after.origin.name, _lowest_threshold(board, after.key_id, before.t)
         left, needed = dealers_left(board, after.origin, (*edits.lost, *edits.stolen))
@@ -135,7 +137,7 @@ def _warnings(board: Board, edits: Edits, suspended: Collection[bytes]) -> Itera
             yield f"the {newcomers} new nodes ALONE will be able to spend wallet {name}"
         if after.t == len(after.holders):
             yield f"wallet {name} will need all {after.t} nodes: if one is lost with its seed phrase, so are the coins"
-        if set(edits.stolen) & set(before.holders):
+        if stolen.intersection(before.holders):
             yield f"the thief's share of wallet {name} stays valid; move the coins with `assent wallet move`"
 
 

@@ -33,6 +33,7 @@ from cluster.records.log import Body, Record
 from cluster.records.members import LinkRecord, StatementRecord
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter
+from cluster.wallets.origin import Origin
 
 RECORD_KINDS = frozenset({"roster", "roster-link", "member-statement", "charter", "wallet", "wallet-held"})
 """The kinds of record from which a board is rebuilt."""
@@ -279,18 +280,20 @@ class Board:
         }
         return {name: count for name, count in missing.items() if count}
 
-    def _unfinished(self) -> Iterator[Change]:
-        undealt: set[bytes] = set()  # their dealers' owners may approve late
+    def undealt_wallets(self, proposal_id: bytes) -> Iterator[Origin]:
+        """Yield the wallets that wait for new shares from dealers who have signed this change, perhaps late."""
         for key_id, target in self.history.current.targets.items():
             chain = self.history.shares[key_id]
-            if not chain.has_reached(target):
-                undealt |= target.changes - chain.current.target.changes
+            if proposal_id in target.changes - chain.current.target.changes and not chain.has_reached(target):
+                yield target.origin
+
+    def _unfinished(self) -> Iterator[Change]:
         for epoch in self.history.current.line():
             if link := self.history.links.get(epoch.id):
                 body = read_statement(link.proposal)
                 assert isinstance(body, Proposal)  # checked when the link was added
                 change = Signed(epoch.proposal_id, link.proposal, body)
-                if change.id in undealt or self.short_wallets(change):
+                if any(self.undealt_wallets(change.id)) or self.short_wallets(change):
                     yield change
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from cluster.members.board import Board, Change
 from cluster.members.history import History
-from cluster.members.holders import key_holders
+from cluster.members.holders import chosen_by, key_holders, targets_of
 from cluster.members.nodes import Exit
 from cluster.members.statements import Edits, Member
 from cluster.messages.codec import encode
@@ -53,12 +53,20 @@ def lines(edits: Edits, board: Board) -> Iterator[str]:
     yield from (
         f"remove {name_of(key)}" for key in edits.removed if key not in replaced | board.history.nodes.keys()
     )
-    yield from map(str, key_holders(board, edits) if edits.wallets else ())
+    yield from _key_lines(edits, board) if edits.wallets else ()
     yield from (f"end the suspension of {name_of(key)}" for key in edits.resumed)
     if edits.spares:
         later = "; each holder must be on afterwards, to receive its share" if edits.wallets else ""
         spares = " and ".join(map(name_of, edits.spares))
         yield f"let {spares} stay switched off as a spare, without making the delay longer{later}"
+
+
+def _key_lines(edits: Edits, board: Board) -> Iterator[str]:
+    for key, (_, last) in zip(key_holders(board, edits), targets_of(board, edits), strict=True):
+        own = chosen_by(board, edits, last)
+        chose = f"for wallet {key.wallet} this change chose any {own.t} of {', '.join(key.after)}"
+        is_last = (own.t, own.holders) == (last.t, last.holders)
+        yield str(key) if is_last else f"{chose}; a later change has replaced that"
 
 
 def _node_lines(edits: Edits, board: Board) -> Iterator[str]:

@@ -48,9 +48,14 @@ def targets_of(board: Board, edits: Edits) -> Iterator[tuple[Target, Target]]:
 
 
 def key_holders(board: Board, edits: Edits) -> tuple[KeyHolders, ...]:
-    """Return who will hold each key that a change deals. Raises like `epoch_after`."""
-    keys = (holders_between(before, after) for before, after in targets_of(board, edits))
+    """Return the holders that a change itself chooses for each key that it deals. Raises like `epoch_after`."""
+    keys = (holders_between(old, chosen_by(board, edits, last)) for old, last in targets_of(board, edits))
     return tuple(key if board.knows_holders else replace(key, before=()) for key in keys)
+
+
+def chosen_by(board: Board, edits: Edits, last: Target) -> Target:
+    """Return what a change itself chose for a key whose newest target is `last`."""
+    return next((e.targets[last.key_id] for e in board.history.current.line() if e.edits == edits), last)
 
 
 def holders_between(before: Target, after: Target) -> KeyHolders:

@@ -20,6 +20,7 @@ from assent._device.retiring import is_renewing
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.member.add import add
+from assent.cli.member.choosing import change_to_approve
 from assent.cli.member.connect import connect
 from assent.cli.member.old_words import forget_old_words
 from assent.cli.member.options import spare_option, threshold_option, unreviewed_option, yes_option
@@ -158,10 +159,14 @@ def remove(
         if left := [
             m.name for key in nodes for m in cluster.companions(key) if m.identity not in edits.removed
         ]:
-            call.output.talk(
-                f"note: this leaves {' and '.join(left)}; `assent member remove` removes them too"
-            )
+            call.output.talk(f"note: this leaves {' and '.join(left)}, which you have not named")
         propose(call, voter, edits, yes=yes, accept_unreviewed=accept_unreviewed)
+    if left:
+        call.output.talk(
+            f"this change leaves {' and '.join(left)} in the roster; to remove the rest of the device, run "
+            f"`assent member remove {' '.join(left)}` once it is done",
+            Level.WARNING,
+        )
 
 
 @member.command()
@@ -200,8 +205,8 @@ def resume(call: Call, *, names: tuple[str, ...], spares: tuple[str, ...], yes: 
 def approve(call: Call, *, typed_id: str, words: str, accept_unreviewed: bool, yes: bool) -> None:
     """Approve a change of members. This always needs the passphrase.
 
-    ID comes from `assent member list`. At a terminal it may be left out if only one change is open. On a node,
-    approving a removal suspends the removed members there at once, except a node that still works.
+    ID comes from `assent member list`. At a terminal it may be left out if only one change waits for this device.
+    On a node, approving a removal suspends the removed members there at once, except a node that still works.
 
     Approving a change of nodes is like approving a payment of everything: this node then deals its share to the new
     holders. Old seed phrases and an old backup give the old shares for ever.
@@ -222,7 +227,7 @@ def approve(call: Call, *, typed_id: str, words: str, accept_unreviewed: bool, y
         shown = voter.shown()
         if not any(shown.me in resharing.not_dealt for resharing in shown.resharings):
             check_changeable(shown)  # a node that has left the roster may still have to deal
-        change, changes = change_with(shown, prefix), voter.board().open
+        change, changes = change_to_approve(shown, prefix), voter.board().open
         call.output.talk(change_text(change, with_advice=False, with_limit=False))
         if change.void or (proposal := changes.get(bytes.fromhex(change.id))) is None:
             why = change.void or "it has just been made or withdrawn"
