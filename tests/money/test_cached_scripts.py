@@ -41,9 +41,15 @@ def damage(statement, *values):
         assert database.execute(statement, values).rowcount
 
 
-def test_pay_derives_a_few_addresses_and_not_the_whole_gap(pocket):
+def test_pay_derives_a_few_addresses_and_not_the_whole_gap(pocket, monkeypatch):
     pocket(*PAY)  # the nodes run in this process, and derive their gap once
-    derive = wallet_module._Derived._derive
+    begin, derive = wallet_module._Derived.__init__, wallet_module._Derived._derive
+
+    def begin_unshared(derived, *arguments):
+        begin(derived, *arguments)
+        derived._children = {}  # earlier tests have filled the cache that `worlds.once` shares
+
+    monkeypatch.setattr(wallet_module._Derived, "__init__", begin_unshared)
     with mock.patch.object(wallet_module._Derived, "_derive", autospec=True, side_effect=derive) as derived:
         pocket(*PAY, "--again")
     assert 0 < derived.call_count < 20
