@@ -42,9 +42,9 @@ def choice(world: NodeWorld, predecessors: str, given: Texts | None = None):
     return choice_among(world, [SimpleNamespace(name="node2", policies=digests)], given)
 
 
-def choice_among(world: NodeWorld, peers: list, given: Texts | None = None):
+def choice_among(world: NodeWorld, peers: list, given: Texts | None = None, own_text: str = ""):
     status = SimpleNamespace(heads=SimpleNamespace(peers=peers))
-    own = SimpleNamespace(wallet=None, text=ready(world, "solo", "node0"), base=None)
+    own = SimpleNamespace(wallet=None, text=own_text or ready(world, "solo", "node0"), base=None)
     node = SimpleNamespace(status=lambda: status, policies=lambda: [own], payee_lists=tuple, changes=list)
     board = world.board("node0")
     return PolicySource(node, board).choose("node2", board.history.nodes[world.key("node2")], given)
@@ -53,6 +53,11 @@ def choice_among(world: NodeWorld, peers: list, given: Texts | None = None):
 def test_a_spares_successor_gets_the_spares_policy_with_its_rescue_address(world):
     chosen = choice(world, drawer := ready(world, "drawer", "node2"))
     assert [policy.text for policy in chosen.policies] == [drawer] and not chosen.warnings
+
+
+def test_of_texts_with_one_meaning_the_successor_gets_the_ready_one(world):
+    chosen = choice(world, solo := ready(world, "solo", "node2"))
+    assert [policy.text for policy in chosen.policies] == [solo] and not chosen.warnings
 
 
 def test_an_unknown_policy_is_named_with_what_is_used_instead(world):
@@ -68,6 +73,13 @@ def test_a_predecessor_that_was_never_heard_gets_what_the_set_up_leaves_for_it(w
     chosen = choice_among(world, peers)
     assert [policy.text for policy in chosen.policies] == [ready(world, expected or "solo", "node2")]
     assert ("MAY BE LOOSER" in chosen.warnings[0]) == (not expected) and "--policy" in chosen.warnings[0]
+
+
+def test_a_ready_policy_is_recognised_by_its_meaning_and_not_by_its_comments(world):
+    digest = starting_policy(Texts(ready(world, "solo", "node1")), "regtest").digest.hex()
+    peers = [SimpleNamespace(name="node1", policies={world.wallet.charter.name: digest})]
+    chosen = choice_among(world, peers, own_text="# Our own comment.\n" + ready(world, "solo", "node0"))
+    assert [policy.text for policy in chosen.policies] == [ready(world, "drawer", "node2")]
 
 
 def test_a_looser_file_is_called_looser(world):

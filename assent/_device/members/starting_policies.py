@@ -157,21 +157,30 @@ class PolicySource:
     def _kind_at(self, node: NodeEntry) -> str | None:
         """Return the name of the ready policy that this node or a peer has for all its wallets, or None."""
         policies = self._own if node.identity == self._board.me else self._of_peer(node)[0].values()
-        texts = {policy.text for policy in policies}
-        return next((kind for kind, text in self._ready(node.name) if {text} == texts), None)
+        digests = {policy.digest for policy in policies}
+        ready = self._ready(node.name) if len(digests) == 1 else ()
+        return next((kind for kind, text in ready if self._digest_of(text) in digests), None)
+
+    def _digest_of(self, text: str) -> bytes | None:
+        with suppress(ValueError, ClusterError):
+            return starting_policy(Texts(text), self._network).digest
+        return None
 
     def _of_peer(self, peer: NodeEntry) -> tuple[dict[bytes, StartingPolicy], list[str]]:
         """Return a peer's known policies by wallet id, and the names of its wallets whose policy is unknown."""
         digests = self._digests_of(peer)
-        texts = {policy.digest.hex(): policy for policy in self._candidates(peer)} if digests else {}
+        texts: dict[str, StartingPolicy] = {}
+        for policy in self._candidates(peer) if digests else ():
+            texts.setdefault(policy.digest.hex(), policy)
         held = [c for c in self._board.current_charters() if c.participants([peer.identity])]
         known = {c.wallet_id: texts[digests[c.name]] for c in held if digests.get(c.name) in texts}
         return known, [charter.name for charter in held if charter.wallet_id not in known]
 
     def _candidates(self, peer: NodeEntry) -> Iterator[StartingPolicy]:
+        """Yield the policies that a peer may have, the ready ones first. Different texts can have one digest."""
         ready = (Texts(text) for _, text in self._ready(peer.name))
         own = (_texts(policy, name) for policy in self._own for name in ("", peer.name))
-        for texts in {*ready, *own, *self._heard(peer.name)}:
+        for texts in dict.fromkeys((*ready, *own, *self._heard(peer.name))):
             with suppress(ValueError, ClusterError):
                 yield starting_policy(texts, self._network)
 
@@ -186,7 +195,7 @@ class PolicySource:
     def _ready(self, name: str) -> Iterator[tuple[str, str]]:
         """Yield the name and text of each ready policy that a node called `name` may have been given."""
         profiles = (*built_in_policy_texts().items(), *EARLIER_POLICIES.items())
-        rosters, rescues = (self._board.history.first, self._board.roster), {self._rescue, ""}
+        rosters, rescues = (self._board.history.first, self._board.roster), (self._rescue, "")
         for (kind, text), roster, rescue in product(profiles, rosters, rescues):
             with suppress(ValueError):  # the rescue destination may be a list's name
                 yield kind, ready_policy(text, name, roster, rescue, self._partners)
