@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable
 from difflib import get_close_matches
 
@@ -11,6 +12,9 @@ from assent.cli.command_table import COMMANDS, SYNONYMS
 from cluster.errors import UsageError
 
 __all__ = ["unknown_command", "usage_error"]
+
+_NUMBERS = {"integer": "whole number", "float": "number"}
+_NOT_A_NUMBER = re.compile(r"is not a valid (integer|float)(?: range)?\.$")
 
 
 def unknown_command(name: str) -> UsageError:
@@ -33,7 +37,8 @@ def usage_error(error: click.ClickException) -> UsageError:
         return _unknown_subcommand(error)
     if isinstance(error, click.NoSuchOption):
         return _unknown_option(error)
-    return UsageError(error.format_message())
+    message = error.format_message()
+    return UsageError(_NOT_A_NUMBER.sub(lambda m: f"is not a {_NUMBERS[m[1]]}.", message))
 
 
 def _unknown_subcommand(error: click.NoSuchCommand) -> UsageError:

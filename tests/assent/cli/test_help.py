@@ -77,6 +77,11 @@ def test_an_unknown_option_gets_a_suggestion(option, advice, capsys, last_error)
     assert capsys.readouterr().err == f"assent: no such option '{option}'; {advice}\n"
 
 
+def test_a_value_that_is_no_number_is_called_so(capsys, last_error):
+    assert (run(["wallet", "refresh", "--threshold", "x"]), last_error()) == (2, "usage")
+    assert capsys.readouterr().err.endswith("'--threshold': 'x' is not a whole number.\n")
+
+
 def test_the_help_of_pay_says_when_a_repeat_pays_again(capsys):
     assert "exits with code 11, unless it has --again or a new --key" in " ".join(
         printed(capsys, "help", "pay").split()
