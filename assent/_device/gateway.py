@@ -17,6 +17,8 @@ from cluster.gateway.push import Push
 from cluster.gateway.push_notifier import PushNotifier
 from cluster.gateway.server import Tls
 from cluster.joining.gateway_links import links_answerer
+from cluster.members.board import Board
+from cluster.members.effective import chain_of
 from cluster.process.gateway_config import TEST_NETWORKS, GatewayConfig, listening
 from cluster.process.party import Party
 from cluster.process.service_calls import call_service
@@ -71,10 +73,7 @@ def open_phones(
             parcels, phone_request = PhoneBackups(party.datadir.path), partial(call_service, party.datadir)
             push.keep_only(names)
             # A phone's parcel may be the only copy of its seed.
-            charters = party.need_board().current_charters()
-            parcels.drop_removed(
-                roster, {member.identity for charter in charters for member in charter.members}
-            )
+            parcels.drop_removed(roster, _possible_signers(party.need_board()))
             links = links_answerer(party.need_board().history, party.part.identity, names)
             phones = stack.enter_context(
                 Phones(address, party.part.identity, names, push, parcels, phone_request, relay, links)
@@ -88,3 +87,12 @@ def _contact(page: str) -> str:
     """Return the VAPID contact URL for push services: the host of the phone app."""
     host = urlsplit(page).hostname or ""
     return f"https://{host}" if page.startswith("https:") else "https://localhost"
+
+
+def _possible_signers(board: Board) -> set[bytes]:
+    """Return the nodes whose shares a wallet uses, or may go back to until its newest shares are final."""
+    signers = {member.identity for charter in board.current_charters() for member in charter.members}
+    for chain in filter(None, (chain_of(board.history, first) for first in board.charters.values())):
+        open_epochs = (epoch for epoch in chain.epochs.values() if epoch.follows(chain.final))
+        signers.update(*(epoch.target.holders for epoch in open_epochs))
+    return signers

@@ -52,7 +52,7 @@ class PhoneBackups:
         return b""
 
     def drop_removed(self, roster: Roster, needed: Container[bytes] = ()) -> None:
-        """Delete the backups of removed members, except of the `needed` ones, whose share a wallet still uses.
+        """Delete the backups of removed members, except of the `needed` ones, whose share may still be used.
 
         A successor with the same name keeps one that it stored itself, and its predecessor's is called `NAME.old`.
         """

@@ -213,7 +213,7 @@ def test_a_new_phone_spends_a_coin_from_before_the_loss(browser, host, tmp_path,
             1,
             1,
         )
-        assert list(solo.parcels) == ["phone"]
+        assert "phone" in solo.parcels
         phone.sees("It is paid")
         phone.press("Done")
         phone.press("Signed with this device")

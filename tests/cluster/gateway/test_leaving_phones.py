@@ -59,7 +59,7 @@ def test_only_a_retiring_phone_keeps_its_connection_and_subscription(tmp_path):
     assert [push().knows(world.key(seat)) for seat in ("node1", "node3")] == [True, False]
 
 
-def test_a_lost_phones_parcel_stays_until_no_wallet_has_its_share(tmp_path):
+def test_a_lost_phones_parcel_stays_until_the_shares_without_it_are_final(tmp_path):
     world, parcels = NodeWorld(OPEN), PhoneBackups(tmp_path)
     world.make_wallet()
     parcels.keep("node1", b"the only copy of its seed")
@@ -74,6 +74,11 @@ def test_a_lost_phones_parcel_stays_until_no_wallet_has_its_share(tmp_path):
     assert kept() == {"node1.old": b"the only copy of its seed"}
     parcels.keep("node1", b"new")
     assert kept() == {"node1.old": b"the only copy of its seed", "node1": b"new"}
+    world.stop("node2")
     world.admit_node("new1", OPEN)
-    world.settle(12_000)
+    [chain] = world.coordinator.board.history.shares.values()
+    assert world.key("node1") not in chain.current.target.holders and chain.current is not chain.final
+    assert kept() == {"node1.old": b"the only copy of its seed", "node1": b"new"}
+    world.restart("node2")
+    world.settle(24_000)
     assert kept() == {"node1": b"new"}
