@@ -11,7 +11,7 @@ import time
 
 from msgspec import Struct
 
-from assent._client.lanes import receiving_lane, start_lane
+from assent._client.lanes import receiving_lane, start_lane, stored_history
 from assent._client.payment_state.address_keys import index_of_key
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet, synced_wallet
@@ -122,7 +122,7 @@ def address_for_key(
     """
     _check_key_and_label(key, label)
     with wallet.ledger.locked():
-        known = _known_address(wallet, key)
+        known = _known_address(party, wallet, key)
         new = known or _hand_out_for_key(party, wallet, key, for_program=for_program)
     if label and not wallet.labels.get("addr", new.address):
         wallet.labels.put("addr", new.address, label)
@@ -147,7 +147,7 @@ def keyed_address(
         with open_wallet(progress, datadir, KnownWallet.of(entry), party) as wallet:
             if not sync:
                 wallet.trouble = "the wallet was not synced"
-            elif _known_address(wallet, key) is None and not _may_skip_sync(party, entry, wallet.book):
+            elif index_of_key(wallet.book, key) is None and not _may_skip_sync(party, entry, wallet.book):
                 wallet.sync()
             return address_for_key(party, wallet, key, label, for_program=for_program)
 
@@ -216,11 +216,11 @@ def _check_key_and_label(key: str, label: str) -> None:
         )
 
 
-def _known_address(wallet: SyncedWallet, key: str) -> NewAddress | None:
-    index = index_of_key(wallet.book, key)
-    return (
-        None if index is None else NewAddress(wallet.book.wallet.address(WalletPath(RECEIVE, index)), index)
-    )
+def _known_address(party: Party, wallet: SyncedWallet, key: str) -> NewAddress | None:
+    if (index := index_of_key(wallet.book, key)) is None:
+        return None
+    theft = _theft(party, wallets_of_client(party).of_wallet(wallet.ledger.wallet_id))
+    return NewAddress(wallet.book.wallet.address(WalletPath(RECEIVE, index)), index, theft=theft)
 
 
 def _hand_out_for_key(party: Party, wallet: SyncedWallet, key: str, *, for_program: bool) -> NewAddress:
@@ -267,7 +267,7 @@ def _hand_out(party: Party, entry: Proposed, book: WalletDb, why_unsynced: str) 
 
 
 def _theft(party: Party, entry: Proposed) -> str:
-    return "" if party.board is None else deposit_warning(party.board.history, entry.charter)
+    return "" if party.board is None else deposit_warning(stored_history(party), entry.charter)
 
 
 def _warning(book: WalletDb, why_unsynced: str) -> str:

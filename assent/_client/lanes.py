@@ -12,7 +12,14 @@ from cluster.process.party import Party
 from cluster.records.members import LaneRecord
 from cluster.wallets.lanes import Lane
 
-__all__ = ["LANE_ADVICE", "lane_for_newcomer", "receiving_lane", "start_lane", "without_lane"]
+__all__ = [
+    "LANE_ADVICE",
+    "lane_for_newcomer",
+    "receiving_lane",
+    "start_lane",
+    "stored_history",
+    "without_lane",
+]
 
 LANE_ADVICE = (
     "start the first device with `assent run`, and run `assent wallet take` here; "
@@ -25,7 +32,7 @@ def receiving_lane(party: Party, entry: Proposed) -> Lane:
 
     Keep the data directory locked until the address is recorded.
     """
-    history, me = _stored_history(party), party.part.identity
+    history, me = stored_history(party), party.part.identity
     if lane := own_lane(history, me) or entry.lane:
         return lane
     if newcomer_lane(history, me, 0) is None:
@@ -38,7 +45,7 @@ def receiving_lane(party: Party, entry: Proposed) -> Lane:
 
 def lane_for_newcomer(party: Party, entry: Proposed, newcomer: bytes) -> Lane:
     """Return a later party's indexes, above all that this client has handed out. Raise StateError if it cannot."""
-    history = _stored_history(party)
+    history = stored_history(party)
     if not is_first_client(history, party.part.identity):
         raise StateError(
             f"{party.config.name} is not the first client; {LANE_ADVICE}", code="no-address-lane"
@@ -50,7 +57,7 @@ def lane_for_newcomer(party: Party, entry: Proposed, newcomer: bytes) -> Lane:
 
 def start_lane(party: Party, entry: Proposed, start: int, at_ms: int) -> None:
     """Give a later party its indexes from `start` on, as its owner says. Do nothing if it has some."""
-    lane = None if entry.lane else newcomer_lane(_stored_history(party), party.part.identity, start)
+    lane = None if entry.lane else newcomer_lane(stored_history(party), party.part.identity, start)
     if lane is not None:
         party.append_records(
             LaneRecord(at_ms, lane.slot, lane.count, start), wallet_id=entry.charter.wallet_id
@@ -59,13 +66,13 @@ def start_lane(party: Party, entry: Proposed, start: int, at_ms: int) -> None:
 
 def without_lane(party: Party) -> list[Proposed]:
     """Return the wallets for which this party is still to be given indexes."""
-    if party.roster is None or newcomer_lane(_stored_history(party), party.part.identity, 0) is None:
+    if party.roster is None or newcomer_lane(stored_history(party), party.part.identity, 0) is None:
         return []
     return [entry for entry in wallets_of_client(party).wallets.values() if entry.lane is None]
 
 
-def _stored_history(party: Party) -> History:
-    # Another process may have stored a link, and given indexes away, since this one opened the directory.
+def stored_history(party: Party) -> History:
+    """Return the links in the records now. Another process may have stored one since `party` was opened."""
     with reading_records(party):
         return (Board.of(party.standing, party.part.identity) or party.need_board()).history
 

@@ -165,6 +165,7 @@ class AddressReply(Struct, frozen=True):
 
     address: str
     index: int
+    theft: str
 
 
 class StoredPayment(Struct, frozen=True):

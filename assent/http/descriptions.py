@@ -82,7 +82,12 @@ _VERDICT = {
 }
 
 SCHEMAS: Mapping[str, Mapping[str, str]] = {
-    "AddressReply": {"": "A receiving address.", "address": "The address.", "index": "Its derivation index."},
+    "AddressReply": {
+        "": "A receiving address.",
+        "address": "The address.",
+        "index": "Its derivation index.",
+        "theft": "Empty, unless a stolen node has a share of this wallet. Then give the address to nobody.",
+    },
     "AddressRequest": {
         "": "A request for a receiving address.",
         "key": "Your own name for the address, such as an order number: printable characters.",

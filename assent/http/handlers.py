@@ -153,7 +153,7 @@ class Handlers:
         new, is_new = await self._writes.run(
             call.wallet, call.token, lambda wallet: address_for_key(_party(wallet), wallet, key, label)
         )
-        return Reply(bodies.AddressReply(new.address, new.index), 201 if is_new else 200)
+        return Reply(bodies.AddressReply(new.address, new.index, new.theft), 201 if is_new else 200)
 
     async def create_payment(self, call: Call[bodies.PaymentRequest]) -> Reply:
         """Queue a payment, or return the one that has its key."""
@@ -291,6 +291,8 @@ class Handlers:
         if was_connected and wallet.source is None:
             wallet.sync()  # a backend closes a connection that has been idle
         wallet.online()
+        with wallet.ledger.locked():
+            _party(wallet).load_roster()  # a client may have been added since the wallet was opened
         if _party(wallet).need_roster().has_had_several_clients:
             look_at_other_clients(self._session(wallet), wallet)
         return wallet

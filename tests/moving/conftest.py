@@ -12,13 +12,13 @@ from worlds.moving import MovingWorld
 @pytest.fixture
 def started(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
-) -> Callable[[str], MovingWorld]:
+) -> Callable[..., MovingWorld]:
     """Return a function that starts a ready set-up, without a wallet."""
-    return lambda set_up: MovingWorld(set_up, tmp_path, monkeypatch, capsys)
+    return lambda set_up, **how: MovingWorld(set_up, tmp_path, monkeypatch, capsys, **how)
 
 
 @pytest.fixture
-def solo(started: Callable[[str], MovingWorld]) -> MovingWorld:
+def solo(started: Callable[..., MovingWorld]) -> MovingWorld:
     """A solo set-up with its wallet, whose owner approves every payment on home and the spare."""
     world = started("solo")
     world.create()

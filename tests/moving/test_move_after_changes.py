@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+from contextlib import contextmanager
+
 import pytest
 from worlds.btcd import MINER
+from worlds.http_api import ApiClient, new_token
+from worlds.members import DAY_MS
 from worlds.moving import MovingWorld
 
+from assent._client.service_config import HttpConfig
 from assent._device.airgap.answering import _finish_pairing
+from assent.http.server import serving_http
 from cluster.members.nodes import Exit
+from cluster.process.party import unseal_seed
 
 MOVE = ("wallet", "move", "--fee", "2sat/vB")
 BTC = 100_000_000
@@ -50,12 +57,47 @@ def test_no_device_invites_a_deposit_to_a_wallet_with_a_stolen_share(solo, way):
     assert solo(*MOVE)["done"]
     assert solo("receive", "--wallet", "savings")["synced"]
     assert ("do not pay into wallet savings" in solo.said) is (way is Exit.STOLEN)
+    for is_new in (True, False):
+        assert solo("receive", "--wallet", "savings", "--key", "order-1")["is_new"] is is_new
+        assert ("do not pay into wallet savings" in solo.said) is (way is Exit.STOLEN)
     events, node = [], solo.node("new")
     shown = _finish_pairing(
         solo.datadir, [solo.wallets["savings"]], node.members.board.history, events.append
     )
     assert bool(shown) is (way is Exit.LOST)
     assert ["do not pay" in event.describe() for event in events] == [way is Exit.STOLEN]
+
+
+@contextmanager
+def api_of(world: MovingWorld):
+    keys = unseal_seed(world.datadir, b"correct horse").keys("regtest")
+    token = new_token(world.datadir, keys)
+    with serving_http(lambda _: None, world.datadir, keys, HttpConfig(port=0)) as port:
+        yield ApiClient(port, token, "savings")
+
+
+def test_a_running_http_api_warns_of_a_theft_for_new_and_known_keys(solo):
+    solo.earn(BTC // 2)
+    with api_of(solo) as api:
+        assert api.post("addresses", {"key": "before"})["theft"] == ""
+        replace_phone(solo)
+        solo(*MOVE)
+        for key in ("before", "after"):
+            assert "do not pay into wallet savings" in api.post("addresses", {"key": key})["theft"]
+
+
+def test_a_running_http_api_looks_at_the_payments_of_a_later_client(started, monkeypatch):
+    solo, looks = started("solo", offline=("spare",)), []
+    solo.create()
+    monkeypatch.setattr("assent.http.handlers.look_at_other_clients", lambda *what: looks.append(what))
+    solo.earn(BTC // 2)
+    order = {"outputs": [{"address": MINER, "sats": 50_000}], "fee_rate": 2}
+    with api_of(solo) as api:
+        assert (api.post("previews", order).status, len(looks)) == (200, 0)
+        solo.vote(solo.propose_members("home", solo.edits(solo.newcomer("desk", "client"))), "phone")
+        solo.wait(15 * DAY_MS)
+        solo("status")  # any connection brings the link
+        assert (api.post("previews", order).status, len(looks)) == (200, 1)
 
 
 def test_the_request_to_move_the_coins_ends_with_the_move(solo):

@@ -45,7 +45,12 @@ class MovingWorld(StartedWorld, NodeWorld):
     """
 
     def __init__(
-        self, set_up: str, root: Path, patch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+        self,
+        set_up: str,
+        root: Path,
+        patch: pytest.MonkeyPatch,
+        capsys: pytest.CaptureFixture[str],
+        **how: Any,
     ) -> None:
         patch.chdir(root)
         (root / "pass").write_text("correct horse\n")
@@ -71,7 +76,7 @@ class MovingWorld(StartedWorld, NodeWorld):
         self.datadir, self._capsys = DataDir(root / "client", "regtest"), capsys
         self.agreeing, self.approving, self.is_mining = set(NODES[set_up]), set[str](), True
         self.bitcoin, self.said, self._answered = PaperNode(1), "", set()
-        super().__init__(set_up)
+        super().__init__(set_up, **how)
         self.stop("client")
         with opened(self.datadir, "client") as party:
             party.append_records(RosterRecord(self.now.wall_ms, encode(self.roster)))
