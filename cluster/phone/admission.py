@@ -191,4 +191,5 @@ async def check_admitted(world: PhoneHost, journal: Journal, where: str) -> Fact
         **change_shown(pending.plan, waiting.me),
         "words": list(pending.fingerprint()),
         "trouble": trouble,
+        "is_proposed": pending.proposal is not None,
     }

@@ -134,6 +134,8 @@ class BrowserPhone:
             "look": lambda: phone.look(arguments["link"]),
             "acknowledge": lambda: phone.acknowledge(arguments["typed"]),
             "create": lambda: phone.create(proof, passkey, arguments["name"], arguments["role"]),
+            "words": lambda: phone.words(proof),
+            "give-up": lambda: phone.give_up(proof),
             "kept": lambda: phone.kept(arguments["link"]),
             "recover": lambda: phone.recover(
                 arguments["link"], arguments["file"], arguments["words"], passkey, proof

@@ -28,7 +28,7 @@ from cluster.phone.host import PhoneHost, called
 from cluster.phone.node import PhoneNode
 from cluster.phone.person import PhonePerson
 
-__all__ = ["ask_about_members", "fetch_links", "follow", "gateway_coordinator", "suspended_by"]
+__all__ = ["ask_about_members", "fetch_links", "follow", "gateway_coordinator", "still_held", "suspended_by"]
 
 _APPROVER_VERBS = by_verb(ListMembers, AnswerMembers, ExportMembers, ImportMembers)
 
@@ -59,7 +59,18 @@ async def ask_about_members(
     if verb != "members":
         return reply
     has_forgotten = isinstance(running, PhoneNode) and running.node.dealing.book.has_forgotten
-    return {**reply, "cut_off": not running.running.coordinator, "needs_new_words": has_forgotten}
+    return {
+        **reply,
+        "cut_off": not running.running.coordinator,
+        "needs_new_words": has_forgotten,
+        "still_holds": still_held(running.board),
+    }
+
+
+def still_held(board: Board) -> list[str]:
+    """Return the wallets that use this phone's share although it has been removed."""
+    charters = board.current_charters() if board.me in board.history.removed else []
+    return sorted(charter.name for charter in charters if charter.participant(board.me) is not None)
 
 
 def suspended_by(change: Change, board: Board) -> list[str]:

@@ -33,12 +33,22 @@ from cluster.joining.summary import built_in_policies, custom_policies, policy_w
 from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.sealed import NONCE_BYTES
 from cluster.messages.codec import decode, encode
+from cluster.phone.device import ADMISSION
 from cluster.phone.host import Journal, PhoneHost
 from cluster.records.journal import RosterRecord, note
 from cluster.records.log import NO_WALLET, Record
 from cluster.settings.files import profile_of_text, profile_of_texts
 
-__all__ = ["JOINING", "PhonePairing", "acknowledge", "ask_table", "mainnet_warning", "present", "progress_of"]
+__all__ = [
+    "JOINING",
+    "PhonePairing",
+    "acknowledge",
+    "ask_table",
+    "is_key_unused",
+    "mainnet_warning",
+    "present",
+    "progress_of",
+]
 
 JOINING = "joining"
 """The storage key of the pairing progress."""
@@ -65,6 +75,12 @@ def progress_of(journal: Journal) -> Progress:
         "this phone's pairing progress is damaged or from another version; update the app",
         code="unreadable-storage",
     )
+
+
+def is_key_unused(journal: Journal) -> bool:
+    """Return True if the owner has agreed to no pairing or admission, so that nothing depends on this phone's key."""
+    has_roster = any(record.kind == "roster" for record in journal.records)
+    return not has_roster and not journal.things.get(ADMISSION) and progress_of(journal).agreed is None
 
 
 def mainnet_warning(journal: Journal, network: str) -> dict[str, object]:

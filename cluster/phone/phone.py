@@ -34,6 +34,7 @@ from cluster.phone.pairing import (
     PhonePairing,
     acknowledge,
     ask_table,
+    is_key_unused,
     mainnet_warning,
     present,
     progress_of,
@@ -92,6 +93,7 @@ class Phone:
             "passkey": device.passkey,
             "door": device.door,
             "admission": bool(self.journal.things.get(ADMISSION)),
+            "unused": not is_done and is_key_unused(self.journal),
             "trips": [
                 name.removeprefix(ROUND_TRIP)
                 for name, value in self.journal.things.items()
@@ -126,9 +128,19 @@ class Phone:
         seed = Seed(self._world.random(32))
         device = DeviceRecord(DEVICE_VERSION, role, name, sealed(seed, secret, self._world), passkey)  # type: ignore[arg-type]  # checked above
         await self.journal.commit(things={**keep_device(device), **new_anchor()})
-        words = seed.words()
-        seed.wipe()
-        return {"words": list(words)}
+        return _words_of(seed)
+
+    async def words(self, secret: bytes) -> Facts:
+        """Return the seed phrase again, for an owner who was interrupted. Raise StateError once the key is in use."""
+        if not is_key_unused(self.journal):
+            raise StateError("this phone's key is in use, so its seed phrase is not shown", code="key-exists")
+        return _words_of(self._unsealed(secret))
+
+    async def give_up(self, secret: bytes) -> Facts:
+        """Stop waiting for the change of members that would add this phone."""
+        self._unsealed(secret).wipe()
+        await self.journal.commit(things={ADMISSION: b""})
+        return {}
 
     async def kept(self, link: str) -> Facts:
         """Fetch a lost phone's encrypted backup with a recovery `link`, and return that phone's name and passkey id."""
@@ -143,7 +155,7 @@ class Phone:
         node treats its spending budgets as used up. Never use the lost phone again: only one device may use a
         share.
         """
-        if device_of(self.journal) is not None:
+        if not is_key_unused(self.journal):
             raise StateError(
                 "this phone already has a key; restore the lost phone in another browser", code="key-exists"
             )
@@ -162,7 +174,8 @@ class Phone:
         # The gateway that had the backup is that of a coordinator of its epoch; `move` corrects a wrong choice.
         board = Board.of(records, b"")
         coordinator = b"" if board is None else board.roster.coordinators[0].identity
-        await self.journal.commit(records, {**keep_device(device), **new_anchor(), COORDINATOR: coordinator})
+        things = {**keep_device(device), **new_anchor(), COORDINATOR: coordinator, JOINING: b""}
+        await self.journal.commit(records, things)
         return {"name": device.name}
 
     async def _parcel(self, link: GatewayLink) -> PhoneBackup:
@@ -171,6 +184,8 @@ class Phone:
     async def sit(self, link: str, secret: bytes, name: str = "") -> Facts:
         """Join the pairing that `link` invites to. Return the proposed wallet and the confirmation codes to compare."""
         device, progress = self._device(), progress_of(self.journal)
+        if self.journal.things.get(ADMISSION):  # the name, network and gateway below would replace its own
+            raise StateError("this phone still waits to join another wallet", code="key-exists")
         invitation = _invitation_in(link) if link.strip("#") else Invitation.read(progress.invitation)
         seed = unsealed(device, secret)
         try:
@@ -469,6 +484,12 @@ class Phone:
             )
             self._world.connect(self._device().door)
         return self._running
+
+
+def _words_of(seed: Seed) -> Facts:
+    words = seed.words()
+    seed.wipe()
+    return {"words": list(words)}
 
 
 def _invitation_in(link: str) -> Invitation:

@@ -23,7 +23,7 @@ from cluster.admin.member_reviews import own_policies, review_of
 from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.errors import ClusterError
 from cluster.messages.codec import encode
-from cluster.phone.members import suspended_by
+from cluster.phone.members import still_held, suspended_by
 
 HERE = Path(__file__).parent
 PAGE = HERE.parents[1] / "phone" / "page"
@@ -117,7 +117,8 @@ class Worker:
                 world.perform("phone", step)
                 world.run(ms=500)
                 self.events.put({"event": "step"})
-        return named(json.loads(reply))
+        added = {"still_holds": still_held(world.board("phone"))} if request["do"] == "members" else {}
+        return named({**json.loads(reply), **added})
 
     def goes_on(self, what: Callable[[], object]) -> None:
         """Change the world and notify the page."""

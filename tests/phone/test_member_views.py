@@ -14,8 +14,11 @@ from handset.viewer import SOLO
 from worlds.members import DAY_MS
 
 from assent.demo.local_cluster import COORDINATOR
+from cluster.members.node_edits import node_edits
 from cluster.members.nodes import Exit
+from cluster.members.statements import NO_EDITS
 from cluster.storage.datadir import DataDir
+from cluster.wallets.origin import origin_of
 
 pytestmark = pytest.mark.slow
 
@@ -92,6 +95,26 @@ def test_a_change_of_nodes_shows_the_holders_and_is_done_only_when_final(handler
     phone.sees("The change is done")
     phone.reads("Old shares keep their worth")
     looked(phone, "nodes-done")
+
+
+def test_a_removed_phone_names_the_wallet_that_still_uses_its_share(handler, looked):
+    at = handler()
+    world, phone = at.world, at.phone
+
+    def retire():
+        world.make_wallet(1, "other")
+        world.settle()
+        joining, leaving = (world.new_node("new", replaces="phone"),), {world.key("phone"): Exit.RETIRED}
+        board, origins = world.board("home"), [origin_of(at.wallet)]
+        edits = node_edits(
+            board, world.now.wall_ms, origins, joining=joining, leaving=leaving, t=0, others=NO_EDITS
+        )
+        world.change_nodes(edits, SOLO, "home", "phone")
+
+    at.worker.goes_on(retire)
+    phone.reads("its share of “other” is still in use")
+    assert "no say" not in phone.text
+    looked(phone, "nodes-removed")
 
 
 @pytest.mark.patient

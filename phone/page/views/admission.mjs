@@ -2,7 +2,7 @@
 import { address, button, card, el, facts, field, notice, show } from "../dom.mjs";
 import { make, unlock } from "../passkey.mjs";
 import { MONEY, names, plain, sentence, short } from "../words.mjs";
-import { paper } from "./paper.mjs";
+import { missedPaper, paper } from "./paper.mjs";
 import { accepted, edits, terms, unreviewed } from "./shares.mjs";
 
 const busy = (title, lead) => show({ name: "admitting", title, lead, body: [el("progress", { "aria-label": title })] });
@@ -14,13 +14,41 @@ const ended = (text) => show({
   acts: [button("Continue", () => location.replace(location.pathname))],
 });
 
+const waitsAlready = (app) =>
+  notice("bad", `This phone already waits to join as “${app.state.name}”. Go on only if that change was withdrawn: if it is approved later, this phone cannot take that place.`);
+
+export function toWaiting(app, args = {}) {
+  history.replaceState(history.state, "", location.pathname);
+  return app.go("admission", args, { replace: true });
+}
+
+const keepWaiting = (app) => button("Keep waiting", () => toWaiting(app), "quiet");
+
+// A waiting phone has opened the invitation to a new wallet.
+export function otherWallet(app) {
+  const giveUp = async () => {
+    await app.phone.act("give-up", { secret: await unlock(app.state.passkey) });
+    await app.known();
+    await app.go("join", {}, { replace: true });
+  };
+  return {
+    title: "This invitation is for a new wallet",
+    body: [waitsAlready(app)],
+    acts: [keepWaiting(app), button("Stop waiting, with face or finger", giveUp, "no")],
+  };
+}
+
 export function offered(app, link, { network, host, offer }) {
   const key = async () => {
-    if (app.state.stage !== "new") return unlock(app.state.passkey);
+    if (app.state.stage !== "new") {
+      const secret = await unlock(app.state.passkey);
+      await missedPaper(app, secret);
+      return secret;
+    }
     const { passkey, secret } = await make(offer.name);
     const { words } = await app.phone.act("create", { secret: secret.slice(), passkey, name: offer.name, role: offer.kind });
     await app.known();
-    await paper(words);
+    await paper(app, words);
     return secret;
   };
   const begin = async () => {
@@ -33,8 +61,8 @@ export function offered(app, link, { network, host, offer }) {
     lead: offer.kind === "node"
       ? `To hold a share of a key on ${network}, which is ${MONEY[network]}. It gets a new seed phrase, and the wallet keeps its addresses.`
       : `To approve payments on ${network}, which is ${MONEY[network]}. This phone will hold no share.`,
-    body: [card(facts([["Name", offer.name], ["Roles", names(offer.roles)]]))],
-    acts: [button("Begin with face or finger", begin)],
+    body: [app.state.admission && waitsAlready(app), card(facts([["Name", offer.name], ["Roles", names(offer.roles)]]))],
+    acts: [button("Begin with face or finger", begin), app.state.admission && keepWaiting(app)],
   };
 }
 
@@ -45,9 +73,8 @@ async function agree(app, found, act, answer) {
   if (reply.error) return ended(reply.error.message);
   if (reply.wrong) return compare(app, found, true);
   if (reply.terms) return review(app, found, reply.terms);
-  history.replaceState(history.state, "", location.pathname);
   await app.known();
-  return app.go("admission", {}, { replace: true });
+  return toWaiting(app);
 }
 
 const prose = (lines, kind = "") => el("ul", { class: `prose ${kind}` }, lines.map((line) => el("li", {}, line)));
@@ -97,7 +124,7 @@ function compare(app, found, isWrong = false) {
   });
 }
 
-export async function admission(app, _, isOld) {
+export async function admission(app, { badLink }, isOld) {
   const found = await app.phone.act("admitted");
   if (found.admitted) {
     await app.known();
@@ -108,13 +135,18 @@ export async function admission(app, _, isOld) {
     title: "Waiting for the others' approval",
     lead: `This can take days. You may close this page, and open it again later.${found.nodes ? " It is not notified, and gets its share only once you open it." : ""}`,
     body: [
+      badLink && notice("wait", `The link that you opened was not used: ${plain(badLink)}`),
+      !found.is_proposed && notice("bad", "Joining was interrupted, so this change may never have been proposed. If the device that invited this phone does not list the id below, use a new invitation."),
       card(edits(found.lines, found.nodes).map((line) => el("p", {}, sentence(line))), facts([["Id", el("code", {}, short(found.id))]])),
       card(el("h2", {}, "The fingerprint"), el("p", { class: "words" }, found.words.map((word, at) => `${at + 1}.\u00a0${word}`).join(" ")),
         el("p", { class: "soft" }, "Show or read these words to everybody who approves the change.")),
       found.nodes && terms(found.nodes),
       found.trouble && notice("wait", plain(found.trouble)),
     ],
-    acts: [button("Use a new invitation", () => app.go("join", { anew: true }), "quiet")],
+    acts: [
+      button("The first device has moved", () => app.go("moved"), "quiet"),
+      button("Use a new invitation", () => app.go("join", { anew: true }), "quiet"),
+    ],
   };
 }
 admission.live = true;

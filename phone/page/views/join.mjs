@@ -3,9 +3,9 @@ import { button, card, el, field } from "../dom.mjs";
 import { make, unlock } from "../passkey.mjs";
 import { scan } from "../scan.mjs";
 import { MONEY } from "../words.mjs";
-import { offered } from "./admission.mjs";
+import { offered, otherWallet, toWaiting } from "./admission.mjs";
 import { mainnet } from "./mainnet.mjs";
-import { paper } from "./paper.mjs";
+import { missedPaper, paper } from "./paper.mjs";
 import { sit } from "./table.mjs";
 
 const NAMES = ["phone", "offline", "laptop", "office", "spare"];
@@ -18,18 +18,31 @@ function linkOf(text) {
   return `#${found[1]}`;
 }
 
+// A phone that waits for a change of members.
+async function waiting(app, link, anew) {
+  if (location.hash.startsWith("#d=")) return app.go("moved", {}, { replace: true });
+  if (location.hash.startsWith("#r=")) return toWaiting(app, { badLink: "it restores a lost phone, which needs another browser." });
+  if (!link) return anew ? uninvited(app) : toWaiting(app);
+  const found = await app.phone.act("look", { link }).catch((error) => ({ error }));
+  if (found.error) return toWaiting(app, { badLink: found.error.message });
+  return found.offer ? invitation(app, link, found) : otherWallet(app);
+}
+
 export async function join(app, { anew }) {
   const link = wanted();
-  if (app.state.admission && !link) return anew ? uninvited(app) : app.go("admission", {}, { replace: true });
+  if (app.state.admission) return waiting(app, link, anew);
+  const mayRecover = app.state.stage === "new" || app.state.unused;
+  if (mayRecover && /^#[rd]=/.test(location.hash)) return app.go("recover", {}, { replace: true });
   if (app.state.stage === "joining") {
     // A pairing can be resumed even if its server no longer answers.
-    const found = link && (await app.phone.act("look", { link }).catch((error) => ({ error })));
-    if (found.error && app.state.admission) return app.go("admission", {}, { replace: true });
+    const found = link && (await app.phone.act("look", { link }).catch(() => ({})));
     if (!found.offer) return goOn(app, link);
   }
-  if (/^#[rd]=/.test(location.hash)) return app.go("recover", {}, { replace: true });
   if (!link) return uninvited(app);
-  const found = await app.phone.act("look", { link });
+  return invitation(app, link, await app.phone.act("look", { link }));
+}
+
+function invitation(app, link, found) {
   if (found.mainnet) return mainnet(app, found.mainnet, () => app.go("join", {}, { replace: true }));
   return (found.offer ? offered : invited)(app, link, found);
 }
@@ -62,7 +75,7 @@ function invited(app, link, { network, names: there, wanted: count, host }) {
     const { passkey, secret } = await make(called);
     const { words } = await app.phone.act("create", { secret: secret.slice(), passkey, name: called, role: treasurer.checked ? "person" : "node" });
     await app.known();
-    await paper(words);
+    await paper(app, words);
     await sit(app, link, secret);
   };
   return {
@@ -87,12 +100,14 @@ function goOn(app, link) {
       await app.go("join", {}, { replace: true });
       return;
     }
-    await sit(app, link || (typed ? linkOf(typed) : ""), await unlock(app.state.passkey), name.querySelector("input").value);
+    const chosen = link || (typed ? linkOf(typed) : ""), secret = await unlock(app.state.passkey);
+    await missedPaper(app, secret);
+    await sit(app, chosen, secret, name.querySelector("input").value);
   };
   return {
     title: "Continue pairing",
     lead: "This phone has its key already, and rejoins the pairing.",
     body: [card(name, form)],
-    acts: [button("Continue with face or finger", again)],
+    acts: [button("Continue with face or finger", again), app.state.unused && button("Bring a lost phone back", () => app.go("recover"), "quiet")],
   };
 }

@@ -2,7 +2,7 @@
 import { button, card, el, facts, icon, notice } from "../dom.mjs";
 import { length, names, plain, sentence, short } from "../words.mjs";
 import { save } from "./backup.mjs";
-import { accepted, edits, newWords, shareNews, shares, terms, unfinished, unreviewed } from "./shares.mjs";
+import { accepted, edits, newWords, shareNews, shares, stillHolds, terms, unfinished, unreviewed } from "./shares.mjs";
 
 const KINDS = { node: "holds a share", person: "approves", client: "asks to pay", viewer: "only looks", coordinator: "passes messages on" };
 
@@ -17,10 +17,10 @@ const banner = (app, one) =>
 export function memberNews(app, shown) {
   const coordinators = shown.members.filter((one) => one.kind === "coordinator").map((one) => one.name);
   const dealing = unfinished(shown).flatMap((one) => one.changes);
-  if (shown.removed && !dealing.length) return notice("bad", "This phone has been removed from the members, and has no say any more.");
+  if (shown.removed && !dealing.length && !stillHolds(shown)) return notice("bad", "This phone has been removed from the members, and has no say any more.");
   const asks = [shareNews(app, shown), ...shown.changes.filter((one) => one.needs_answer || !dealing.includes(one.id)).map((one) => banner(app, one))];
   return [
-    shown.removed && notice("wait", "This phone has been removed, but the change may still need it. Keep it until “assent member list” on another device says that the change is done."),
+    stillHolds(shown) || (shown.removed && notice("wait", "This phone has been removed, but the change may still need it. Keep it until “assent member list” on another device says that the change is done.")),
     shown.cut_off && notice("bad",
       el("p", {}, `The first device was replaced, so this phone hears nothing. Run “assent phone link” on ${coordinators.join(" or ")}, and use its link here.`),
       button("Enter the link", () => app.go("moved"), "no")),

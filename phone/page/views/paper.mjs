@@ -3,14 +3,23 @@ import { button, card, el, notice, show } from "../dom.mjs";
 
 const ASKED = [6, 18];
 
-// Resolves once the seed phrase is written down or skipped.
-export const paper = (words) => new Promise((done) => words?.length ? written(words, done) : done());
+// Resolves once the seed phrase is written down or skipped. The browser remembers that for this passkey.
+export async function paper(app, words) {
+  await new Promise((done) => written(words, done));
+  localStorage.paper = app.state.passkey.join();
+}
+
+// Show the seed phrase again if the page was closed while the owner copied it.
+export async function missedPaper(app, secret) {
+  if (!app.state.unused || localStorage.paper === app.state.passkey.join()) return;
+  await paper(app, (await app.phone.act("words", { secret: secret.slice() })).words);
+}
 
 function written(words, done) {
   show({
     name: "paper",
     title: "Your seed phrase",
-    lead: "These words restore this phone's share even if its passkey is lost. They are shown only once.",
+    lead: "These words restore this phone's share even if its passkey is lost. They are not shown again once you go on.",
     body: [
       card(el("ol", { class: "words seed" }, words.map((word) => el("li", {}, word)))),
       notice("bad", "Write them by hand. A photo of them can be stolen, and anyone who has them has this share."),

@@ -42,7 +42,10 @@ export function accepted() {
 }
 
 export const newWords = (name) =>
-  `A recovered phone signs with its share, but needs a new seed phrase to receive another. Before the next change of nodes, replace it like a lost phone: run “assent member replace ${name} --lost --phone”, and open that link in another browser.`;
+  `A recovered phone signs with its share, but needs a new seed phrase to receive another. Before the next change of nodes, replace it like a lost phone: run “assent member replace ${name} --lost --phone”, and open that link in another browser. If too few other devices are left for that, move the coins with “assent wallet move”.`;
+
+export const stillHolds = ({ still_holds: wallets }) => wallets.length > 0 &&
+  notice("bad", `This phone has been removed, but its share of ${names(wallets.map((name) => `“${name}”`))} is still in use. Keep the phone and its seed phrase until new shares are final, or those coins have moved.`);
 
 const isLocked = (one) => one.hold === "locked";
 
@@ -100,7 +103,7 @@ export async function shares(app) {
     title: needsUnlock(shown) ? "The new shares wait for this phone" : open.length ? "New shares are not final yet" : "The change is done",
     lead: needsUnlock(shown) ? "Unlock it, and keep the app open for a minute. It deals only for a change that you have approved." : "The wallet's addresses stay the same.",
     back: app.home,
-    body: [listed.map((one) => progress(shown, one)), limit(shown.limit)],
+    body: [stillHolds(shown), listed.map((one) => progress(shown, one)), limit(shown.limit)],
     acts: [needsUnlock(shown) ? button("Unlock with face or finger", unlock, "yes") : !open.length && button("Done", app.home)],
   };
 }

@@ -14,18 +14,20 @@ from worlds.world import Seat as WorldSeat
 
 from assent.cli.commands import run
 from cluster.admin.node_facts import backup_file_of
-from cluster.errors import Refused, StateError
+from cluster.errors import Refused, StateError, WrongPassphrase
 from cluster.joining.admission.inviter import Inviter
 from cluster.joining.admission.messages import Seat
 from cluster.joining.admission.vacancies import NodeVacancy, Place, Vacancy
 from cluster.joining.gateway import GatewayLink
 from cluster.joining.mainnet import ACKNOWLEDGEMENT
+from cluster.joining.progress import PROGRESS_VERSION, Progress
 from cluster.judge.first_policies import starting_policy
 from cluster.judge.profiles import Texts
 from cluster.keys.seed import Seed
 from cluster.members.nodes import Exit
 from cluster.messages.codec import encode
 from cluster.node.vault import Vault
+from cluster.phone.pairing import JOINING
 from cluster.phone.phone import Phone
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
@@ -67,6 +69,9 @@ class Newcomer:
         self.phone = Phone(self.host, self.host.records, self.host.things, READY)
         waiting = asyncio.run(self.phone.admitted())
         assert not waiting["admitted"] and waiting["nodes"]["limit"]
+        self.gets_admitted()
+
+    def gets_admitted(self):
         self.world.vote(self.host.change, "node2")
         self.world.wait(3 * DAY_MS)
         assert asyncio.run(self.phone.admitted())["admitted"]
@@ -77,7 +82,7 @@ class Newcomer:
         self.world.settle(12_000)
         return closing(phone)
 
-    def recovered(self):
+    def recovered(self, *, over_a_key=False):
         """Return the storage of another phone, after a recovery from the words and the parcel."""
         self.world.stop("new1")
         host = MemoryHost(self.world)
@@ -85,7 +90,11 @@ class Newcomer:
             self.host.parcel,
             str(GatewayLink("http://localhost/", "coord:1", None, bytes(16))),
         )
-        asyncio.run(Phone(host, [], {}, READY).recover(link, "", self.words, b"other", SECRET))
+        phone = Phone(host, [], {}, READY)
+        if over_a_key:
+            asyncio.run(phone.create(SECRET, b"unused", "other", "node"))
+            asyncio.run(phone.journal.commit(things={JOINING: encode(Progress(PROGRESS_VERSION))}))
+        asyncio.run(phone.recover(link, "", self.words, b"other", SECRET))
         return host
 
 
@@ -202,3 +211,53 @@ def test_an_abandoned_second_invitation_leaves_a_waiting_phone_as_it_was(new):
     assert new.host.inviter.enter_code(" ".join(own))
     asyncio.run(new.phone.admit_code(code, SECRET))
     assert (new.phone.state()["role"], new.phone.state()["name"]) == ("person", "cara")
+
+
+def test_the_seed_phrase_is_shown_again_only_with_the_passkey_and_before_the_key_is_in_use(new):
+    assert new.phone.state()["unused"]
+    assert " ".join(asyncio.run(new.phone.words(SECRET))["words"]) == new.words
+    with pytest.raises(WrongPassphrase):
+        asyncio.run(new.phone.words(bytes([1]) * 32))
+    new.compares()
+    for go_on in (lambda: asyncio.run(new.phone.admit_terms(accept_unreviewed=False)), new.gets_admitted):
+        go_on()
+        assert not new.phone.state()["unused"]
+        with raises_code(StateError, "key-exists"):
+            asyncio.run(new.phone.words(SECRET))
+        with raises_code(StateError, "key-exists"):
+            asyncio.run(new.phone.recover("", "{}", new.words, b"other", SECRET))
+
+
+def test_a_waiting_phone_joins_no_new_wallet_until_its_owner_gives_up(new):
+    new.compares()
+    asyncio.run(new.phone.admit_terms(accept_unreviewed=False))
+    before = new.phone.state()
+    assert asyncio.run(new.phone.admitted())["is_proposed"]
+    with raises_code(StateError, "key-exists"):
+        asyncio.run(new.phone.sit(LINK, SECRET, "other"))
+    with pytest.raises(WrongPassphrase):
+        asyncio.run(new.phone.give_up(bytes([1]) * 32))
+    assert new.phone.state() == before
+    asyncio.run(new.phone.give_up(SECRET))
+    assert not new.phone.state()["admission"]
+
+
+def test_a_phone_says_that_an_interrupted_admission_may_not_be_proposed(new):
+    async def closed(*_):
+        raise asyncio.CancelledError
+
+    new.compares()
+    new.host.ask_table = closed
+    with pytest.raises(asyncio.CancelledError):
+        asyncio.run(new.phone.admit_terms(accept_unreviewed=False))
+    assert not asyncio.run(new.phone.admitted())["is_proposed"]
+
+
+def test_a_lost_phone_is_restored_in_place_of_an_unused_key(new):
+    new.compares()
+    new.waits()
+    with new.opens() as phone:
+        phone.does(phone.phone.keep())
+    with new.opens(new.recovered(over_a_key=True)) as phone:
+        assert (phone.phone.state()["stage"], phone.phone.state()["name"]) == ("member", "node1")
+        assert [wallet["stage"] for wallet in phone.asks("status")["wallets"]] == ["complete"]
