@@ -14,6 +14,7 @@ from cluster.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode, encode
 from cluster.phone.host import Journal, PhoneHost
+from cluster.records.journal import RosterRecord, read
 from cluster.roster.public_part import write_public_part
 from cluster.roster.roster import Name, NameOrNone, Roster
 from curve import tagged_hash
@@ -28,7 +29,9 @@ __all__ = [
     "device_of",
     "keep_device",
     "me_of",
+    "need_device",
     "sealed",
+    "stored_roster",
     "unsealed",
 ]
 
@@ -73,6 +76,24 @@ def device_of(journal: Journal) -> DeviceRecord | None:
             code="unreadable-storage",
         )
     return device
+
+
+def need_device(journal: Journal) -> DeviceRecord:
+    """Return the stored identity. Raise StateError on a new phone."""
+    device = device_of(journal)
+    if device is None:
+        raise StateError("this phone has no key yet", code="no-key")
+    return device
+
+
+def stored_roster(journal: Journal) -> bytes:
+    """Return the exact bytes of the first roster, or b"" if this phone is not a member yet."""
+    record = next((record for record in journal.records if record.kind == "roster"), None)
+    if record is None:
+        return b""
+    entry = read(record)
+    assert isinstance(entry, RosterRecord)
+    return entry.roster
 
 
 def coordinator_of(journal: Journal, roster: Roster) -> bytes:

@@ -33,7 +33,7 @@ from cluster.joining.summary import built_in_policies, custom_policies, policy_w
 from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.sealed import NONCE_BYTES
 from cluster.messages.codec import decode, encode
-from cluster.phone.device import ADMISSION
+from cluster.phone.device import ADMISSION, stored_roster
 from cluster.phone.host import Journal, PhoneHost
 from cluster.records.journal import RosterRecord, note
 from cluster.records.log import NO_WALLET, Record
@@ -79,8 +79,9 @@ def progress_of(journal: Journal) -> Progress:
 
 def is_key_unused(journal: Journal) -> bool:
     """Return True if the owner has agreed to no pairing or admission, so that nothing depends on this phone's key."""
-    has_roster = any(record.kind == "roster" for record in journal.records)
-    return not has_roster and not journal.things.get(ADMISSION) and progress_of(journal).agreed is None
+    return (
+        not (stored_roster(journal) or journal.things.get(ADMISSION)) and progress_of(journal).agreed is None
+    )
 
 
 def mainnet_warning(journal: Journal, network: str) -> dict[str, object]:

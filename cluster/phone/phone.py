@@ -1,4 +1,4 @@
-"""The actions that the page can call, one method each. `phone/page/ACTS.md` lists them."""
+"""Unlock, run and lock a phone. `phone/page/ACTS.md` lists the actions that the page can call."""
 
 from __future__ import annotations
 
@@ -8,45 +8,29 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from cluster.errors import AuthenticationError, PeerError, StateError, UsageError
-from cluster.joining.admission.messages import is_admission
 from cluster.joining.gateway import GatewayLink, answer_to
-from cluster.joining.invitation import Invitation
-from cluster.joining.pairing import check_name
 from cluster.keys.seed import Seed
 from cluster.members.board import Board
-from cluster.phone.backup import PhoneBackup, packed, read_parcel, unpacked
+from cluster.phone.backup import packed
 from cluster.phone.device import (
     ADMISSION,
     COORDINATOR,
-    DEVICE_VERSION,
-    DeviceRecord,
     device_of,
     keep_device,
-    me_of,
-    sealed,
+    need_device,
+    stored_roster,
     unsealed,
 )
 from cluster.phone.host import ROUND_TRIP, Journal, PhoneHost, called
 from cluster.phone.keygen import generate_key
-from cluster.phone.node import PhoneNode, new_anchor
-from cluster.phone.pairing import (
-    JOINING,
-    PhonePairing,
-    acknowledge,
-    ask_table,
-    is_key_unused,
-    mainnet_warning,
-    present,
-    progress_of,
-)
+from cluster.phone.node import PhoneNode
+from cluster.phone.pairing import JOINING, PhonePairing, is_key_unused
 from cluster.phone.paying import Paying
 from cluster.phone.person import PhonePerson
-from cluster.phone.recovering import again, papers_of
-from cluster.records.journal import RosterRecord, read
+from cluster.phone.setup import PhoneSetup
 from cluster.records.log import Record
 
 if TYPE_CHECKING:
-    from cluster.phone.admission import PhoneAdmission
     from cluster.phone.airgap import Carrying
 
 __all__ = ["Phone"]
@@ -57,7 +41,7 @@ OPEN_MS = 10 * 60_000
 Facts = dict[str, object]
 
 
-class Phone:
+class Phone(PhoneSetup):
     """The phone app behind the web page. Each public method is an action that the page or its worker can call."""
 
     def __init__(
@@ -68,23 +52,19 @@ class Phone:
         ready: Mapping[str, str],
     ) -> None:
         """Open the storage. `ready` has the text of each built-in policy, by name."""
-        self._world, self._ready = world, ready
-        self.journal = Journal(world, records, things)
+        super().__init__(world, Journal(world, records, things), ready)
         self._running: PhoneNode | PhonePerson | None = None
-        self._pairing: PhonePairing | PhoneAdmission | None = None
         self._paying: Paying | None = None
         self._carrying: Carrying | None = None
         self._unlocked_at = world.now()
         self._uploaded = b""
-
-    # Set-up and recovery.
 
     def state(self) -> Facts:
         """Return this phone's identity and its stage: new, joining or member."""
         device = device_of(self.journal)
         if device is None:
             return {"stage": "new", "role": "", "name": "", "network": "", "passkey": b"", "door": ""}
-        is_done = self._roster_exact() != b"" and not self.journal.things.get(JOINING)
+        is_done = stored_roster(self.journal) != b"" and not self.journal.things.get(JOINING)
         return {
             "stage": "member" if is_done else "joining",
             "role": device.role,
@@ -101,117 +81,11 @@ class Phone:
             ],
         }
 
-    async def look(self, link: str) -> Facts:
-        """Return the network and the devices that have joined so far for an invitation `link`, without joining."""
-        reply = await ask_table(self._world, _invitation_in(link), b"")
-        if is_admission(reply):
-            from cluster.phone.admission import offer_in, offer_shown
-
-            welcome = offer_in(reply)
-            return {**offer_shown(welcome), **mainnet_warning(self.journal, welcome.network)}
-        heard = present(reply)
-        host = heard.names[0] if heard.names else ""
-        found = {"network": heard.network, "names": list(heard.names), "wanted": heard.wanted, "host": host}
-        return {**found, **mainnet_warning(self.journal, heard.network)}
-
-    async def acknowledge(self, typed: str) -> Facts:
-        """Store the owner's typed acknowledgement that the software is unaudited, which mainnet requires."""
-        return await acknowledge(self.journal, typed)
-
-    async def create(self, secret: bytes, passkey: bytes, name: str, role: str) -> Facts:
-        """Generate this phone's seed, store it encrypted under the passkey, and return the seed phrase."""
-        if device_of(self.journal) is not None:
-            raise StateError("this phone already has a key", code="key-exists")
-        check_name(name)
-        if role not in {"node", "person"}:
-            raise UsageError(f"unknown role {role}; expected node or person")
-        seed = Seed(self._world.random(32))
-        device = DeviceRecord(DEVICE_VERSION, role, name, sealed(seed, secret, self._world), passkey)  # type: ignore[arg-type]  # checked above
-        await self.journal.commit(things={**keep_device(device), **new_anchor()})
-        return _words_of(seed)
-
-    async def words(self, secret: bytes) -> Facts:
-        """Return the seed phrase again, for an owner who was interrupted. Raise StateError once the key is in use."""
-        if not is_key_unused(self.journal):
-            raise StateError("this phone's key is in use, so its seed phrase is not shown", code="key-exists")
-        return _words_of(self._unsealed(secret))
-
-    async def give_up(self, secret: bytes) -> Facts:
-        """Stop waiting for the change of members that would add this phone."""
-        self._unsealed(secret).wipe()
-        await self.journal.commit(things={ADMISSION: b""})
-        return {}
-
-    async def kept(self, link: str) -> Facts:
-        """Fetch a lost phone's encrypted backup with a recovery `link`, and return that phone's name and passkey id."""
-        device = (await self._parcel(GatewayLink.read(link))).device
-        return {"name": device.name, "passkey": device.passkey}
-
-    async def recover(self, link: str, file: str, words: str, passkey: bytes, secret: bytes) -> Facts:
-        """Restore a lost phone's identity and wallets here, from the backup `file` or else via the recovery
-        `link`.
-
-        Pass either the seed phrase (`words`) with a new passkey, or the original passkey alone. The restored
-        node treats its spending budgets as used up. Never use the lost phone again: only one device may use a
-        share.
-        """
-        if not is_key_unused(self.journal):
-            raise StateError(
-                "this phone already has a key; restore the lost phone in another browser", code="key-exists"
-            )
-        source = papers_of(file) if file else await self._parcel(GatewayLink.read(link))
-        gateway = GatewayLink.read(link).where if link else ""
-        seed = (
-            unsealed(source.device, secret)
-            if isinstance(source, PhoneBackup) and not words
-            else Seed.from_words(words)
-        )
-        try:
-            papers = unpacked(source, seed) if isinstance(source, PhoneBackup) else source
-            device, records = again(seed, papers, passkey, secret, gateway, self._world)
-        finally:
-            seed.wipe()
-        # The gateway that had the backup is that of a coordinator of its epoch; `move` corrects a wrong choice.
-        board = Board.of(records, b"")
-        coordinator = b"" if board is None else board.roster.coordinators[0].identity
-        things = {**keep_device(device), **new_anchor(), COORDINATOR: coordinator, JOINING: b""}
-        await self.journal.commit(records, things)
-        return {"name": device.name}
-
-    async def _parcel(self, link: GatewayLink) -> PhoneBackup:
-        return read_parcel(await called(self._world, link.where, "/kept", link.ticket, greets=False))
-
-    async def sit(self, link: str, secret: bytes, name: str = "") -> Facts:
-        """Join the pairing that `link` invites to. Return the proposed wallet and the confirmation codes to compare."""
-        device, progress = self._device(), progress_of(self.journal)
-        if self.journal.things.get(ADMISSION):  # the name, network and gateway below would replace its own
-            raise StateError("this phone still waits to join another wallet", code="key-exists")
-        invitation = _invitation_in(link) if link.strip("#") else Invitation.read(progress.invitation)
-        seed = unsealed(device, secret)
-        try:
-            if progress.agreed is None:
-                heard = present(await ask_table(self._world, invitation, b""))
-                if warning := mainnet_warning(self.journal, heard.network):
-                    return warning
-                device = replace(
-                    device,
-                    name=check_name(name or device.name),
-                    network=heard.network,
-                    door=invitation.where,
-                )
-                await self.journal.commit(things=keep_device(device))
-            self._pairing = PhonePairing(
-                self._world, self.journal, me_of(device, seed), invitation, self._ready
-            )
-        finally:
-            seed.wipe()
-        return await self._pairing.join()
-
     async def agree(self, typed: Mapping[str, str], secret: bytes) -> Facts:
         """Finish pairing if the `typed` confirmation codes are right, and return the new wallet's first address."""
         if not isinstance(self._pairing, PhonePairing):
             raise StateError("this phone is not in a pairing; continue joining first", code="not-pairing")
-        seed = unsealed(self._device(), secret)  # approving requires the passkey, whatever was typed
+        seed = unsealed(need_device(self.journal), secret)  # required, whatever was typed
         try:
             plan = await self._pairing.approve(typed)
             if isinstance(plan, str):
@@ -244,62 +118,6 @@ class Phone:
                 return
         await self.keep()
 
-    async def admit(self, link: str, secret: bytes) -> Facts:
-        """Answer an invitation to join a running cluster. Return the confirmation codes to compare."""
-        from cluster.phone.admission import PhoneAdmission, offer_in
-
-        if self._roster_exact():
-            raise StateError("this phone is a member already; join in another browser", code="key-exists")
-        invitation = _invitation_in(link)
-        welcome = offer_in(await ask_table(self._world, invitation, b""))
-        if warning := mainnet_warning(self.journal, welcome.network):
-            return warning
-        seat, network = welcome.seats[0], welcome.network
-        device = replace(
-            self._device(), role=seat.kind, name=seat.name, network=network, door=invitation.where
-        )
-        seed = unsealed(device, secret)
-        try:
-            me = me_of(device, seed)
-        finally:
-            seed.wipe()
-        if not self.journal.things.get(ADMISSION):  # otherwise that change may still be made
-            await self.journal.commit(things=keep_device(device))
-        self._pairing = admission = PhoneAdmission(self._world, self.journal, me, invitation, welcome, device)
-        return await admission.begin()
-
-    async def admit_code(self, typed: str, secret: bytes) -> Facts:
-        """Check the inviter's confirmation code. Return a node's terms, or else once the change is proposed."""
-        admission = self._admission()
-        self._unsealed(secret).wipe()
-        return await admission.confirm(typed)
-
-    async def admit_terms(self, *, accept_unreviewed: bool) -> Facts:
-        """Accept a new node's terms, and return once the inviter has proposed to add this phone."""
-        return await self._admission().accept(accepts_unreviewed=accept_unreviewed)
-
-    def _admission(self) -> PhoneAdmission:
-        if self._pairing is None or isinstance(self._pairing, PhonePairing):
-            raise StateError("this phone is not answering an invitation; open its link", code="not-pairing")
-        return self._pairing
-
-    async def admitted(self) -> Facts:
-        """Become a member if the change that adds this phone has been made, or else return its fingerprint."""
-        from cluster.phone.admission import check_admitted
-
-        if self._roster_exact():
-            return {"admitted": True}
-        return await check_admitted(self._world, self.journal, self._device().door)
-
-    async def differ(self) -> Facts:
-        """Abort the pairing on all devices, because the owner declined or saw confirmation codes that differ."""
-        if self._pairing is not None:
-            await self._pairing.reject()
-        self._pairing = None
-        return {}
-
-    # After pairing.
-
     async def live(self, secret: bytes | None) -> Facts:
         """Start this phone's node or approver. If it is not running and no passkey `secret` is given, ask for one."""
         if self._running is not None:
@@ -330,7 +148,7 @@ class Phone:
 
         running = self._need_running()
         if running.running.coordinator:
-            await follow(running, self._world, self._device().door)
+            await follow(running, self._world, need_device(self.journal).door)
         return {}
 
     @property
@@ -361,7 +179,7 @@ class Phone:
         running = self._need_running()
         if running.identity.public in running.board.history.removed:
             return {}
-        parcel = packed(self._device(), await running.papers(), running.sealing_key)
+        parcel = packed(need_device(self.journal), await running.papers(), running.sealing_key)
         if parcel != self._uploaded:
             await self._call("/keep", parcel)
             self._uploaded = parcel
@@ -373,7 +191,7 @@ class Phone:
 
     async def ready(self) -> Facts:
         """Return the built-in policies that the owner can choose from, as text by name, set to this phone's network."""
-        named = f"network: {self._device().network}"
+        named = f"network: {need_device(self.journal).network}"
         return {name: text.replace("network: regtest", named) for name, text in self._ready.items()}
 
     async def upgrades(self, wallet: str) -> Facts:
@@ -391,7 +209,7 @@ class Phone:
 
         self._unsealed(secret).wipe()
         where, running = GatewayLink.read(link).where, self._running
-        things = keep_device(replace(self._device(), door=where))
+        things = keep_device(replace(need_device(self.journal), door=where))
         if running is not None:
             things[COORDINATOR] = await gateway_coordinator(running, self._world, where)
         await self.journal.commit(things=things)
@@ -435,14 +253,8 @@ class Phone:
 
     # Helpers.
 
-    def _device(self) -> DeviceRecord:
-        device = device_of(self.journal)
-        if device is None:
-            raise StateError("this phone has no key yet", code="no-key")
-        return device
-
     def _unsealed(self, secret: bytes) -> Seed:
-        seed = unsealed(self._device(), secret)
+        seed = unsealed(need_device(self.journal), secret)
         self._unlocked_at = self._world.now()
         return seed
 
@@ -452,50 +264,31 @@ class Phone:
                 "the first device was replaced; run `assent phone link` on the new one, and open its link here",
                 code="first-device-replaced",
             )
-        return await called(self._world, self._device().door, path, message)
+        return await called(self._world, need_device(self.journal).door, path, message)
 
     def _need_running(self) -> PhoneNode | PhonePerson:
         if self._running is None:
             raise AuthenticationError("this phone is locked", code="phone-locked")
         return self._running
 
-    def _roster_exact(self) -> bytes:
-        record = next((record for record in self.journal.records if record.kind == "roster"), None)
-        if record is None:
-            return b""
-        entry = read(record)
-        assert isinstance(entry, RosterRecord)
-        return entry.roster
-
     async def _start(self, seed: Seed) -> PhoneNode | PhonePerson:
         if self._running is None:
-            identity = seed.keys(self._device().network).identity() if self._roster_exact() else None
+            identity = (
+                seed.keys(need_device(self.journal).network).identity()
+                if stored_roster(self.journal)
+                else None
+            )
             board = None if identity is None else Board.of(self.journal.records, identity.public)
             if board is None:
                 raise StateError(
                     "this phone has not joined a wallet yet; continue joining first", code="not-paired"
                 )
-            kind = PhoneNode if self._device().role == "node" else PhonePerson
-            running = kind(seed, board.roster, self._roster_exact(), self.journal, self._world)
+            kind = PhoneNode if need_device(self.journal).role == "node" else PhonePerson
+            running = kind(seed, board.roster, stored_roster(self.journal), self.journal, self._world)
             await running.start()
             self._running = running
             self._paying = Paying(
                 running, self.journal, self._world, lambda phone_request: self._call("/wallet", phone_request)
             )
-            self._world.connect(self._device().door)
+            self._world.connect(need_device(self.journal).door)
         return self._running
-
-
-def _words_of(seed: Seed) -> Facts:
-    words = seed.words()
-    seed.wipe()
-    return {"words": list(words)}
-
-
-def _invitation_in(link: str) -> Invitation:
-    invitation = GatewayLink.read(link).invitation
-    if invitation is None:
-        raise UsageError(
-            "this link contains no invitation; open the link that the first device shows", code="invalid-link"
-        )
-    return invitation

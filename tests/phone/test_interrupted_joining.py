@@ -26,7 +26,7 @@ def refuse(**_):
 
 @pytest.fixture
 def joining(browser):
-    """The page of a phone that has no key yet, its worker, and the address of the page."""
+    """The page of a phone that has no key yet, its worker, the worker's state, and the page's URL."""
     state = {**MEMBER, "stage": "new", "name": ""}
 
     def create(**said):

@@ -53,7 +53,7 @@ def test_a_phone_joins_only_after_the_acknowledgement_which_it_stores(pairing, r
             pairing.home.receive(pairing.server.receive(pairing.home.send(), 0))
         return pairing.server.receive(message, 0)
 
-    for module in ("pairing", "phone"):
+    for module in ("pairing", "setup"):
         monkeypatch.setattr(f"cluster.phone.{module}.ask_table", ask)
     monkeypatch.setattr("cluster.phone.pairing.POLL_MS", 0)
     world, link, secret = SocketWorld(), f"#j={pairing.invitation}", b"f" * 32

@@ -261,3 +261,17 @@ def test_a_lost_phone_is_restored_in_place_of_an_unused_key(new):
     with new.opens(new.recovered(over_a_key=True)) as phone:
         assert (phone.phone.state()["stage"], phone.phone.state()["name"]) == ("member", "node1")
         assert [wallet["stage"] for wallet in phone.asks("status")["wallets"]] == ["complete"]
+
+
+def test_a_restore_ends_the_admission_that_the_unused_key_had_begun(new):
+    new.compares()
+    new.waits()
+    with new.opens() as phone:
+        phone.does(phone.phone.keep())
+    other = Newcomer()
+    other.compares()
+    other.host.parcel = new.host.parcel
+    link = str(GatewayLink("http://localhost/", "coord:1", None, bytes(16)))
+    asyncio.run(other.phone.recover(link, "", new.words, b"other", SECRET))
+    with raises_code(StateError, "not-pairing"):
+        asyncio.run(other.phone.admit_terms(accept_unreviewed=False))

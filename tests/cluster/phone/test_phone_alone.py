@@ -11,11 +11,15 @@ from worlds.pairings import raises_code
 from worlds.phone_owner import READY, SocketWorld
 
 from cluster.errors import AuthenticationError, StateError, StorageFault, UsageError, WrongPassphrase
+from cluster.joining.participant import Agreed
+from cluster.joining.progress import PROGRESS_VERSION, Progress
 from cluster.machine.step import Outgoing, Step
+from cluster.messages.codec import encode
 from cluster.phone import selfcheck
 from cluster.phone.browser import BrowserPhone
 from cluster.phone.device import device_of, unsealed
 from cluster.phone.host import Journal
+from cluster.phone.pairing import JOINING
 from cluster.phone.phone import Phone
 from cluster.phone.running import Running
 from cluster.records.log import NO_WALLET, Record
@@ -49,6 +53,17 @@ def test_the_seed_lies_sealed_and_opens_with_its_passkey_alone() -> None:
         unsealed(device, b"")
     with raises_code(StateError, "key-exists"):
         asyncio.run(phone.create(SECRET, PASSKEY, "phone", "node"))
+
+
+def test_a_key_is_in_use_once_its_owner_has_approved_a_pairing() -> None:
+    world, words = created()
+    phone = phone_of(world)
+    approved = Progress(PROGRESS_VERSION, agreed=Agreed(bytes(32), 3, b"plan", bytes(64)))
+    asyncio.run(phone.journal.commit(things={JOINING: encode(approved)}))
+    with raises_code(StateError, "key-exists"):
+        asyncio.run(phone.words(SECRET))
+    with raises_code(StateError, "key-exists"):
+        asyncio.run(phone.recover("", "{}", " ".join(words), PASSKEY, SECRET))
 
 
 @pytest.mark.parametrize(("name", "role"), [("Phone", "node"), ("", "node"), ("phone", "coordinator")])

@@ -1,0 +1,235 @@
+"""The page's actions before a phone is a member: make a key, pair, be admitted, or restore a lost phone."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+from msgspec.structs import replace
+
+from cluster.errors import StateError, UsageError
+from cluster.joining.admission.messages import is_admission
+from cluster.joining.gateway import GatewayLink
+from cluster.joining.invitation import Invitation
+from cluster.joining.pairing import check_name
+from cluster.keys.seed import Seed
+from cluster.members.board import Board
+from cluster.phone.backup import PhoneBackup, read_parcel, unpacked
+from cluster.phone.device import (
+    ADMISSION,
+    COORDINATOR,
+    DEVICE_VERSION,
+    DeviceRecord,
+    device_of,
+    keep_device,
+    me_of,
+    need_device,
+    sealed,
+    stored_roster,
+    unsealed,
+)
+from cluster.phone.host import Journal, PhoneHost, called
+from cluster.phone.node import new_anchor
+from cluster.phone.pairing import (
+    JOINING,
+    PhonePairing,
+    acknowledge,
+    ask_table,
+    is_key_unused,
+    mainnet_warning,
+    present,
+    progress_of,
+)
+from cluster.phone.recovering import again, papers_of
+
+if TYPE_CHECKING:
+    from cluster.phone.admission import PhoneAdmission
+
+__all__ = ["PhoneSetup"]
+
+Facts = dict[str, object]
+
+
+class PhoneSetup:
+    """Gives a phone its key and its roster. Each coroutine is an action that the page can call."""
+
+    def __init__(self, world: PhoneHost, journal: Journal, ready: Mapping[str, str]) -> None:
+        """`ready` has the text of each built-in policy, by name."""
+        self._world, self.journal, self._ready = world, journal, ready
+        self._pairing: PhonePairing | PhoneAdmission | None = None
+
+    async def look(self, link: str) -> Facts:
+        """Return the network and the devices that have joined so far for an invitation `link`, without joining."""
+        reply = await ask_table(self._world, _invitation_in(link), b"")
+        if is_admission(reply):
+            from cluster.phone.admission import offer_in, offer_shown
+
+            welcome = offer_in(reply)
+            return {**offer_shown(welcome), **mainnet_warning(self.journal, welcome.network)}
+        heard = present(reply)
+        host = heard.names[0] if heard.names else ""
+        found = {"network": heard.network, "names": list(heard.names), "wanted": heard.wanted, "host": host}
+        return {**found, **mainnet_warning(self.journal, heard.network)}
+
+    async def acknowledge(self, typed: str) -> Facts:
+        """Store the owner's typed acknowledgement that the software is unaudited, which mainnet requires."""
+        return await acknowledge(self.journal, typed)
+
+    async def create(self, secret: bytes, passkey: bytes, name: str, role: str) -> Facts:
+        """Generate this phone's seed, store it encrypted under the passkey, and return the seed phrase."""
+        if device_of(self.journal) is not None:
+            raise StateError("this phone already has a key", code="key-exists")
+        check_name(name)
+        if role not in {"node", "person"}:
+            raise UsageError(f"unknown role {role}; expected node or person")
+        seed = Seed(self._world.random(32))
+        device = DeviceRecord(DEVICE_VERSION, role, name, sealed(seed, secret, self._world), passkey)  # type: ignore[arg-type]  # checked above
+        await self.journal.commit(things={**keep_device(device), **new_anchor()})
+        return _words_of(seed)
+
+    async def words(self, secret: bytes) -> Facts:
+        """Return the seed phrase again, for an owner who was interrupted. Raise StateError once the key is in use."""
+        if not is_key_unused(self.journal):
+            raise StateError("this phone's key is in use, so its seed phrase is not shown", code="key-exists")
+        return _words_of(unsealed(need_device(self.journal), secret))
+
+    async def give_up(self, secret: bytes) -> Facts:
+        """Stop waiting for the change of members that would add this phone."""
+        unsealed(need_device(self.journal), secret).wipe()
+        await self.journal.commit(things={ADMISSION: b""})
+        return {}
+
+    async def kept(self, link: str) -> Facts:
+        """Fetch a lost phone's encrypted backup with a recovery `link`, and return that phone's name and passkey id."""
+        device = (await self._parcel(GatewayLink.read(link))).device
+        return {"name": device.name, "passkey": device.passkey}
+
+    async def recover(self, link: str, file: str, words: str, passkey: bytes, secret: bytes) -> Facts:
+        """Restore a lost phone's identity and wallets here, from the backup `file` or else via the recovery
+        `link`.
+
+        Pass either the seed phrase (`words`) with a new passkey, or the original passkey alone. The restored
+        node treats its spending budgets as used up. Never use the lost phone again: only one device may use a
+        share.
+        """
+        if not is_key_unused(self.journal):
+            raise StateError(
+                "this phone already has a key; restore the lost phone in another browser", code="key-exists"
+            )
+        source = papers_of(file) if file else await self._parcel(GatewayLink.read(link))
+        gateway = GatewayLink.read(link).where if link else ""
+        seed = (
+            unsealed(source.device, secret)
+            if isinstance(source, PhoneBackup) and not words
+            else Seed.from_words(words)
+        )
+        try:
+            papers = unpacked(source, seed) if isinstance(source, PhoneBackup) else source
+            device, records = again(seed, papers, passkey, secret, gateway, self._world)
+        finally:
+            seed.wipe()
+        # The gateway that had the backup is that of a coordinator of its epoch; `move` corrects a wrong choice.
+        board = Board.of(records, b"")
+        coordinator = b"" if board is None else board.roster.coordinators[0].identity
+        things = {**keep_device(device), **new_anchor(), COORDINATOR: coordinator, JOINING: b""}
+        self._pairing = None  # that of the key which is replaced
+        await self.journal.commit(records, things)
+        return {"name": device.name}
+
+    async def _parcel(self, link: GatewayLink) -> PhoneBackup:
+        return read_parcel(await called(self._world, link.where, "/kept", link.ticket, greets=False))
+
+    async def sit(self, link: str, secret: bytes, name: str = "") -> Facts:
+        """Join the pairing that `link` invites to. Return the proposed wallet and the confirmation codes to compare."""
+        device, progress = need_device(self.journal), progress_of(self.journal)
+        if self.journal.things.get(ADMISSION):  # the name, network and gateway below would replace its own
+            raise StateError("this phone still waits to join another wallet", code="key-exists")
+        invitation = _invitation_in(link) if link.strip("#") else Invitation.read(progress.invitation)
+        seed = unsealed(device, secret)
+        try:
+            if progress.agreed is None:
+                heard = present(await ask_table(self._world, invitation, b""))
+                if warning := mainnet_warning(self.journal, heard.network):
+                    return warning
+                device = replace(
+                    device,
+                    name=check_name(name or device.name),
+                    network=heard.network,
+                    door=invitation.where,
+                )
+                await self.journal.commit(things=keep_device(device))
+            self._pairing = PhonePairing(
+                self._world, self.journal, me_of(device, seed), invitation, self._ready
+            )
+        finally:
+            seed.wipe()
+        return await self._pairing.join()
+
+    async def admit(self, link: str, secret: bytes) -> Facts:
+        """Answer an invitation to join a running cluster. Return the confirmation codes to compare."""
+        from cluster.phone.admission import PhoneAdmission, offer_in
+
+        if stored_roster(self.journal):
+            raise StateError("this phone is a member already; join in another browser", code="key-exists")
+        invitation = _invitation_in(link)
+        welcome = offer_in(await ask_table(self._world, invitation, b""))
+        if warning := mainnet_warning(self.journal, welcome.network):
+            return warning
+        seat, network = welcome.seats[0], welcome.network
+        device = replace(
+            need_device(self.journal), role=seat.kind, name=seat.name, network=network, door=invitation.where
+        )
+        seed = unsealed(device, secret)
+        try:
+            me = me_of(device, seed)
+        finally:
+            seed.wipe()
+        if not self.journal.things.get(ADMISSION):  # otherwise that change may still be made
+            await self.journal.commit(things=keep_device(device))
+        self._pairing = admission = PhoneAdmission(self._world, self.journal, me, invitation, welcome, device)
+        return await admission.begin()
+
+    async def admit_code(self, typed: str, secret: bytes) -> Facts:
+        """Check the inviter's confirmation code. Return a node's terms, or else once the change is proposed."""
+        admission = self._admission()
+        unsealed(need_device(self.journal), secret).wipe()
+        return await admission.confirm(typed)
+
+    async def admit_terms(self, *, accept_unreviewed: bool) -> Facts:
+        """Accept a new node's terms, and return once the inviter has proposed to add this phone."""
+        return await self._admission().accept(accepts_unreviewed=accept_unreviewed)
+
+    def _admission(self) -> PhoneAdmission:
+        if self._pairing is None or isinstance(self._pairing, PhonePairing):
+            raise StateError("this phone is not answering an invitation; open its link", code="not-pairing")
+        return self._pairing
+
+    async def admitted(self) -> Facts:
+        """Become a member if the change that adds this phone has been made, or else return its fingerprint."""
+        from cluster.phone.admission import check_admitted
+
+        if stored_roster(self.journal):
+            return {"admitted": True}
+        return await check_admitted(self._world, self.journal, need_device(self.journal).door)
+
+    async def differ(self) -> Facts:
+        """Abort the pairing on all devices, because the owner declined or saw confirmation codes that differ."""
+        if self._pairing is not None:
+            await self._pairing.reject()
+        self._pairing = None
+        return {}
+
+
+def _words_of(seed: Seed) -> Facts:
+    words = seed.words()
+    seed.wipe()
+    return {"words": list(words)}
+
+
+def _invitation_in(link: str) -> Invitation:
+    invitation = GatewayLink.read(link).invitation
+    if invitation is None:
+        raise UsageError(
+            "this link contains no invitation; open the link that the first device shows", code="invalid-link"
+        )
+    return invitation
