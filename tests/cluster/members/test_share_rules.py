@@ -207,3 +207,16 @@ def test_a_targets_number_is_the_proposers_but_always_rises(world):
     edits = replace(world.node_edits("node0"), number=50)
     numbers = (epoch_after(world, edits, replace(edits, number=n)).targets.values() for n in (7, 90))
     assert [target.number for [target] in numbers] == [51, 90]
+
+
+@pytest.mark.parametrize("way", Exit)
+def test_a_holder_leaves_in_the_way_that_its_change_says(world, way):
+    [target] = epoch_after(world, world.node_edits("node0", node3=way)).targets.values()
+    assert target.exits == {world.key("node3"): way}
+
+
+def test_the_only_node_of_a_cluster_can_be_replaced():
+    world = started(1, 1)
+    edits = world.node_edits("node0", world.new_node("new", replaces="node0"), node0=Exit.RETIRED)
+    [target] = epoch_after(world, edits).targets.values()
+    assert target.holders == (world.key("new"),)

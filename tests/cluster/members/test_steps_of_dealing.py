@@ -18,6 +18,7 @@ from cluster.members.dealing_statements import (
     Declined,
     WalletCopy,
 )
+from cluster.members.lies import false_copies
 from cluster.members.nodes import Exit
 from cluster.members.statements import statement_id
 from cluster.messages.members import NodeSignature, WalletProof
@@ -160,6 +161,13 @@ def test_a_statement_is_stored_once_and_only_under_its_own_kind_of_topic(waiting
         said_by(world, "coord", DealersChosen(attempt.target.id, world.ids)),
     ):
         assert not world.board("node0").dealings.admits(said)
+
+
+def test_only_a_copy_can_prove_that_a_node_passed_on_a_false_wallet(waiting):
+    target = waiting.attempt.target
+    declined = said_by(waiting, "node1", Declined(target.id, "forgot"))
+    false = said_by(waiting, "node2", WalletCopy(target.id, b"", b"", (), 0, 0, 0))
+    assert [lie.liar for lie in false_copies((declined, false), target.origin)] == [waiting.key("node2")]
 
 
 def test_a_holder_follows_no_choice_but_t_different_valid_contributions(waiting):

@@ -39,6 +39,18 @@ def invented(world, member, **fields):
     return Resharing(replace(own, pubshares=(real.thresh_pk,), **fields))
 
 
+def add_absent_newcomer(world):
+    """Give a share to `office`, which certifies it and is switched off before it sees the share link."""
+    world.stop("node2")
+    attempt = linked(world, world.node_edits("node0", world.new_node("office")), "node0", "node1")
+    world.admit_node("office", OPEN)
+    world.stop("office")
+    world.restart("node2")
+    world.settle(12_000)
+    chain = world.shares("node2", world.wallet)
+    assert chain.has_reached(attempt.target) and chain.awaited(chain.current) == {world.key("office")}
+
+
 def approve(world, edits):
     """Have the owner of `node0` approve what `node1` proposes."""
     forger = Forger(world, ["node1"])
@@ -151,6 +163,27 @@ def test_another_nodes_copy_does_not_keep_a_dealer_from_publishing_its_own(world
     assert copies_by(world, "node0") == 1
 
 
+def test_a_holder_that_has_not_dealt_publishes_no_copy_while_a_newcomer_is_awaited(world):
+    add_absent_newcomer(world)
+    assert [copies_by(world, seat) for seat in ("node0", "node1", "node2")] == [1, 1, 0]
+
+
+def test_a_copy_for_a_change_that_has_no_roster_link_is_not_stored(world):
+    attempt = linked(world, world.node_edits("node0", world.new_node("office")), "node0")
+    assert not attempt.is_linked
+    plan = world.node("node0").keygen.plan_of(world.wallet.wallet_id)
+    Liar(world, "node2").says(copy_of(world.wallet, plan, attempt.target.id))
+    assert not list(world.board("node0").dealings.live())
+
+
+def test_the_copies_of_one_wallet_are_not_taken_for_those_of_another(world):
+    other = world.make_wallet(1, "other")
+    linked(world, world.node_edits("node0", world.new_node("office")), "node0", "node1")
+    for wallet in (world.wallet, other):
+        copies = world.board("coord").dealings.copies(origin_of(wallet).key_id)
+        assert [copy.recovery_data for _, copy in copies] == [wallet.recovery_data] * 2
+
+
 HIGH = 5 * FURTHER
 
 
@@ -212,6 +245,16 @@ def test_a_newcomer_acknowledges_only_once_it_has_stored_the_wallet(world, monke
     world.settle(12_000)
     chain = world.shares("office", world.wallet)
     assert chain.awaited(chain.current) == {world.key("node2"), world.key("office")}
+
+
+def test_a_newcomer_that_retires_without_the_wallet_lets_the_change_become_final(world):
+    add_absent_newcomer(world)
+    linked(world, world.node_edits("node0", office=Exit.RETIRED), "node0", "node1", "node2")
+    assert world.holders("node0", world.wallet) == (2, ("node0", "node1", "node2"))
+    assert not world.is_final("node0", world.wallet)
+    world.restart("office")
+    world.settle(12_000)
+    assert not world.node("office").keygen.wallets and world.is_final("node0", world.wallet)
 
 
 # Conflicts that no honest owner has approved.
