@@ -106,3 +106,15 @@ def test_the_old_words_are_needed_until_the_new_shares_are_final():
     world.restart("node2")
     world.settle(24_000)
     assert retirement_of(old, world.board("new0")).is_over
+
+
+@pytest.mark.parametrize(("written", "rewritten"), [("role0, role2", "role0,role2"), ("{nodes", "{ nodes")])
+def test_a_partners_successor_is_a_partner_however_the_policy_is_spaced(world, written, rewritten):
+    roster, partners = world.board("node0").roster, [node.role for node in world.roster.nodes[::2]]
+    own, expected = (
+        ready_policy(built_in_policy_texts()["couple"], name, roster, RESCUE, partners)
+        for name in ("node0", "node2")
+    )
+    respaced = own.replace(written, rewritten)
+    assert respaced != own
+    assert [policy.text for policy in choice_among(world, [], own_text=respaced).policies] == [expected]

@@ -49,8 +49,6 @@ _NOT_HEARD = (
     "set-up has for it; if you made the policy of {name} stricter, stop here and give that with --policy FILE"
 )
 
-_CHANGE_NODES = re.compile(r"^change: \{nodes: \[([^]]*)\]", re.MULTILINE)
-
 
 @dataclass(frozen=True, slots=True)
 class Choice:
@@ -232,8 +230,7 @@ class PolicySource:
 
     @cached_property
     def _partners(self) -> list[str]:
-        named = _CHANGE_NODES.search(self._own[0].text) if self._own else None
-        return named[1].split(", ") if named else []
+        return list(profile_in(self._own[0]).change.nodes) if self._own else []
 
 
 def _texts(policy: StartingPolicy, name: str) -> Texts:
