@@ -41,6 +41,7 @@ from cluster.settings.files import profile_of_text, profile_of_texts
 
 __all__ = [
     "JOINING",
+    "KEY_USED",
     "PhonePairing",
     "acknowledge",
     "ask_table",
@@ -55,6 +56,9 @@ JOINING = "joining"
 
 ALLOW_MAINNET = "allow-mainnet"
 """The storage key of the owner's acknowledgement that the software is unaudited."""
+
+KEY_USED = "key-used"
+"""The storage key of the mark that an agreement has been dropped, although the others may still act on it."""
 
 POLL_MS = 250
 
@@ -78,10 +82,10 @@ def progress_of(journal: Journal) -> Progress:
 
 
 def is_key_unused(journal: Journal) -> bool:
-    """Return True if the owner has agreed to no pairing or admission, so that nothing depends on this phone's key."""
-    return (
-        not (stored_roster(journal) or journal.things.get(ADMISSION)) and progress_of(journal).agreed is None
-    )
+    """Return True if the owner has never agreed to a pairing or admission, so that nothing depends on the key."""
+    if stored_roster(journal) or journal.things.get(ADMISSION) or journal.things.get(KEY_USED):
+        return False
+    return progress_of(journal).agreed is None
 
 
 def mainnet_warning(journal: Journal, network: str) -> dict[str, object]:
@@ -181,7 +185,9 @@ class PhonePairing:
         while True:
             step = self._machine.step()
             if step.store is not None:
-                await self._journal.commit(things={JOINING: encode(step.store)})
+                is_dropped = step.store.agreed is None and progress_of(self._journal).agreed is not None
+                mark = {KEY_USED: b"1"} if is_dropped else {}
+                await self._journal.commit(things={JOINING: encode(step.store), **mark})
             for notice in step.notices:
                 self._show(notice)
             match step.action:

@@ -32,6 +32,7 @@ from cluster.phone.host import Journal, PhoneHost, called
 from cluster.phone.node import new_anchor
 from cluster.phone.pairing import (
     JOINING,
+    KEY_USED,
     PhonePairing,
     acknowledge,
     ask_table,
@@ -57,6 +58,7 @@ class PhoneSetup:
         """`ready` has the text of each built-in policy, by name."""
         self._world, self.journal, self._ready = world, journal, ready
         self._pairing: PhonePairing | PhoneAdmission | None = None
+        self._has_begun = False  # a pairing or admission may be running, and would overwrite a restored phone
 
     async def look(self, link: str) -> Facts:
         """Return the network and the devices that have joined so far for an invitation `link`, without joining."""
@@ -94,9 +96,11 @@ class PhoneSetup:
         return _words_of(unsealed(need_device(self.journal), secret))
 
     async def give_up(self, secret: bytes) -> Facts:
-        """Stop waiting for the change of members that would add this phone."""
+        """Stop waiting for the change of members that would add this phone. Raise StateError if it has been made."""
         unsealed(need_device(self.journal), secret).wipe()
-        await self.journal.commit(things={ADMISSION: b""})
+        await self._check_not_member()
+        if self.journal.things.get(ADMISSION):
+            await self.journal.commit(things={ADMISSION: b"", KEY_USED: b"1"})
         return {}
 
     async def kept(self, link: str) -> Facts:
@@ -112,11 +116,9 @@ class PhoneSetup:
         node treats its spending budgets as used up. Never use the lost phone again: only one device may use a
         share.
         """
-        if not is_key_unused(self.journal):
-            raise StateError(
-                "this phone already has a key; restore the lost phone in another browser", code="key-exists"
-            )
+        self._check_restorable()
         source = papers_of(file) if file else await self._parcel(GatewayLink.read(link))
+        self._check_restorable()  # another action may have run meanwhile
         gateway = GatewayLink.read(link).where if link else ""
         seed = (
             unsealed(source.device, secret)
@@ -132,9 +134,26 @@ class PhoneSetup:
         board = Board.of(records, b"")
         coordinator = b"" if board is None else board.roster.coordinators[0].identity
         things = {**keep_device(device), **new_anchor(), COORDINATOR: coordinator, JOINING: b""}
-        self._pairing = None  # that of the key which is replaced
         await self.journal.commit(records, things)
         return {"name": device.name}
+
+    def _check_restorable(self) -> None:
+        if not is_key_unused(self.journal):
+            raise StateError(
+                "this phone already has a key; restore the lost phone in another browser", code="key-exists"
+            )
+        if self._has_begun:
+            raise StateError(
+                "this phone has begun to join; reload the page, then restore the lost phone",
+                code="key-exists",
+            )
+
+    async def _check_not_member(self) -> None:
+        """Raise StateError if this phone is a member, which includes that the change it waits for has been made."""
+        if self.journal.things.get(ADMISSION):
+            await self.admitted()
+        if stored_roster(self.journal):
+            raise StateError("this phone is a member already; join in another browser", code="key-exists")
 
     async def _parcel(self, link: GatewayLink) -> PhoneBackup:
         return read_parcel(await called(self._world, link.where, "/kept", link.ticket, greets=False))
@@ -144,6 +163,9 @@ class PhoneSetup:
         device, progress = need_device(self.journal), progress_of(self.journal)
         if self.journal.things.get(ADMISSION):  # the name, network and gateway below would replace its own
             raise StateError("this phone still waits to join another wallet", code="key-exists")
+        if not self.journal.things.get(JOINING):
+            await self._check_not_member()
+        self._has_begun = True
         invitation = _invitation_in(link) if link.strip("#") else Invitation.read(progress.invitation)
         seed = unsealed(device, secret)
         try:
@@ -169,8 +191,8 @@ class PhoneSetup:
         """Answer an invitation to join a running cluster. Return the confirmation codes to compare."""
         from cluster.phone.admission import PhoneAdmission, offer_in
 
-        if stored_roster(self.journal):
-            raise StateError("this phone is a member already; join in another browser", code="key-exists")
+        self._has_begun = True
+        await self._check_not_member()
         invitation = _invitation_in(link)
         welcome = offer_in(await ask_table(self._world, invitation, b""))
         if warning := mainnet_warning(self.journal, welcome.network):

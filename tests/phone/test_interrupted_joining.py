@@ -60,6 +60,7 @@ def test_the_seed_phrase_is_shown_until_it_is_written_down_or_skipped(joining, l
     worker.acts["kept"] = lambda **_: {"name": "lost"}
     phone.go(f"{url}#r=ticket")
     phone.sees("Bring “lost” back")
+    phone.reads("This replaces the key")
 
 
 def test_a_waiting_phone_loses_its_place_to_no_link_without_a_warning(joining, looked):
@@ -92,3 +93,13 @@ def test_a_waiting_phone_loses_its_place_to_no_link_without_a_warning(joining, l
     phone.go(f"{url}#j=second")
     phone.press("Stop waiting")
     phone.sees("Continue pairing")
+
+
+def test_a_phone_whose_change_has_been_made_is_not_offered_to_stop_waiting(joining):
+    phone, worker, state, url = joining
+    state.update(stage="joining", admission=True, name="phone", passkey=phone.run(MAKE_PASSKEY))
+    worker.acts["look"] = lambda **_: PAIRING
+    worker.acts["admitted"] = lambda: state.update(stage="member", admission=False) or {"admitted": True}
+    worker.acts["live"] = lambda **_: {"needs_secret": True}
+    phone.go(f"{url}#j=second")
+    phone.reads("Locked")

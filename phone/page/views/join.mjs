@@ -23,6 +23,7 @@ async function waiting(app, link, anew) {
   if (location.hash.startsWith("#d=")) return app.go("moved", {}, { replace: true });
   if (location.hash.startsWith("#r=")) return toWaiting(app, { badLink: "it restores a lost phone, which needs another browser." });
   if (!link) return anew ? uninvited(app) : toWaiting(app);
+  if ((await app.phone.act("admitted")).admitted) return toWaiting(app);
   const found = await app.phone.act("look", { link }).catch((error) => ({ error }));
   if (found.error) return toWaiting(app, { badLink: found.error.message });
   return found.offer ? invitation(app, link, found) : otherWallet(app);

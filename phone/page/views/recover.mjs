@@ -5,6 +5,9 @@ import { newWords } from "./shares.mjs";
 
 const alone = () => notice("wait", "Only one phone may use this share. It cannot know what it signed before, so its limits count as used up for a while.");
 
+const replaces = (app) => app.state.unused &&
+  notice("wait", "This replaces the key that this phone made when it began to join. The seed phrase shown then restores nothing: keep the lost phone's.");
+
 export async function recover(app, { byWords }) {
   const link = /^#[rd]=/.test(location.hash) ? location.hash : "";
   const kept = link.startsWith("#r=") && (await app.phone.act("kept", { link }));
@@ -19,7 +22,7 @@ export async function recover(app, { byWords }) {
   return {
     title: `Bring “${kept.name}” back`,
     lead: "The first device kept a sealed copy. Its passkey opens it: on the same phone, or on a new one with the same account.",
-    body: [alone(), el("p", { class: "soft" }, newWords(kept.name))],
+    body: [replaces(app), alone(), el("p", { class: "soft" }, newWords(kept.name))],
     acts: [
       button("Bring it back with face or finger", async () => bring({ passkey: kept.passkey, secret: await unlock(kept.passkey) })),
       button("Use the seed phrase instead", () => app.go("recover", { byWords: true }), "quiet"),
@@ -47,6 +50,7 @@ function fromWords(app, kept, bring) {
     body: [
       card(!kept && el("div", { class: "field" }, el("label", { for: "file" }, "The backup of the wallet"), file),
         el("div", { class: "field" }, el("label", { for: "words" }, "Seed phrase"), words)),
+      replaces(app),
       alone(),
       el("p", { class: "soft" }, newWords(kept.name ?? "NAME")),
     ],

@@ -1,7 +1,7 @@
 """A new phone takes a lost node's place, and is recovered from its words and its parcel afterwards."""
 
 import asyncio
-from contextlib import closing
+from contextlib import closing, suppress
 
 import pytest
 from worlds.mainnet import Mainnet
@@ -14,7 +14,7 @@ from worlds.world import Seat as WorldSeat
 
 from assent.cli.commands import run
 from cluster.admin.node_facts import backup_file_of
-from cluster.errors import Refused, StateError, WrongPassphrase
+from cluster.errors import ClusterError, Refused, StateError, WrongPassphrase
 from cluster.joining.admission.inviter import Inviter
 from cluster.joining.admission.messages import Seat
 from cluster.joining.admission.vacancies import NodeVacancy, Place, Vacancy
@@ -239,7 +239,7 @@ def test_a_waiting_phone_joins_no_new_wallet_until_its_owner_gives_up(new):
         asyncio.run(new.phone.give_up(bytes([1]) * 32))
     assert new.phone.state() == before
     asyncio.run(new.phone.give_up(SECRET))
-    assert not new.phone.state()["admission"]
+    assert not new.phone.state()["admission"] and not new.phone.state()["unused"]
 
 
 def test_a_phone_says_that_an_interrupted_admission_may_not_be_proposed(new):
@@ -263,15 +263,42 @@ def test_a_lost_phone_is_restored_in_place_of_an_unused_key(new):
         assert [wallet["stage"] for wallet in phone.asks("status")["wallets"]] == ["complete"]
 
 
-def test_a_restore_ends_the_admission_that_the_unused_key_had_begun(new):
-    new.compares()
-    new.waits()
-    with new.opens() as phone:
+@pytest.mark.parametrize("act", ["admit", "sit"])
+def test_no_phone_is_restored_where_a_joining_may_still_be_running(new, act):
+    lost = Newcomer()
+    lost.compares()
+    lost.waits()
+    with lost.opens() as phone:
         phone.does(phone.phone.keep())
-    other = Newcomer()
-    other.compares()
-    other.host.parcel = new.host.parcel
-    link = str(GatewayLink("http://localhost/", "coord:1", None, bytes(16)))
-    asyncio.run(other.phone.recover(link, "", new.words, b"other", SECRET))
-    with raises_code(StateError, "not-pairing"):
-        asyncio.run(other.phone.admit_terms(accept_unreviewed=False))
+    new.host.parcel, link = (
+        lost.host.parcel,
+        str(GatewayLink("http://localhost/", "coord:1", None, bytes(16))),
+    )
+    phone, fetch = Phone(new.host, new.host.records, new.host.things, READY), new.host.call
+
+    async def fetch_while_joining(*arguments, **options):
+        with suppress(ClusterError):
+            await getattr(phone, act)(LINK, SECRET)
+        return await fetch(*arguments, **options)
+
+    new.host.call = fetch_while_joining
+    with pytest.raises(StateError, match="reload the page"):
+        asyncio.run(phone.recover(link, "", lost.words, b"other", SECRET))
+    new.host.call = fetch
+    reloaded = Phone(new.host, new.host.records, new.host.things, READY)
+    asyncio.run(reloaded.recover(link, "", lost.words, b"other", SECRET))
+    with pytest.raises(StateError, match="a member already"):
+        asyncio.run(getattr(reloaded, act)(LINK, SECRET))
+
+
+@pytest.mark.parametrize(
+    "act", [lambda phone: phone.give_up(SECRET), lambda phone: phone.admit(LINK, SECRET)]
+)
+def test_a_phone_whose_change_was_made_while_it_was_closed_takes_its_place_first(new, act):
+    new.compares()
+    asyncio.run(new.phone.admit_terms(accept_unreviewed=False))
+    new.world.vote(new.host.change, "node2")
+    new.world.wait(3 * DAY_MS)
+    with pytest.raises(StateError, match="a member already"):
+        asyncio.run(act(new.phone))
+    assert new.phone.state()["stage"] == "member"

@@ -7,19 +7,23 @@ import os
 
 import pytest
 from worlds.codes import has_code
-from worlds.pairings import raises_code
+from worlds.pairings import fresh_invitation, raises_code, seat, table
 from worlds.phone_owner import READY, SocketWorld
 
-from cluster.errors import AuthenticationError, StateError, StorageFault, UsageError, WrongPassphrase
-from cluster.joining.participant import Agreed
-from cluster.joining.progress import PROGRESS_VERSION, Progress
+from cluster.errors import (
+    AuthenticationError,
+    ClusterError,
+    StateError,
+    StorageFault,
+    UsageError,
+    WrongPassphrase,
+)
 from cluster.machine.step import Outgoing, Step
-from cluster.messages.codec import encode
 from cluster.phone import selfcheck
 from cluster.phone.browser import BrowserPhone
 from cluster.phone.device import device_of, unsealed
 from cluster.phone.host import Journal
-from cluster.phone.pairing import JOINING
+from cluster.phone.pairing import progress_of
 from cluster.phone.phone import Phone
 from cluster.phone.running import Running
 from cluster.records.log import NO_WALLET, Record
@@ -55,15 +59,37 @@ def test_the_seed_lies_sealed_and_opens_with_its_passkey_alone() -> None:
         asyncio.run(phone.create(SECRET, PASSKEY, "phone", "node"))
 
 
-def test_a_key_is_in_use_once_its_owner_has_approved_a_pairing() -> None:
-    world, words = created()
+def test_a_key_stays_in_use_once_its_owner_has_approved_a_pairing(monkeypatch) -> None:
+    invitations = [fresh_invitation(), fresh_invitation()]
+    homes = {invitation: seat(invitation, "home") for invitation in invitations}
+    servers = {invitation: table(invitation, home, nodes=2) for invitation, home in homes.items()}
+
+    async def ask(_, invitation, message):
+        home, server = homes[invitation], servers[invitation]
+        home.receive(server.receive(home.send(), 0))
+        await asyncio.sleep(0)
+        return server.receive(message, 0)
+
+    async def approve_and_close():
+        await phone.sit(f"#j={invitations[0]}", SECRET)
+        codes = {name: " ".join(code) for name, code in phone._pairing._machine.participant.asked}
+        agreeing = asyncio.create_task(phone.agree(codes, SECRET))
+        while phone.state()["unused"] and not agreeing.done():
+            await asyncio.sleep(0)
+        agreeing.cancel()
+
+    for module in ("pairing", "setup"):
+        monkeypatch.setattr(f"cluster.phone.{module}.ask_table", ask)
+    monkeypatch.setattr("cluster.phone.pairing.POLL_MS", 0)
+    world, _ = created()
     phone = phone_of(world)
-    approved = Progress(PROGRESS_VERSION, agreed=Agreed(bytes(32), 3, b"plan", bytes(64)))
-    asyncio.run(phone.journal.commit(things={JOINING: encode(approved)}))
+    asyncio.run(approve_and_close())
     with raises_code(StateError, "key-exists"):
         asyncio.run(phone.words(SECRET))
-    with raises_code(StateError, "key-exists"):
-        asyncio.run(phone.recover("", "{}", " ".join(words), PASSKEY, SECRET))
+    asyncio.run(phone.sit(f"#j={invitations[1]}", SECRET))
+    with pytest.raises(ClusterError):
+        asyncio.run(phone.agree({}, SECRET))
+    assert progress_of(phone.journal).agreed is None and not phone_of(world).state()["unused"]
 
 
 @pytest.mark.parametrize(("name", "role"), [("Phone", "node"), ("", "node"), ("phone", "coordinator")])
