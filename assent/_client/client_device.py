@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
+
 from assent.node import Node
 from cluster.errors import ClusterError, ConfigError
 from cluster.process.config import read_config
@@ -17,11 +19,21 @@ _UNNAMED = "the device that has the wallet's client"
 def reject_node(datadir: DataDir) -> None:
     """Raise ConfigError if `datadir` belongs to a node. The error says on which device to run the command instead."""
     if read_config(datadir).role == "node":
+        advice = _advice_if_suspended(datadir) or f"run this command on {client_device(datadir)}"
         raise ConfigError(
-            f"{datadir.path}: this device is a signing node without a client; "
-            f"run this command on {client_device(datadir)}",
-            code="wrong-role",
+            f"{datadir.path}: this device is a signing node without a client; {advice}", code="wrong-role"
         )
+
+
+def _advice_if_suspended(datadir: DataDir) -> str:
+    """Return what to do if this node has suspended the first device's client, or else ""."""
+    node = Node(datadir)
+    with suppress(ClusterError):
+        if node.is_running() and (first := first_client(node.roster())):
+            members = node.members().members
+            if any(member.suspended and member.identity == first.identity.hex() for member in members):
+                return f"{first.name} is suspended here, so replace it first (`assent member replace --help`)"
+    return ""
 
 
 def reject_viewer(party: Party, action: str = "do that") -> None:

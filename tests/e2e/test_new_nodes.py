@@ -193,6 +193,26 @@ def test_the_first_computer_is_lost_and_its_successor_signs_for_the_same_address
     owner.pays_without_spare("attic")
 
 
+def test_the_advice_after_a_theft_of_the_first_computer_needs_no_stolen_party(owner: Owner) -> None:
+    def reports(name: str) -> str:
+        at = owner.types("phone", "member", "remove", name, "--stolen")
+        at.see(r"on a phone, use Members")
+        at.type("\x03", end="")
+        at.end()
+        return at.screen
+
+    assert "only coordinator" not in reports("offline")
+    owner.loses("home")
+    said = reports("home")
+    assert "KEEP THE FREEZE" in said and "replace the coordinator and the client, " in said
+    replaced = re.search(r"assent member replace (.*) --listen", said)[1]
+    assert sorted(replaced.split()) == ["home-client", "home-coordinator"]
+
+    owner.unlocks("phone", at := owner.types("phone", "member", "suspend", "home", "--whole-device"))
+    assert at.end() == 0, at.screen
+    assert "home-client is suspended here" in owner.devices.run("phone", "wallet", "move").stderr
+
+
 def test_a_recovered_node_takes_new_words_and_replaces_a_lost_one_in_the_same_change(owner: Owner) -> None:
     devices, place = owner.devices, root_of(owner.devices, "home")
     policy = devices.root / "home.yaml"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from assent._device.device_members import beside
 from assent._device.members.devices import node_named
 from assent._device.members.thefts import Secured, secure_wallets
 from assent._device.members.voters import Voter
@@ -11,6 +12,7 @@ from assent.cli.call import Call
 from assent.events import Level
 from cluster.admin.member_checks import member_named
 from cluster.errors import UsageError, one_line
+from cluster.members.board import Board
 from policy.profile.wording import remaining
 
 __all__ = ["answer_theft"]
@@ -23,28 +25,52 @@ def answer_theft(call: Call, voter: Voter, names: Sequence[str]) -> None:
             member_named(voter.shown(), name)
         elif name == voter.shown().me:
             raise UsageError(f"{name} is this node; report its theft on another device", code="own-node")
-    secured = secure_wallets(voter, names)
+    secured, gone = secure_wallets(voter, names), _last_coordinator_on(voter.board(), names)
     for wallet in secured:
         call.output.talk(_frozen(wallet), Level.WARNING)
-        call.output.talk(_way_out(wallet), Level.WARNING)
+        call.output.talk(_way_out(wallet, has_coordinator=not gone), Level.WARNING)
+    if gone:
+        call.output.talk(
+            "warning: the stolen device also ran the only coordinator, so only a rescue pays until that is replaced. "
+            "KEEP THE FREEZE until then. To replace it without the delay, stop here and first run\n"
+            f"      assent member replace {' '.join(gone)} --listen HOST:PORT",
+            Level.WARNING,
+        )
     advice = f"run `assent member suspend {' '.join(names)}{' --whole-device' if secured else ''}` on every node now"
-    call.output.talk(f"warning: the thief can act until this change counts; {advice}", Level.WARNING)
+    call.output.talk(
+        f"warning: the thief can act until this change counts; {advice} (on a phone, use Members)",
+        Level.WARNING,
+    )
+
+
+def _last_coordinator_on(board: Board, names: Sequence[str]) -> tuple[str, ...]:
+    """Return the coordinators and clients on these nodes' devices if no other coordinator is left, or else ()."""
+    members = board.history.current.members
+    nodes = filter(None, (node_named(board, name) for name in names))
+    stolen = {m.identity: m for node in nodes for m in beside(board, node.identity) if m.identity in members}
+    if any(member.kind == "coordinator" and key not in stolen for key, member in members.items()):
+        return ()
+    return tuple(member.name for member in stolen.values())
 
 
 def _frozen(wallet: Secured) -> str:
     state = f"is FROZEN at {', '.join(wallet.frozen)}" if wallet.frozen else "is NOT FROZEN"
-    rest = f"; run `assent freeze` on {', '.join(wallet.not_frozen)}" if wallet.not_frozen else ""
+    others = ", ".join(wallet.not_frozen)
+    rest = f"; run `assent freeze` on {others} (on a phone, use Freeze and recover)" if others else ""
     trouble = f" ({one_line(wallet.trouble)})" if wallet.trouble else ""
     return f"wallet {wallet.name} {state}{trouble}{rest}"
 
 
-def _way_out(wallet: Secured) -> str:
+def _way_out(wallet: Secured, *, has_coordinator: bool) -> str:
     wait = f"wait {remaining(wallet.left_ms)} for the other nodes' freeze to end, " if wallet.left_ms else ""
-    move = f"{wait}run `assent thaw` here, and then `assent wallet move --wallet {wallet.name}` on a client"
+    first = "" if has_coordinator else "replace the coordinator and the client, "
+    move = f"{first}{wait}run `assent thaw` here, and then `assent wallet move --wallet {wallet.name}` on a client"
     if wallet.rescue_to == "":
         return f"  the stolen share stays valid, and this node's policy has no rescue address; {move}"
+    where = ", on a client" if has_coordinator else "; `assent rescue --help` tells how to connect the nodes"
+    listen = "" if has_coordinator else " --listen tcp://HOST:PORT"
     return (
-        "  the stolen share stays valid. To save the coins now, run this in another terminal, on a client:\n"
-        f"      assent rescue --wallet {wallet.name} --to {wallet.rescue_to or 'ADDRESS'} --fee-rate RATE\n"
+        f"  the stolen share stays valid. To save the coins now, run this in another terminal{where}:\n"
+        f"      assent rescue --wallet {wallet.name} --to {wallet.rescue_to or 'ADDRESS'} --fee-rate RATE{listen}\n"
         f"  Otherwise, {move}"
     )
