@@ -71,6 +71,7 @@ def test_a_waiting_phone_loses_its_place_to_no_link_without_a_warning(joining, l
         phone.go(f"{url}#j=second")
         phone.reads("already waits to join as “phone”")
         looked(phone, f"waiting-{name}")
+        assert phone.text.index("Keep waiting") < phone.text.index("with face or finger")
         phone.press("Keep waiting")
         phone.sees("Waiting for the others' approval")
     assert "never have been proposed" not in phone.text

@@ -36,7 +36,7 @@ def confirm_if_repeated(
             call.output.talk(f"warning: {warning}", Level.WARNING)
     if passed:
         question = f"{verb.capitalize()} the NEW {' and '.join(passed)}?"
-        confirm(call, question, "nothing was changed", skip=not is_interactive(call, yes=yes))
+        confirm(call, question, "not confirmed", skip=not is_interactive(call, yes=yes))
 
 
 def _took_name_in(board: Board, name: str, key: bytes) -> int:

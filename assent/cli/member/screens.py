@@ -119,6 +119,11 @@ def _progress(change: MemberChange) -> Iterator[str]:
 def _delay_rows(delay: MemberDelay) -> Iterator[str]:
     date = time.strftime("%Y-%m-%d %H:%M %Z", time.localtime(delay.until_ms // 1000))
     yield f"the delay ends on {date}, if this node keeps running"
+    if not delay.reasons and delay.long_ms > delay.short_ms:
+        yield (
+            f"it takes {duration(delay.long_ms)} if a node is off when it ends, "
+            "unless that node has approved, leaves, or was named with --spare"
+        )
     if delay.reasons and delay.long_ms > delay.short_ms:
         yield f"it takes {duration(delay.long_ms)} instead of {duration(delay.short_ms)} for as long as:"
         yield from (f"  {reason}" for reason in delay.reasons)

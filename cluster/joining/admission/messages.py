@@ -225,7 +225,8 @@ def ended(ending: Ending) -> Refused:
 def already_used() -> Refused:
     """Return the error for a newcomer whose invitation another device, or an earlier command, has used."""
     return Refused(
-        "this invitation has already been used; tell the inviter to stop their command, and ask for a new one",
+        "this invitation has already been used; if it was you, and that device now waits for the others' approval, "
+        "keep waiting there; if not, tell the inviter to stop their command, and ask for a new one",
         code="invitation-used",
     )
 

@@ -22,7 +22,7 @@ export function toWaiting(app, args = {}) {
   return app.go("admission", args, { replace: true });
 }
 
-const keepWaiting = (app) => button("Keep waiting", () => toWaiting(app), "quiet");
+const keepWaiting = (app) => button("Keep waiting", () => toWaiting(app));
 
 // A waiting phone has opened the invitation to a new wallet.
 export function otherWallet(app) {
@@ -62,7 +62,9 @@ export function offered(app, link, { network, host, offer }) {
       ? `To hold a share of a key on ${network}, which is ${MONEY[network]}. It gets a new seed phrase, and the wallet keeps its addresses.`
       : `To approve payments on ${network}, which is ${MONEY[network]}. This phone will hold no share.`,
     body: [app.state.admission && waitsAlready(app), card(facts([["Name", offer.name], ["Roles", names(offer.roles)]]))],
-    acts: [button("Begin with face or finger", begin), app.state.admission && keepWaiting(app)],
+    acts: app.state.admission
+      ? [keepWaiting(app), button("Begin with face or finger", begin, "no")]
+      : [button("Begin with face or finger", begin)],
   };
 }
 

@@ -22,6 +22,7 @@ from assent.cli.member.new_words import absence_warning
 from assent.cli.member.screens import change_text, members_text
 from assent.cli.output import Output
 from cluster.admin.member_checks import check_proposal
+from cluster.admin.member_replies import MemberDelay
 from cluster.admin.requests import GetBackup, ListWallets
 from cluster.errors import UsageError
 from cluster.members.copies import open_backup
@@ -94,7 +95,9 @@ def run_on(world, seat, monkeypatch, *words):
 @pytest.mark.parametrize("verb", ["replace", "remove"])
 def test_a_repeat_asks_before_it_freezes_or_invites(replaced, terminal, monkeypatch, capsys, verb):
     assert not run_on(replaced, "node0", monkeypatch, verb, "node1", "--stolen")
-    assert "ALREADY been replaced" in capsys.readouterr().err and "NEW node1" in terminal[0]
+    said = capsys.readouterr().err
+    assert "ALREADY been replaced" in said and "NEW node1" in terminal[0]
+    assert said.count("nothing was changed") == 1
     assert run_on(replaced, "node0", monkeypatch, verb, "node2", "--stolen") and len(terminal) == 1
 
 
@@ -105,6 +108,15 @@ def test_a_repeat_names_the_open_change_and_holds_up_no_freeze(
     assert run_on(proposed, seat, monkeypatch, "replace", "node1", "--stolen") and not terminal
     said = capsys.readouterr().err
     assert "ALREADY replaces node1" in said and advice in said
+
+
+def test_a_short_delay_warns_that_a_node_which_is_switched_off_lengthens_it():
+    world = started()
+    propose(world, replacement(world))
+    [change] = shown(world).changes
+    delay = MemberDelay(48 * HOUR_MS, 336 * HOUR_MS, (), 0, HOUR_MS, HOUR_MS)
+    assert "if a node is off when it ends" in change_text(replace(change, delay=delay))
+    assert "is off" not in change_text(replace(change, delay=replace(delay, long_ms=delay.short_ms)))
 
 
 def test_a_predecessor_is_called_old(proposed, replaced):

@@ -74,7 +74,7 @@ def test_a_key_stays_in_use_once_its_owner_has_approved_a_pairing(monkeypatch) -
         await phone.sit(f"#j={invitations[0]}", SECRET)
         codes = {name: " ".join(code) for name, code in phone._pairing._machine.participant.asked}
         agreeing = asyncio.create_task(phone.agree(codes, SECRET))
-        while phone.state()["unused"] and not agreeing.done():
+        while progress_of(phone.journal).agreed is None and not agreeing.done():
             await asyncio.sleep(0)
         agreeing.cancel()
 
