@@ -117,7 +117,8 @@ class Worker:
                 world.perform("phone", step)
                 world.run(ms=500)
                 self.events.put({"event": "step"})
-        added = {"still_holds": still_held(world.board("phone"))} if request["do"] == "members" else {}
+            board = world.node("phone").members.board
+        added = {"still_holds": still_held(board)} if request["do"] == "members" else {}
         return named({**json.loads(reply), **added})
 
     def goes_on(self, what: Callable[[], object]) -> None:
