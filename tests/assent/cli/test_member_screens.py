@@ -14,12 +14,14 @@ from worlds.seeded import SeededNodeWorld
 from assent._client.backups import report_epoch, report_shares
 from assent._client.member_news import member_news
 from assent._device.members.node_changes import refreshment
+from assent._device.members.thefts import Secured
 from assent.cli import freeze, status
 from assent.cli.call import Call
 from assent.cli.commands import run
 from assent.cli.member import commands, replacing, voting
 from assent.cli.member.new_words import absence_warning
 from assent.cli.member.screens import change_text, members_text
+from assent.cli.member.theft import _way_out
 from assent.cli.output import Output
 from cluster.admin.member_checks import check_proposal
 from cluster.admin.member_replies import MemberDelay
@@ -117,6 +119,13 @@ def test_a_short_delay_warns_that_a_node_which_is_switched_off_lengthens_it():
     delay = MemberDelay(48 * HOUR_MS, 336 * HOUR_MS, (), 0, HOUR_MS, HOUR_MS)
     assert "if a node is off when it ends" in change_text(replace(change, delay=delay))
     assert "is off" not in change_text(replace(change, delay=replace(delay, long_ms=delay.short_ms)))
+
+
+@pytest.mark.parametrize("has_coordinator", [True, False])
+def test_the_rescue_after_a_theft_listens_only_if_no_coordinator_is_left(has_coordinator):
+    advice = _way_out(Secured("savings", (), (), None), has_coordinator=has_coordinator)
+    [command] = [row for row in advice.splitlines() if "assent rescue --wallet savings" in row]
+    assert command.endswith("RATE" if has_coordinator else "RATE --listen tcp://HOST:PORT")
 
 
 def test_a_predecessor_is_called_old(proposed, replaced):
