@@ -25,6 +25,7 @@ from cluster.process.party import opened, unseal_seed
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store
 from cluster.walletdb.sqlite_file import SqliteFile
+from taproot import choose
 
 TERMS = ("--fee", "2sat/vB", "--wait", "0s")
 RENT = ("pay", MINER, f"{RENT_SATS}sat", *TERMS)
@@ -102,7 +103,10 @@ def extend(pocket, history, numbers):
     pocket("balance")
 
 
-def test_no_command_does_more_after_more_payments(pocket, steps):
+def test_no_command_does_more_after_more_payments(pocket, monkeypatch, steps):
+    # Random selection varies the number of inputs, and each input costs queries. Selection itself makes none.
+    monkeypatch.setattr(choose, "_select", choose._largest_first)
+
     def work(key):
         done = {}
         for name, words in {
@@ -128,7 +132,7 @@ def test_no_command_does_more_after_more_payments(pocket, steps):
     few = work("few")
     extend(pocket, history, range(60, 800))
     many = work("many")
-    # Random coin selection moves a count by a few hundred. A scan of the 740 new payments adds over 2,000.
+    # Random keys and ids move a count a little. A scan of the 740 new payments adds over 2,000.
     assert {name: (few[name], many[name]) for name in few if many[name] > few[name] + 1_000} == {}
 
 
