@@ -1,7 +1,9 @@
-// DOM helpers. Strings always become text nodes, never markup, so untrusted text is safe.
-import { btc, sats } from "./words.mjs";
+// The parts that views are made of. Strings always become text nodes, never markup, so untrusted text is safe.
+import { hideable, inOtherUnit, isHidden, money } from "./amounts.mjs";
+import { icon, qr } from "./icons.mjs";
+import { t } from "./text.mjs";
 
-const SVG = "http://www.w3.org/2000/svg";
+export { icon, qr };
 
 export function el(tag, props = {}, ...children) {
   const made = document.createElement(tag);
@@ -18,81 +20,87 @@ export function el(tag, props = {}, ...children) {
 // Falsy children are skipped, so callers can write `condition && node`.
 const nodes = (all) => all.flat(Infinity).filter((one) => one !== null && one !== undefined && one !== false && one !== "");
 
-const svg = (tag, props, ...children) => {
-  const made = document.createElementNS(SVG, tag);
-  for (const [name, value] of Object.entries(props)) made.setAttribute(name, value);
-  made.append(...children);
-  return made;
-};
-
-const PATHS = {
-  check: "M5 12.5l4.5 4.5L19 7.5",
-  warn: "M12 3.5L22 20.5H2zM12 10v4.5M12 17.6v.1",
-  clock: "M12 3a9 9 0 100 18 9 9 0 000-18zM12 7.5V12l3 2",
-  next: "M9 5l7 7-7 7",
-  snow: "M12 3v18M4.2 7.5l15.6 9M4.2 16.5l15.6-9",
-};
-
-export const icon = (name) =>
-  svg("svg", { viewBox: "0 0 24 24", class: `icon ${name}`, "aria-hidden": "true" }, svg("path", { d: PATHS[name] }));
-
-// Draw a QR code from rows of 0 and 1. It stays black on white in dark mode, for scanners.
-export function qr(rows, label) {
-  const size = rows.length + 8;
-  const dark = rows.flatMap((row, y) => [...row].map((cell, x) => (cell === "1" ? `M${x + 4} ${y + 4}h1v1h-1z` : "")));
-  return svg(
-    "svg",
-    { viewBox: `0 0 ${size} ${size}`, class: "qr", role: "img", "aria-label": label, "shape-rendering": "crispEdges" },
-    svg("rect", { width: size, height: size, fill: "#fff" }),
-    svg("path", { d: dark.join(""), fill: "#000" }),
-  );
-}
-
 // Show an address in groups of four, spaced by CSS only, so that it is copied and read aloud as one string.
 export const address = (text) =>
   el("span", { class: "address" }, (text.match(/^node:|.{1,4}/gu) ?? []).map((four) => el("span", {}, four)));
 
-// Show a view's main amount, sized to fit on one line.
-export const amount = (number) =>
-  el("p", { class: `amount ${number >= 1e11 ? "longest" : number >= 1e8 ? "long" : ""}` }, sats(number), el("small", {}, btc(number)));
+// Show a view's main amount in both units, sized to fit on one line. Only one that is merely reported `mayHide`.
+export function amount(number, { sign = "", mayHide = false } = {}) {
+  const hides = mayHide && isHidden(), text = hides ? hideable(number) : `${sign}${money(number)}`;
+  return el("p", { class: `amount ${text.length > 19 ? "longest" : text.length > 14 ? "long" : ""}` }, el("span", {}, text), " ", !hides && el("small", {}, inOtherUnit(number)));
+}
 
-export const field = (id, label, hint, props) =>
+// A labelled input, with `beside` to its right. An error whose `field` is this id is shown below it.
+export const field = (id, label, hint, props, beside) =>
   el("div", { class: "field" },
     el("label", { for: id }, label),
-    el("input", { id, autocomplete: "off", autocapitalize: "off", spellcheck: "false", "aria-describedby": `${id}-hint`, ...props }),
+    el("div", { class: "inputs" },
+      el("input", { id, autocomplete: "off", autocapitalize: "off", spellcheck: "false", "aria-describedby": `${id}-fault ${id}-hint`, ...props }), beside),
+    el("p", { id: `${id}-fault`, class: "field-fault", role: "alert" }),
     el("small", { id: `${id}-hint` }, hint));
+
+export const typed = (id) => document.getElementById(id).value.trim();
 
 export const choice = (id, label, options, chosen) =>
   el("div", { class: "field" }, el("label", { for: id }, label),
     el("select", { id }, options.map(([value, text]) => el("option", { value, selected: value === chosen }, text))));
 
+// Radio buttons. Each option is [value, label, text at the right]; `chose` is an action like a button's.
+export const radios = (name, legend, options, chosen, chose) =>
+  el("fieldset", { class: "radios" }, el("legend", {}, legend), options.map(([value, label, aside]) =>
+    el("label", { class: "choice" },
+      el("input", { type: "radio", name, value, checked: value === chosen, onchange: ({ target }) => pressed(target, () => chose(value)) }),
+      el("span", {}, label), aside && el("span", { class: "aside" }, aside))));
+
 export const card = (...children) => el("section", { class: "card" }, ...children);
 
 // Show name and value pairs, skipping rows without a value.
 export const facts = (rows) =>
-  el("dl", {}, rows.filter(([, value]) => value).map(([name, ...value]) => el("div", {}, el("dt", {}, name), el("dd", {}, ...value))));
+  el("dl", {}, rows.filter((one) => one?.[1]).map(([name, ...value]) => el("div", {}, el("dt", {}, name), el("dd", {}, ...value))));
 
-export const notice = (kind, ...children) =>
-  el("div", { class: `notice ${kind}` }, icon(kind === "good" ? "check" : kind === "wait" ? "clock" : "warn"), el("div", {}, ...children));
+const SIGNS = { good: "check", wait: "clock", bad: "warn", warn: "warn", info: "info", frozen: "snow" };
 
-// A button with an async action. It prevents double presses, and shows any error next to it.
+// A coloured message. `kind` is good, wait, warn, bad, frozen or info.
+export const notice = (kind, ...children) => el("div", { class: `notice ${kind}` }, icon(SIGNS[kind]), el("div", {}, ...children));
+
+// A notice that leads to another view.
+export const banner = (kind, title, text, act) =>
+  el("button", { type: "button", class: `notice banner ${kind}`, onclick: act },
+    icon(SIGNS[kind] ?? "clock"), el("span", { class: "lines" }, el("b", {}, title), " ", text && el("span", {}, text)), icon("next"));
+
+// One line of a menu. Put several into `rows`.
+export const row = (label, value, act) =>
+  el("button", { type: "button", class: "row", onclick: act }, el("span", {}, label), " ", value && el("span", { class: "soft" }, value), icon("next"));
+
+export const rows = (...children) => nodes(children).length > 0 && el("div", { class: "rows card" }, children);
+
+export const folded = (summary, ...children) => el("details", {}, el("summary", {}, summary), el("div", { class: "stack" }, children));
+
+export const details = (...children) => folded(t("do.details"), children);
+
+// The only way to show a command: folded away, with a sentence that says where to type it and why.
+export const command = (text, explanation) =>
+  el("details", { class: "command" }, el("summary", {}, t("app.on-computer")), el("div", { class: "stack" }, explanation && el("p", {}, explanation), el("code", {}, text)));
+
+// A button with an async action. It prevents double presses, and shows any error at its field or above the buttons.
+// `kind` has any of: no, quiet, link, wrong (red), small, key (needs the passkey or passphrase).
 export function button(label, act, kind = "") {
-  const made = el("button", { type: "button", class: kind }, label);
+  const made = el("button", { type: "button", class: kind }, kind.split(" ").includes("key") && icon("key"), label);
   made.addEventListener("click", () => pressed(made, act));
   return made;
 }
 
 async function pressed(made, act) {
   const place = made.closest("main, dialog");
-  const all = [...place.querySelectorAll("button")].filter((one) => !one.disabled);
-  fault("", place);
+  const all = [...place.querySelectorAll("button, [type=radio]")].filter((one) => !one.disabled);
+  clearFaults(place);
   for (const one of all) one.disabled = true;
   made.classList.add("busy");
   place.setAttribute("aria-busy", "true");
   try {
     await act();
   } catch (error) {
-    fault(error.message, place);
+    showFailure(error, place);
   } finally {
     for (const one of all) one.disabled = false;
     made.classList.remove("busy");
@@ -101,32 +109,52 @@ async function pressed(made, act) {
   }
 }
 
+export function clearFaults(place) {
+  for (const said of place.querySelectorAll(".fault, .field-fault")) said.textContent = "";
+  for (const input of place.querySelectorAll("[aria-invalid]")) input.removeAttribute("aria-invalid");
+}
+
+export function showFailure({ message, field: id }, place = document.querySelector("main")) {
+  const said = id && document.getElementById(`${id}-fault`);
+  if (!said) {
+    fault(message, place);
+    place.querySelector(".fault")?.scrollIntoView({ block: "nearest" });
+    return;
+  }
+  said.textContent = message;
+  document.getElementById(id).setAttribute("aria-invalid", "true");
+  document.getElementById(id).focus();
+}
+
 export function fault(text, place = document.querySelector("main")) {
   const said = place.querySelector(".fault");
   if (said) said.textContent = text;
 }
 
-function wayBack(back) {
-  const button = document.querySelector("#back");
-  button.hidden = !back;
-  button.onclick = back;
-}
-
-// A redraw must preserve typed text, error messages and the keyboard focus.
+// A redraw must preserve typed text, error messages, unfolded details and the keyboard focus.
 function kept(main) {
-  const typed = [...main.querySelectorAll("input[id]")], said = main.querySelector(".fault")?.textContent ?? "";
-  const focused = document.activeElement, named = (one) => `${one.tagName} ${one.id} ${one.textContent}`;
+  const inputs = [...main.querySelectorAll("input[id], textarea[id], select[id], .field-fault")];
+  const said = main.querySelector(".fault")?.textContent ?? "";
+  const folds = () => [...main.querySelectorAll("details")], open = folds().map((one) => one.open);
+  const focused = document.activeElement, named = (one) => `${one.tagName} ${one.id} ${one.value} ${one.textContent}`;
   return () => {
-    for (const old of typed) document.getElementById(old.id)?.replaceWith(old);
+    for (const old of inputs) document.getElementById(old.id)?.replaceWith(old);
     fault(said);
-    [...main.querySelectorAll("h1, button, input")].find((one) => named(one) === named(focused))?.focus({ preventScroll: true });
+    folds().forEach((one, at) => { one.open ||= open[at] ?? false; });
+    [...main.querySelectorAll("h1, button, input, textarea, select, summary")].find((one) => named(one) === named(focused))?.focus({ preventScroll: true });
   };
 }
 
-// Show a view: a heading that screen readers announce first, the body, and the buttons within thumb reach.
-export function show({ name, title, lead, back, body = [], acts = [], below, small, isNews }) {
+const stepper = ([step, steps]) =>
+  el("div", { class: "stepper" }, el("span", {}, t("app.step", { step, steps })),
+    el("div", { "aria-hidden": "true" }, Array.from({ length: steps }, (_, at) => el("i", { class: at < step && "done" }))));
+
+// Show a view: a heading that screen readers announce first, the body, and then the buttons, which never cover it.
+// `step` is [number, count] in a sequence. With `small`, buttons stand in pairs, except one of the kind `yes`.
+export function show({ name, title, lead, step, back, body = [], acts = [], below, small, isNews }) {
   const head = el("h1", { tabindex: "-1" }, title);
   const view = [
+    step && stepper(step),
     head,
     lead && el("p", { class: "lead" }, lead),
     ...body,
@@ -136,8 +164,8 @@ export function show({ name, title, lead, back, body = [], acts = [], below, sma
   const main = document.querySelector("main");
   const isNew = document.body.dataset.view !== name;
   document.body.dataset.view = name;
-  document.title = `${title} · Assent`;
-  wayBack(back);
+  document.title = t("app.title", { title });
+  Object.assign(document.querySelector("#back"), { hidden: !back, onclick: back, ariaLabel: t("do.back") });
   main.className = isNew ? "new" : "";
   const restore = isNews && !isNew && kept(main);
   main.replaceChildren(...nodes(view));

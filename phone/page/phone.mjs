@@ -1,4 +1,6 @@
 // The page's connection to the worker that runs the node. The worker's notifications arrive as events.
+import { failure } from "./errors.mjs";
+
 export class Phone extends EventTarget {
   #worker;
   #waiting = new Map();
@@ -8,19 +10,19 @@ export class Phone extends EventTarget {
     this.end();
     this.#worker = new Worker(new URL("worker.mjs", import.meta.url), { type: "module" });
     this.#worker.onmessage = ({ data }) => this.#hear(data);
-    this.#worker.onerror = () => this.#fail("The app's own process stopped. Close the app and open it again.");
+    this.#worker.onerror = () => this.#fail("worker-stopped");
   }
 
   end() {
     this.#worker?.terminate();
     this.#worker = undefined;
-    this.#fail("The app was locked while this went on.");
+    this.#fail("phone-locked");
   }
 
   // A secret is transferred with its message, so no copy stays in the page's memory.
   act(act, args = {}) {
     return new Promise((resolve, reject) => {
-      if (!this.#worker) throw new Error("The app is locked.");
+      if (!this.#worker) throw failure({ code: "phone-locked" });
       const id = ++this.#count;
       this.#waiting.set(id, { resolve, reject });
       this.#worker.postMessage({ id, act, ...args }, args.secret ? [args.secret.buffer] : []);
@@ -30,7 +32,7 @@ export class Phone extends EventTarget {
   // Requests and replies are those of a node's control socket.
   async ask(request, secret) {
     const reply = await this.act("ask", secret ? { request, secret } : { request });
-    if (reply.error) throw new Error(reply.error.text ?? reply.error);
+    if (reply.error) throw failure({ error: reply.error.text ?? reply.error, code: reply.error.code });
     return reply;
   }
 
@@ -42,12 +44,12 @@ export class Phone extends EventTarget {
     const waiting = this.#waiting.get(id);
     this.#waiting.delete(id);
     if (error === undefined) waiting?.resolve(reply);
-    else waiting?.reject(new Error(error));
+    else waiting?.reject(failure({ error, ...said }));
   }
 
-  #fail(text) {
+  #fail(code) {
     const all = [...this.#waiting.values()];
     this.#waiting.clear();
-    for (const { reject } of all) reject(new Error(text));
+    for (const { reject } of all) reject(failure({ code }));
   }
 }

@@ -15,7 +15,7 @@ const taken = (result) => { const made = plain(result); result.destroy(); return
 async function alone() {
   await new Promise((resolve, reject) => {
     navigator.locks.request("assent/journal", { signal: AbortSignal.timeout(15_000) }, () => { resolve(); return new Promise(() => {}); })
-      .catch(() => reject(new Error("Assent is open in another window of this phone: close that one first.")));
+      .catch(() => reject(new Error("", { cause: "other-window" })));
   });
 }
 
@@ -78,13 +78,13 @@ async function state(reply) {
 onmessage = async ({ data: { id, act, secret, passkey, ...args } }) => {
   try {
     await loaded;
-    const { reply, error } = JSON.parse(await phone.act(act, JSON.stringify(args), secret, passkey));
+    const { reply, ...failed } = JSON.parse(await phone.act(act, JSON.stringify(args), secret, passkey));
     secret?.fill(0);
     if (reply?.passkey !== undefined) reply.passkey = unhex(reply.passkey);
-    if (error === undefined) postMessage({ id, reply: act === "state" ? await state(reply) : reply });
-    else postMessage({ id, error });
+    if (failed.error === undefined) postMessage({ id, reply: act === "state" ? await state(reply) : reply });
+    else postMessage({ ...failed, id });
   } catch (error) {
-    postMessage({ id, error: phone ? "This went wrong inside the app. Close it and open it again." : String(error.message) });
+    postMessage({ id, ...(phone ? { error: "", code: "worker-stopped" } : { error: String(error.message), code: error.cause }) });
     if (phone) stop(error);
   }
 };

@@ -47,6 +47,7 @@ const acts = {
   },
   choose: ({ page }, { label, file }) => page.getByLabel(label).setInputFiles(file),
   sees: ({ page }, { heading, timeout = 10_000 }) => page.getByRole("heading", { level: 1, name: heading }).waitFor({ timeout }),
+  at: ({ page }, { view, timeout = 10_000 }) => page.locator(`body[data-view="${view}"]`).waitFor({ timeout }),
   reads: ({ page }, { text, timeout = 10_000 }) => page.getByText(text).first().waitFor({ timeout }),
   text: ({ page }) => page.locator("body").innerText(),
   async picture({ page }, { path, whole = true }) {
@@ -79,9 +80,17 @@ const acts = {
   misfits: ({ page }) => page.evaluate(() => {
     const box = (one) => one.getBoundingClientRect();
     const out = [...document.querySelectorAll("body *")].filter((one) => box(one).right > innerWidth + 1);
-    const touched = document.querySelectorAll("button, input:not([type=checkbox]), select, textarea, summary, .choice");
+    const touched = document.querySelectorAll("button, input:not([type=checkbox], [type=radio]), select, textarea, summary, .choice");
     const small = [...touched].filter((one) => box(one).height && Math.min(box(one).height, box(one).width) < 44);
     return [...out, ...small].map((one) => one.outerHTML.slice(0, 150));
+  }),
+  // The text of the view with its details unfolded, except for commands and for what others wrote.
+  ownText: ({ page }) => page.evaluate(() => {
+    const copy = document.querySelector("main").cloneNode(true);
+    for (const one of copy.querySelectorAll("details.command, bdi, textarea, .foreign")) one.remove();
+    const texts = document.createTreeWalker(copy, NodeFilter.SHOW_TEXT), found = [];
+    while (texts.nextNode()) found.push(texts.currentNode.data);
+    return found.join(" ");
   }),
   async axe({ page }) {
     if (await page.evaluate(() => !window.axe)) await page.evaluate(`${packages("axe-core").source};0`);

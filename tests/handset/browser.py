@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 from collections.abc import Mapping
@@ -15,6 +16,11 @@ HERE = Path(__file__).parent
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
 PACKAGES = CACHE / "assent" / "peers" / "browser"
 """Where `make browser` installs the browser and its driver."""
+
+_TERMINAL = re.compile(
+    r"\S*(?:[_`]|\bpolicy-|\.(?:yaml|json|db|py|mjs|psbt|bundle)\b|\bassent [a-z]|(?<!\w)--[a-z]|\bundefined\b|\bNaN\b"
+    r"|missing (?:text|value))\S*"
+)
 
 
 def missing() -> str:
@@ -94,6 +100,13 @@ class Phone:
         except AssertionError as late:
             raise AssertionError(f"not seen: {heading!r}\n{self.text}\n{self.faults()}") from late
 
+    def at(self, view: str, timeout_s: float = 90) -> None:
+        """Wait until the page shows the view with this name."""
+        try:
+            self._do("at", view=view, timeout=timeout_s * 1000)
+        except AssertionError as late:
+            raise AssertionError(f"not at: {view!r}\n{self.text}\n{self.faults()}") from late
+
     def reads(self, text: str, timeout_s: float = 90) -> None:
         """Wait until this text appears on the page."""
         try:
@@ -169,6 +182,10 @@ class Phone:
     def misfits(self) -> object:
         """List the elements that overflow the screen or are too small to tap."""
         return self._do("misfits")
+
+    def terminal_text(self) -> list[str]:
+        """List what belongs in a terminal: underscores, backticks, tags, file names, commands and options."""
+        return _TERMINAL.findall(str(self._do("ownText")))
 
     def unfit(self) -> list[object]:
         """List the serious accessibility violations that axe-core finds."""

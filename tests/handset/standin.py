@@ -87,7 +87,7 @@ class Worker:
                 return {"reply": self.ask(said["request"], proven=bool(secret))}
             return {"reply": self.acts[act](**said)}
         except ClusterError as error:
-            return {"error": str(error)}
+            return {"error": str(error), "code": error.code}
 
     def ask(self, request: Said, *, proven: bool = False) -> Said:
         """Query the phone's node, creating the proof as the real worker does."""

@@ -29,10 +29,10 @@ class Viewer:
         self.worker = Worker(self.world)
         self.server = Server(self.worker)
         self.phone = browser.phone(self.server.url, **how)
-        self.phone.sees("Nothing waits for you")
+        self.phone.at("home")
         self.worker.passkey = self.phone.run(MAKE_PASSKEY)
         self.phone.reload()
-        self.phone.sees("Nothing waits for you")
+        self.phone.at("home")
 
     def asks(
         self,

@@ -90,6 +90,8 @@ class WebKit(Browser):
                 self.do("go", phone=args["url"]["phone"], url=args["url"]["at"])
             case "sees":
                 self._with("h1", args["heading"], timeout=args["timeout"])
+            case "at":
+                self._until(lambda: self._run("document.body.dataset.view") == args["view"], args["timeout"])
             case "reads":
                 self._with("body", args["text"], timeout=args["timeout"])
             case "press":

@@ -40,12 +40,13 @@ def browser() -> Iterator[Browser]:
 
 @pytest.fixture
 def looked(request: pytest.FixtureRequest) -> Callable[[Phone, str], None]:
-    """Check a view on both screens for overflow, tap targets, accessibility and console errors.
+    """Check a view on both screens: terminal text, overflow, tap targets, accessibility and console errors.
 
     With ASSENT_PICTURES=DIR, also save a screenshot of each.
     """
 
     def look(phone: Phone, name: str) -> None:
+        assert phone.terminal_text() == [], name
         for width, height, dark in SIZES:
             phone.resize(width, height, dark=dark)
             assert phone.misfits() == [], f"{name} at {width}"

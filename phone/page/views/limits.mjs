@@ -1,6 +1,7 @@
 // This device's remaining budgets and its grants.
 import { address, button, card, el, facts, notice } from "../dom.mjs";
 import { day, grouped, length, moment, plain, sats } from "../words.mjs";
+import { clock } from "./clock.mjs";
 
 const WHAT = { sum: "Leaves", count: "Payments", fees: "Fees", recipients: "Payees" };
 const shown = (one, number) => (["sum", "fees"].includes(one.measure) ? sats(number) : grouped(number));
@@ -22,13 +23,6 @@ function grant(app, one) {
     button("End this grant", async () => { await app.ask({ do: "end-grant", id: one.id }); await app.again(); }, "no"));
 }
 
-// After each start, a node distrusts its clock until enough other devices or its owner confirm it.
-export async function clock(app, what) {
-  const confirm = async () => { await app.proven({ do: "confirm-clock" }); await app.again(); };
-  return (await app.ask({ do: "status" })).clock_in_doubt &&
-    notice("wait", `${what} once the other devices, or you, confirm this phone's clock. It says ${moment(Date.now())}.`, button("That is the right time", confirm, "no"));
-}
-
 // There are several if this device's policy does not tell the set-up or the spare.
 function upgrade(app, wallet, upgrades) {
   const hasSpares = (one) => upgrades.some((other) => other !== one && other.set_up === one.set_up);
@@ -39,14 +33,6 @@ function upgrade(app, wallet, upgrades) {
     el("p", {}, "It has smaller fee budgets, and asks you in a fee spike instead of refusing. Your payees are kept."),
     dropped.length > 0 && notice("wait", `It would drop these rules of yours: ${dropped.join("; ")}`),
     upgrades.map((one) => button(label(one), () => app.go("change", { wallet, text: one.text }), "quiet")));
-}
-
-// If just one device's confirmation is missing, show the date that the next face or finger confirms.
-export async function dateToConfirm(app) {
-  const { date_to_confirm_ms: ms } = await app.ask({ do: "status" });
-  if (!ms) return undefined;
-  const date = new Date(ms), text = date.toLocaleString("en-GB", { dateStyle: "full", timeStyle: "short" });
-  return el("p", { class: "soft dated" }, "Face or finger also confirms that it is ", el("time", { datetime: date.toISOString(), "data-confirms": true }, text), ".");
 }
 
 export async function limits(app, { wallet }) {
@@ -60,7 +46,7 @@ export async function limits(app, { wallet }) {
     lead: found.budgets.length ? `This device's part of what may leave “${wallet}”, in its own count.` : "The policy here has no limit over time.",
     back: app.back,
     body: [
-      await clock(app, "The time while this app was closed counts, and invoices are paid,"),
+      await clock(app, "Limits refill once the time on this device is confirmed."),
       upgrades.length > 0 && upgrade(app, wallet, upgrades),
       found.budgets.length > 0 && card(el("ul", { class: "bars" }, found.budgets.map(bar))),
       el("h2", {}, own.length ? "Grants" : "Nothing is granted to anybody"),

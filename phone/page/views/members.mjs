@@ -160,3 +160,4 @@ export async function membership(app, { id }) {
   };
 }
 membership.live = true;
+membership.dated = true;

@@ -2,7 +2,7 @@
 import { button, card, choice, el, field, notice } from "../dom.mjs";
 import { scan } from "../scan.mjs";
 import { moment, plain } from "../words.mjs";
-import { clock } from "./limits.mjs";
+import { clock } from "./clock.mjs";
 import { STATES } from "./money.mjs";
 import { seen } from "./outcome.mjs";
 import { spend } from "./payment.mjs";

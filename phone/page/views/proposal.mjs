@@ -52,3 +52,4 @@ export async function proposal(app, { id }) {
   };
 }
 proposal.live = true;
+proposal.dated = true;

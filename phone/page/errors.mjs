@@ -1,0 +1,19 @@
+// Words the errors of the node and the first device, which are written for a terminal.
+import { money } from "./amounts.mjs";
+import { has, t } from "./text.mjs";
+import { firstDevice, withoutCommands } from "./words.mjs";
+
+// An error for the owner. `field` is the id of the input that it is about.
+export class Failure extends Error {
+  constructor(message, { code = "", field = "" } = {}) {
+    super(message);
+    Object.assign(this, { code, field });
+  }
+}
+
+// Return the Failure for a reply `{error, code, field, problem, limit_sats}`. A code without a text keeps its English.
+export function failure({ error, code = "", field, problem, limit_sats: limit }) {
+  const key = [problem && `error.${code}.${problem}`, limit && `error.${code}.limit`, `error.${code}`].find((one) => one && has(one));
+  const text = key ? t(key, { limit: limit ? money(limit) : "", first: firstDevice() }) : withoutCommands(error);
+  return new Failure(text || t("error.unknown"), { code, field });
+}

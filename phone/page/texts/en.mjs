@@ -1,0 +1,12 @@
+// The English catalogue. An entry is a text with {placeholders}, or its plural forms by CLDR category.
+import common from "./en/common.mjs";
+import desk from "./en/desk.mjs";
+import errors from "./en/errors.mjs";
+import joining from "./en/joining.mjs";
+import payments from "./en/payments.mjs";
+import settings from "./en/settings.mjs";
+import wallet from "./en/wallet.mjs";
+
+export const locale = "en-GB";
+
+export const texts = { ...common, ...desk, ...errors, ...joining, ...payments, ...settings, ...wallet };

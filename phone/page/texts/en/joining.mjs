@@ -1,0 +1,3 @@
+// Joining, the seed phrase, locking and recovery.
+export default {
+};

@@ -1,0 +1,3 @@
+// Approving and following a payment.
+export default {
+};

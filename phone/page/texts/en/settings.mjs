@@ -1,0 +1,3 @@
+// Limits, members, devices, freezing and the air-gapped signer.
+export default {
+};

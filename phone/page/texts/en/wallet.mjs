@@ -1,0 +1,3 @@
+// Home, history, sending and receiving.
+export default {
+};

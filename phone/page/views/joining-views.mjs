@@ -1,0 +1,8 @@
+// The views for joining, unlocking and recovery, by name. Only the phone has them.
+import { admission } from "./admission.mjs";
+import { join } from "./join.mjs";
+import { locked } from "./locked.mjs";
+import { moved } from "./moved.mjs";
+import { recover } from "./recover.mjs";
+
+export const JOINING_VIEWS = { admission, join, locked, moved, recover };
