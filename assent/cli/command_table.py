@@ -36,6 +36,7 @@ GROUPS = {
         "health": Entry("monitoring:health_command", "Check that this device's processes can do their work."),
         "metrics": Entry("monitoring:metrics", "Serve this device's metrics and health to Prometheus."),
         "chain": Entry("money.chain:chain", "Choose and test the chain backend."),
+        "price": Entry("money.price:price", "Choose a price source, to show another currency too."),
         "phone": Entry("phones:phone", "Export the phone app's files, or show its link."),
         "offline": Entry("offline.commands:offline", "Use an air-gapped signer through files or QR codes."),
         "unlock": Entry("unlock:unlock", "Pay from this terminal without the passphrase for a time."),

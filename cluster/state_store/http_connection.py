@@ -66,9 +66,9 @@ class HttpConnection:
         """
         return self._request("POST", path, body, headers, max_reply)
 
-    def get(self, path: str, max_reply: int) -> tuple[int, bytes]:
+    def get(self, path: str, max_reply: int, headers: Mapping[str, str] | None = None) -> tuple[int, bytes]:
         """Send a GET request and return the status and body. Raise StoreUnavailable on any failure."""
-        return self._request("GET", path, None, {}, max_reply)
+        return self._request("GET", path, None, headers or {}, max_reply)
 
     def _request(
         self, method: str, path: str, body: bytes | None, headers: Mapping[str, str], max_reply: int

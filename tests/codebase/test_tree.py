@@ -19,6 +19,16 @@ PYTHONS = [(3, 11), (3, 12), (3, 13)]
 # The only hosts that may be linked. No package index is named, because the user's settings choose it.
 KNOWN_HOSTS = {"github.com", "json-schema.org", "www.apache.org", "www.w3.org"}
 """The last host is the SVG namespace and is never contacted."""
+PRICE_HOSTS = {
+    "mempool.space",
+    "api.coinbase.com",
+    "api.kraken.com",
+    "api.coingecko.com",
+    "www.bitstamp.net",
+    "blockchain.info",
+}
+PRICE_FILES = {"assent/_client/price/source.py", "docs/howto/prices.md"}
+"""Only these files may name the price servers, which are contacted only if the owner chooses one."""
 LOCAL = re.compile(
     r"^(localhost|127\.0\.0\.1|0\.0\.0\.0|\[::1?\]|example\.(com|org|net)|.*\.example|.*\.invalid)$"
 )
@@ -79,6 +89,7 @@ def test_links_lead_only_to_known_places() -> None:
         for name, text in texts()
         for host in re.findall(r"https?://([A-Za-z0-9.\[\]:-]+?)(?::\d+)?(?=[/\s\"'`)>,;]|$)", text)
     ]
+    hosts = [(name, host) for name, host in hosts if not (name in PRICE_FILES and host in PRICE_HOSTS)]
     assert [(n, h) for n, h in hosts if h.rstrip(".") not in KNOWN_HOSTS and not LOCAL.match(h)] == []
 
 
