@@ -1,14 +1,15 @@
 // Scan until the camera sees a QR code; return "" if the owner cancels. No image leaves the page.
 import { el } from "./dom.mjs";
+import { t } from "./text.mjs";
 
 // For animated codes, `missing` receives each code and returns the progress, or a falsy value once all have arrived.
 export async function scan(missing = () => "") {
   const { decodeQR } = await import("./qr/decode.js");
   const stream = await navigator.mediaDevices?.getUserMedia({ video: { facingMode: "environment", width: 1280 } }).catch(() => {});
-  if (!stream) throw new Error("The camera is not allowed here. Allow it in the phone's settings, or paste the text.");
+  if (!stream) throw new Error(t("scan.no-camera"));
   const video = Object.assign(el("video", { playsinline: true, autoplay: true }), { muted: true, srcObject: stream });
   const said = el("p", { role: "status" });
-  const dialog = el("dialog", { "aria-label": "Scan a QR code" }, video, said, el("button", { type: "button", onclick: () => dialog.close() }, "Cancel"));
+  const dialog = el("dialog", { "aria-label": t("scan.title") }, video, said, el("button", { type: "button", onclick: () => dialog.close() }, t("do.cancel")));
   const canvas = el("canvas"), context = canvas.getContext("2d", { willReadFrequently: true });
   document.body.append(dialog);
   dialog.showModal();

@@ -1,41 +1,90 @@
-// The status of the other devices, from their own signed messages.
-import { button, card, el, facts, notice } from "../dom.mjs";
-import { length, names } from "../words.mjs";
+// The status of the other devices, from their own signed messages, and what keeps this device from signing.
+import { banner, button, card, details, el, facts, notice, row, rows } from "../dom.mjs";
+import { has, t } from "../text.mjs";
+import { ago, firstDevice, length, names, oneOf, withoutCommands } from "../words.mjs";
 
-const heard = (one) => (one.heard_s === null ? "not heard since this start" : one.heard_s < 60 ? "heard just now" : `heard ${length(one.heard_s * 1000)} ago`);
+const CHECKING_MS = 30_000;
 
-const DOUBTS = {
-  rollback: "its records are an older copy",
-  "rollback-unproven": "not yet sure that its records are the newest",
-  "peer-hidden": "off, cut off, or kept from this device",
-};
+let watched, connectedAt = 0;
 
-function device(app, one) {
+// Return true in the first moments of a connection, before the other devices can have answered.
+function isChecking(app) {
+  if (watched !== app.phone) {
+    [watched, connectedAt] = [app.phone, Date.now()];
+    app.phone.addEventListener("line", ({ detail }) => { if (detail.up) connectedAt = Date.now(); });
+  }
+  return app.connection === "connecting" || (app.connection !== "down" && Date.now() - connectedAt < CHECKING_MS);
+}
+
+const skew = (key, ms, name) => t(`${key}.${ms > 0 ? "ahead" : "behind"}`, { name, length: length(Math.abs(ms)) });
+
+const trust = (app, label, peer) => button(label, async () => { await app.proven({ do: "end-quarantine", peer }); await app.again(); }, "no key");
+
+// Each trouble is {kind, title, text}, with `more` for the devices view. A treasurer's status has no `heads`.
+function troubles(app, status) {
+  const { heads, wrong_clocks: clocks = {} } = status, checking = isChecking(app);
+  const resume = () => [el("p", {}, t("devices.resume.why")), trust(app, t("devices.resume"), "")];
+  const isWaiting = heads && !heads.quarantine && !heads.settled && heads.waits_for > 0;
+  const isOverdue = isWaiting && (!checking || heads.peers.some((peer) => peer.hidden && heads.waits_of.includes(peer.name)));
+  const awaited = isWaiting && (heads.waits_for === 1 ? oneOf : names)(heads.waits_of);
+  return [
+    heads?.quarantine && { kind: "bad", title: t("devices.old-data"), text: t("devices.old-data.text", { name: heads.quarantine.seen_by }), more: resume },
+    isOverdue && { kind: "wait", title: t("devices.unproven"), text: t("devices.unproven.text", { names: awaited }), more: resume },
+    status.clock_off_ms && { kind: "bad", title: t("devices.own-clock"), text: skew("devices.own-clock", status.clock_off_ms) },
+    ...Object.entries(clocks).map(([name, ms]) => ({ kind: "bad", title: t("devices.other-clock", { name }), text: skew("devices.other-clock", ms, name) })),
+    status.policies?.length === 0 && { kind: "bad", title: t("devices.no-rules"), text: t("devices.no-rules.text"), view: "change" },
+    Object.keys(status.unread ?? {}).length > 0 && { kind: "bad", title: t("devices.unread"), text: t("devices.unread.text") },
+    status.trouble && !checking && {
+      kind: "wait", title: t("devices.trouble"), text: t("devices.trouble.text", { first: firstDevice() }),
+      more: () => withoutCommands(status.trouble) && details(el("p", {}, withoutCommands(status.trouble))),
+    },
+  ].filter(Boolean);
+}
+
+const explained = ({ kind, title, text, more }) => notice(kind, el("b", {}, title), el("p", {}, text), more?.());
+
+// The banners of the home view.
+export const deviceTroubles = (app, status) => troubles(app, status).map((one) => {
+  const view = one.view ?? "devices";
+  return app.has(view) ? banner(one.kind, one.title, one.text, () => app.go(view)) : explained(one);
+});
+
+// Return the kind and the text of a device's badge, and a sentence if it needs one.
+function presence(app, peer) {
+  const heard = peer.heard_s !== null && t("devices.heard", { ago: ago(Date.now() - peer.heard_s * 1000) });
+  if (app.connection === "down") return ["idle", t("devices.unknown"), heard];
+  if (peer.hidden || (!heard && !isChecking(app))) return ["idle", t("devices.silent"), heard, t("devices.silent.text")];
+  return heard ? ["good", t("devices.online"), peer.heard_s >= 60 && heard] : ["idle", t("devices.checking")];
+}
+
+function device(app, peer) {
+  const [kind, state, ...lines] = presence(app, peer), { name } = peer;
+  const doubt = peer.doubt !== "peer-hidden" && peer.doubt, isUnproven = doubt === "rollback-unproven";
   return card(
-    el("h2", {}, one.name),
-    facts([
-      ["", one.hidden ? "not heard: it is off, cut off, or kept from this device" : heard(one)],
-      ["Frozen", one.frozen?.length > 0 && names(one.frozen)],
-      ["Its clock", Math.abs(one.clock_off_ms ?? 0) > 60_000 && `${length(Math.abs(one.clock_off_ms))} ${one.clock_off_ms > 0 ? "ahead" : "behind"}`],
-    ]),
-    one.doubt && notice("bad", DOUBTS[one.doubt] ?? one.doubt),
-    one.doubt && one.doubt !== "rollback-unproven" && one.doubt !== "peer-hidden" && button("Its owner has dealt with that", async () => {
-      await app.proven({ do: "end-quarantine", peer: one.name });
-      await app.again();
-    }, "quiet"),
-  );
+    el("h2", {}, name, el("span", { class: `badge state ${kind}` }, state)),
+    name === app.state.first_device && el("p", { class: "soft" }, t("devices.first")),
+    lines.map((line) => line && el("p", { class: "soft" }, line)),
+    peer.frozen?.length > 0 && notice("frozen", t("devices.frozen", { wallets: names(peer.frozen) })),
+    peer.heard_s !== null && Math.abs(peer.clock_off_ms ?? 0) > 60_000 + peer.heard_s * 1000 && notice("wait", skew("devices.other-clock", peer.clock_off_ms, name)),
+    doubt && notice(isUnproven ? "wait" : "bad",
+      el("p", {}, t(has(`devices.doubt.${doubt}`) ? `devices.doubt.${doubt}` : "devices.doubt", { name, code: doubt })),
+      !isUnproven && trust(app, t("devices.trust", { name }), name)));
 }
 
 export async function devices(app) {
-  const status = await app.ask({ do: "status" });
+  const status = await app.ask({ do: "status" }), { door, release } = app.state;
   return {
-    title: "Devices",
-    lead: `This one is ${status.name}.`,
+    title: t("devices.title"),
+    lead: t(status.heads ? "devices.lead" : "devices.lead.no-share", { name: status.name }),
     back: app.back,
     body: [
-      status.heads?.peers.map((one) => device(app, one)),
-      card(facts([["First device", app.state.door], ["Release", el("code", {}, app.state.release.match(/.{8}/g).join(" "))]]),
-        button("The first device has moved", () => app.go("moved"), "quiet")),
+      troubles(app, status).map(explained),
+      status.heads && app.connection === "down" && notice("wait", t("devices.offline")),
+      status.heads?.peers.map((peer) => device(app, peer)),
+      rows(
+        status.policies?.length === 0 && app.has("change") && row(t("devices.give-rules"), "", () => app.go("change")),
+        app.has("moved") && row(t("devices.moved"), "", () => app.go("moved"))),
+      (door || release) && details(facts([[t("devices.door"), door], [t("devices.release"), release && el("code", {}, release.match(/.{8}/g).join(" "))]])),
     ],
   };
 }

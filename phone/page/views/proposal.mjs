@@ -1,5 +1,6 @@
 // A node's other questions: a new wallet, a backup to save, or a looser policy.
-import { button, card, el, notice } from "../dom.mjs";
+import { banner, button, card, el, notice } from "../dom.mjs";
+import { t } from "../text.mjs";
 import { plain } from "../words.mjs";
 import { keep } from "./backup.mjs";
 import { differences } from "./policy.mjs";
@@ -7,6 +8,14 @@ import { differences } from "./policy.mjs";
 const text = (lines) => lines.map((line) => el("p", {}, plain(line)));
 
 const gone = (app) => ({ title: "This has ended", lead: "Nobody waits for your answer any more.", acts: [button("Done", app.home)] });
+
+// The home view's banner for a new wallet, a backup to save, or a change of rules.
+export function proposalBanner(app, matter) {
+  const { kind, own, can = [] } = matter, isAsked = kind !== "policy-change" || can.includes("consent");
+  const key = kind === "policy-change" ? `proposal.banner.${own ? "own" : "other"}` : `proposal.banner.${kind}`;
+  const text = kind === "policy-change" ? t(isAsked ? "proposal.banner.asked" : "proposal.banner.stop") : t(`${key}.text`, { wallet: matter.wallet });
+  return banner(isAsked ? "asks" : "wait", t(key, { name: matter.node ?? "" }), text, () => app.go("proposal", { id: matter.id }));
+}
 
 export async function proposal(app, { id }) {
   const { pending } = await app.ask({ do: "pending" });

@@ -1,3 +1,6 @@
-// Limits, members, devices, freezing and the air-gapped signer.
-export default {
-};
+// The sections for the views behind Settings.
+import carrying from "./carrying.mjs";
+import devices from "./devices.mjs";
+import rules from "./rules.mjs";
+
+export default { ...carrying, ...devices, ...rules };
