@@ -22,7 +22,7 @@ from assent._client.payments.starting import PaymentPlanner
 from assent._client.state import SyncedWallet
 from assent._client.values import script_of
 from assent.phone.allowance import Allowance
-from assent.phone.reports import is_own, short, shown_payment
+from assent.phone.reports import HERE, is_own, short, shown_payment
 from assent.phone.tokens import Tokens
 from cluster.errors import ClusterError, Refused, UsageError
 from cluster.records.payments import Origin, PaymentKind, Role
@@ -101,13 +101,17 @@ class DeviceInstructions:
         if draft.wish is not None:
             self._drafts.discard(wallet, device, token)  # a refusal is final, or a replay could succeed later
             with _naming(wallet, device, plan.payment.id):
-                if plan.attempt is not None:
+                if plan.attempt is not None and device != HERE:
                     self._allowance.check(wallet, device)
                 plan = _store(wallet, device, plan, draft.wish, authority)
             if plan.attempt is not None:
                 self._allowance.add(device, plan.attempt)
             self._drafts.issue(wallet, device, _Draft(plan, None), token)
         return Accepted(shown_payment(wallet, device, plan.payment.id), plan.was_broadcast)
+
+    def stored_plan(self, wallet: SyncedWallet, device: str, token: bytes) -> Plan:
+        """Return the plan that `confirm` has just stored for this token."""
+        return self._drafts.find(wallet, device, token).plan
 
     def _offer(self, wallet: SyncedWallet, device: str, draft: _Draft, *, has_transaction: bool) -> Drafted:
         plan = draft.plan
@@ -167,7 +171,7 @@ def _planner_for(wallet: SyncedWallet, device: str, wish: DraftTransfer) -> Paym
         key=wish.key,
         note=wish.note,
         replaces=wish.replaces,
-        origin=Origin.DEVICE,
+        origin=Origin.TERMINAL if device == HERE else Origin.DEVICE,
         device=device,
     )
     if not wish.payees or (wish.everything and len(wish.payees) > 1):
@@ -198,6 +202,8 @@ def _check_permitted(wallet: SyncedWallet, device: str, plan: Plan) -> None:
 
     Otherwise a stolen phone could withdraw every payment that moves the coins to safety.
     """
+    if device == HERE:
+        return
     state = wallet.ledger.state(*(stop.payment for stop in plan.stops))
     changed = [state.payments[stop.payment].record for stop in plan.stops]
     changed += [plan.payment] if plan.attempt is not None or plan.role is not Role.PAY else []

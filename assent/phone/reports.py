@@ -28,6 +28,7 @@ from cluster.requests.wallet_payloads import MAX_LISTED, Failed, PaymentShown
 from taproot import RECEIVE
 
 __all__ = [
+    "HERE",
     "failed",
     "holdings_for_older_app",
     "is_own",
@@ -37,6 +38,9 @@ __all__ = [
     "shown_payment",
     "standing",
 ]
+
+HERE = ""
+"""Stands for a device's name if the owner asks at the client itself, in its dashboard."""
 
 _MOST_LISTED_BYTES = MAX_RELAYED_BYTES * 3 // 4
 
@@ -49,7 +53,9 @@ _OLDER_STATES = {Status.SIGNED: "signed", Status.QUEUED: "asked", Status.AWAITIN
 
 def is_own(payment: PaymentRecord | PaymentInfo, device: str) -> bool:
     """Return True if a payment was entered on the device with this name."""
-    return payment.origin is Origin.DEVICE and payment.device == device
+    return (
+        payment.origin is (Origin.TERMINAL if device == HERE else Origin.DEVICE) and payment.device == device
+    )
 
 
 def short(text: str) -> str:

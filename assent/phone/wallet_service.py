@@ -15,6 +15,7 @@ from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Progress
 from assent.phone import reports
+from assent.phone.books import BooksParts
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.tokens import Tokens
 from cluster.devices.client_wallets import Proposed
@@ -43,7 +44,7 @@ from cluster.storage.datadir import DataDir
 
 __all__ = ["PhoneWalletService"]
 
-_Reading = GetBalance | payloads.GetOverview | payloads.GetPayments | payloads.GetStanding
+_Reading = GetBalance | payloads.GetBooks | payloads.GetOverview | payloads.GetPayments | payloads.GetStanding
 _Receiving = payloads.GetToken | payloads.TakeAddress
 
 _MAX_RESULT_BYTES = MAX_RELAYED_BYTES - 1024
@@ -69,6 +70,7 @@ class PhoneWalletService:
     payers: Collection[str] | None = None
     barred: Callable[[], Collection[bytes]] = frozenset
     _instructions: DeviceInstructions = field(default_factory=DeviceInstructions)
+    _books: BooksParts = field(default_factory=BooksParts)
     _addresses: Tokens[payloads.AddressTaken | None] = field(default_factory=Tokens)
 
     def answer(self, message: bytes) -> bytes:
@@ -96,6 +98,8 @@ class PhoneWalletService:
             return self._lane(sender, request.wallet_id)
         with self._opened(request.wallet_id) as wallet:
             self._check_allowed(wallet, sender, wish)
+            if isinstance(wish, payloads.GetBooks):
+                return self._books.part(wallet, device, wish)
             if isinstance(wish, _Reading):
                 return _report(wallet, device, wish)
             if isinstance(wish, payloads.GetToken):

@@ -37,8 +37,11 @@ class QueryHandler:
         by_role[role](message, turn)
 
     def _approver_query(self, message: Message, turn: Turn) -> None:
-        """Answer an approver's query about policy changes, requests or wallets."""
-        if not self._policies.query(message, turn):
+        """Answer an approver's query about policy changes, requests, wallets or which nodes are online."""
+        assert isinstance(message.body, StatusQuery)
+        if message.body.want == "nodes" and message.header.request_id == NO_ID:
+            self._client_query(message, turn)
+        elif not self._policies.query(message, turn):
             self._people.query(message, turn)
 
     def _viewer_query(self, message: Message, turn: Turn) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.messages.hello import is_revised
+from cluster.messages.hello import is_revised, serves_approvers
 from cluster.messages.kinds import Header, Kind
 
 
@@ -31,3 +31,8 @@ class Greetings:
         """Return whether a coordinator reads `CloseRequest` and `ActivityQuery`, or None until it has greeted."""
         header = self._headers.get(coordinator)
         return None if header is None else is_revised(header.session_id)
+
+    def serves_approvers(self, coordinator: bytes) -> bool | None:
+        """Return whether a coordinator relays an approver's wallet requests, or None until it has greeted."""
+        header = self._headers.get(coordinator)
+        return None if header is None else serves_approvers(header.session_id)

@@ -12,11 +12,12 @@ from collections.abc import Iterable
 from typing import Unpack
 
 from cluster.devices.approver_records import ApproverRecords
-from cluster.devices.client_views import ENDED, check_versions
+from cluster.devices.client_views import ENDED, NodeView, check_versions
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
 from cluster.devices.person_changes import PolicyChangeViews
 from cluster.devices.person_freezes import FreezeRequests, FreezeView
 from cluster.devices.person_requests import RequestView
+from cluster.devices.service_call import ServiceCall
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
 from cluster.members.exchange import Offer, accept
@@ -46,7 +47,9 @@ from cluster.messages.kinds import (
     Status,
     WalletShown,
 )
+from cluster.messages.statements import read_beat
 from cluster.messages.states import StatusState
+from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.records.journal import ApproverReplyRecord, RequestRecord, WalletComplete, WalletRecord
 from cluster.records.log import Body
 from cluster.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
@@ -64,6 +67,9 @@ MAX_FETCHED = 8
 
 MAX_REFRESHED = 16
 """The maximum number of fetched requests whose state is queried again with each list. The newest come first."""
+
+MAX_CALLS = 8
+"""The maximum number of requests to the wallet service whose replies are awaited. The oldest is dropped first."""
 
 MAX_INDEX = 100_000
 """The highest used address index accepted from a coordinator, since every address up to it must be derived."""
@@ -90,6 +96,8 @@ class Person(Device):
             self.roster, self._message_signer.public, self._turning, read_texts, book.answers
         )
         self.freezes = FreezeRequests(self.roster, self._message_signer.public, self._turning)
+        self.nodes: dict[bytes, NodeView] = {}
+        self._calls: dict[bytes, ServiceCall] = {}
         self._follow_shares()
 
     def look(self, wanted: Iterable[bytes] | None, now: Now, entropy: bytes) -> Step:
@@ -168,6 +176,26 @@ class Person(Device):
         """Ask every node to freeze a wallet for `wanted_ms`. Their receipts arrive in the returned view."""
         turn = self._turn(now, entropy)
         return self.freezes.freeze(wallet, wanted_ms, turn), self._end(turn)
+
+    def look_at_nodes(self, now: Now, entropy: bytes) -> Step:
+        """Ask which nodes are online. The answer arrives in `nodes`, unless the coordinator's release is older."""
+        turn = self._turn(now, entropy)
+        if self._greetings.serves_approvers(self.coordinator):
+            self._query("nodes", turn, self.coordinator)
+        return self._end(turn)
+
+    def call_service(self, request: bytes, now: Now, entropy: bytes) -> tuple[ServiceCall, Step]:
+        """Send a signed request to the wallet service beside each of the `relays`. The call collects the replies."""
+        turn = self._turn(now, entropy)
+        call = ServiceCall(turn.random(), request, self.relays)
+        self._calls = dict([*self._calls.items(), (call.question, call)][-MAX_CALLS:])
+        call.ask(turn)
+        return call, self._end(turn)
+
+    @property
+    def relays(self) -> tuple[bytes, ...]:
+        """The coordinators that have greeted, and whose release relays an approver's wallet requests."""
+        return tuple(filter(self._greetings.serves_approvers, self._turning.all))
 
     @property
     def name(self) -> str:
@@ -273,6 +301,15 @@ class Person(Device):
             case Activity(entries=[entry]) if request_id in self.views:
                 view = self.views[request_id]
                 view.votes.add(entry, view.subject, self.roster, turn.now.wall_ms)
+            case Status(nodes=nodes) if nodes and request_id == NO_ID:
+                for node in (node for node in nodes if self.roster.node(node.node)):
+                    beat = (
+                        None if node.beat is None else read_beat(node.beat, node.node, self.roster.cluster_id)
+                    )
+                    self.nodes[node.node] = NodeView(node.reach, beat=beat)
+            case WalletRelayReply() as relayed:
+                if request_id in self._calls:
+                    self._calls[request_id].receive(sender, relayed)
             case FreezeRelay() as relay:
                 self.freezes.receive(relay)
             case PolicyRelay() as relay:

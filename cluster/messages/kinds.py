@@ -377,7 +377,7 @@ KINDS: dict[Kind, KindRule] = {
     Kind.SWAPS_ASK: _rule(SwapsAsk, 1024, "client", "nothing", "another answer"),
     Kind.SWAPS_RELAY: _rule(SwapsRelay, 232 * 1024, "coordinator", "nothing", "as the inner message"),
     Kind.SWAPS_SAID: _rule(SwapsReply, 228 * 1024, "node", "the swaps", "is ignored"),
-    Kind.WALLET_RELAY: _rule(WalletRelay, _LARGE, "node client viewer", "nothing", "is rejected"),
+    Kind.WALLET_RELAY: _rule(WalletRelay, _LARGE, "node client person viewer", "nothing", "is rejected"),
     Kind.WALLET_RELAY_REPLY: _rule(WalletRelayReply, _LARGE, "coordinator", "nothing", "is rejected"),
     Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
     Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),

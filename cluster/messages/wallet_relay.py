@@ -15,7 +15,7 @@ RelayState = Literal["forwarded", "answered", "busy", "no-service", "timeout", "
 
 
 class WalletRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """A node owner's, client's or viewer's signed request to the wallet service, in the format that phones use."""
+    """A member's signed request to the wallet service, in the format that phones use."""
 
     request: _Payload
 

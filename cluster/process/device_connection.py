@@ -233,7 +233,7 @@ class PersonConnection(_Connection):
         except ValueError as error:
             raise StateError(f"{party.datadir.database}: {error}", code="invalid-record") from None
         self.person.members.carried = carried
-        super().__init__(self.person, party.store, keys, entries, party.config.socks)
+        super().__init__(self.person, party, keys, entries, party.config.socks)
 
     def carry(self) -> None:
         """Exchange changes of members with the new coordinator that the owner has named, if any."""

@@ -19,11 +19,13 @@ from cluster.requests.wallet_payloads import (
     MAX_SATS,
     Accepted,
     AddressTaken,
+    BooksPart,
     ConfirmDraft,
     DraftCancel,
     Drafted,
     DraftTransfer,
     Failed,
+    GetBooks,
     GetLane,
     GetOverview,
     GetPayments,
@@ -69,7 +71,7 @@ class Pay(Payload, frozen=True, tag="pay"):
 
 OldWish = GetBalance | DraftPayment | Pay
 _Harmless = (
-    GetBalance | DraftPayment
+    GetBalance | DraftPayment | GetBooks
     | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
 )  # fmt: skip
 Wish = _Harmless | Pay | ConfirmDraft
@@ -131,7 +133,7 @@ class Declined(Payload, frozen=True, tag="declined"):
 
 
 Result = (
-    Holdings | PaymentDraft | PaymentAccepted | Declined
+    Holdings | PaymentDraft | PaymentAccepted | Declined | BooksPart
     | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed
 )  # fmt: skip
 Wanted = TypeVar("Wanted", bound=Result)

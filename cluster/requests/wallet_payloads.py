@@ -11,7 +11,7 @@ from typing import Annotated, Literal
 from msgspec import Meta, Struct
 
 from cluster.messages.signing import MAX_CODES
-from cluster.messages.types import MAX_NODES, Bytes16, Code, Count, Note
+from cluster.messages.types import MAX_NODES, Bytes16, Bytes32, Code, Count, Note
 
 MAX_SATS = 21 * 10**14
 MAX_PAYEES = 4_000
@@ -58,6 +58,15 @@ class GetOverview(Payload, frozen=True, tag="get-overview"):
     """A request for the balance, and for up to `limit` of the newest transactions and unsent payments."""
 
     limit: Limit
+
+
+class GetBooks(Payload, frozen=True, tag="get-books"):
+    """A request for the CSV of `assent export`, from the byte `offset` on. None leaves that end of the period open."""
+
+    from_s: Seconds | None
+    until_s: Seconds | None
+    with_unpaid: bool
+    offset: Count = 0
 
 
 class GetPayments(Payload, frozen=True, tag="get-payments"):
@@ -253,6 +262,14 @@ class Overview(Payload, frozen=True, tag="overview"):
     left_out: Count
     synced_s: Seconds = 0
     unfinished: Annotated[tuple[UnfinishedShown, ...], Meta(max_length=MAX_LISTED)] = ()
+
+
+class BooksPart(Payload, frozen=True, tag="books"):
+    """A part of the CSV. `size` and the SHA-256 `digest` are those of the whole file."""
+
+    data: bytes
+    size: Count
+    digest: Bytes32
 
 
 class PaymentList(Payload, frozen=True, tag="payments"):
