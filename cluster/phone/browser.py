@@ -135,6 +135,9 @@ class BrowserPhone:
             "acknowledge": lambda: phone.acknowledge(arguments["typed"]),
             "create": lambda: phone.create(proof, passkey, arguments["name"], arguments["role"]),
             "words": lambda: phone.words(proof),
+            "paper-positions": phone.paper_positions,
+            "check-paper": lambda: phone.check_paper(arguments["typed"], proof),
+            "dismiss-paper": phone.dismiss_paper,
             "give-up": lambda: phone.give_up(proof),
             "kept": lambda: phone.kept(arguments["link"]),
             "recover": lambda: phone.recover(

@@ -73,6 +73,7 @@ class Phone(PhoneSetup):
             "passkey": device.passkey,
             "door": device.door,
             "admission": bool(self.journal.things.get(ADMISSION)),
+            "paper": self.paper.state,
             "unused": not is_done and is_key_unused(self.journal),
             "trips": [
                 name.removeprefix(ROUND_TRIP)
@@ -108,7 +109,7 @@ class Phone(PhoneSetup):
 
     async def _upload_first_backup(self) -> None:
         """Upload the phone's encrypted backup after pairing, retrying for a minute while the coordinator starts."""
-        self._world.tell("progress", {"what": "storing an encrypted backup on the first device"})
+        self._world.tell("progress", {"what": "copy"})
         for _ in range(60):
             try:
                 await self.keep()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -41,6 +41,7 @@ from cluster.phone.pairing import (
     present,
     progress_of,
 )
+from cluster.phone.paper import SKIPPED, UNKNOWN, WRITTEN, Paper, mark
 from cluster.phone.recovering import again, papers_of
 
 if TYPE_CHECKING:
@@ -57,6 +58,7 @@ class PhoneSetup:
     def __init__(self, world: PhoneHost, journal: Journal, ready: Mapping[str, str]) -> None:
         """`ready` has the text of each built-in policy, by name."""
         self._world, self.journal, self._ready = world, journal, ready
+        self.paper = Paper(journal, world)
         self._pairing: PhonePairing | PhoneAdmission | None = None
         self._has_begun = False  # a pairing or admission may be running, and would overwrite a restored phone
 
@@ -86,14 +88,30 @@ class PhoneSetup:
             raise UsageError(f"unknown role {role}; expected node or person")
         seed = Seed(self._world.random(32))
         device = DeviceRecord(DEVICE_VERSION, role, name, sealed(seed, secret, self._world), passkey)  # type: ignore[arg-type]  # checked above
-        await self.journal.commit(things={**keep_device(device), **new_anchor()})
-        return _words_of(seed)
+        await self.journal.commit(things={**keep_device(device), **new_anchor(), **mark(SKIPPED)})
+        return {"words": _words_of(seed)}
 
     async def words(self, secret: bytes) -> Facts:
-        """Return the seed phrase again, for an owner who was interrupted. Raise StateError once the key is in use."""
-        if not is_key_unused(self.journal):
-            raise StateError("this phone's key is in use, so its seed phrase is not shown", code="key-exists")
-        return _words_of(unsealed(need_device(self.journal), secret))
+        """Return the seed phrase again. Raise StateError unless it is known not to be written down."""
+        words = _words_of(self._unsealed(secret))
+        await self.paper.note_shown()
+        return {"words": words}
+
+    async def paper_positions(self) -> Facts:
+        """Return the positions of the words that `check_paper` asks for."""
+        return {"positions": list(self.paper.positions())}
+
+    async def check_paper(self, typed: Sequence[str], secret: bytes) -> Facts:
+        """Check the words that the owner typed from their paper."""
+        return await self.paper.check(_words_of(self._unsealed(secret)), typed)
+
+    async def dismiss_paper(self) -> Facts:
+        """Stop asking whether the seed phrase of an older or restored phone is written down."""
+        await self.paper.dismiss()
+        return {}
+
+    def _unsealed(self, secret: bytes) -> Seed:
+        return unsealed(need_device(self.journal), secret)
 
     async def give_up(self, secret: bytes) -> Facts:
         """Stop waiting for the change of members that would add this phone. Raise StateError if it has been made."""
@@ -134,7 +152,7 @@ class PhoneSetup:
         board = Board.of(records, b"")
         coordinator = b"" if board is None else board.roster.coordinators[0].identity
         things = {**keep_device(device), **new_anchor(), COORDINATOR: coordinator, JOINING: b""}
-        await self.journal.commit(records, things)
+        await self.journal.commit(records, things | mark(WRITTEN if words else UNKNOWN))
         return {"name": device.name}
 
     def _check_restorable(self) -> None:
@@ -242,10 +260,10 @@ class PhoneSetup:
         return {}
 
 
-def _words_of(seed: Seed) -> Facts:
+def _words_of(seed: Seed) -> list[str]:
     words = seed.words()
     seed.wipe()
-    return {"words": list(words)}
+    return list(words)
 
 
 def _invitation_in(link: str) -> Invitation:

@@ -14,6 +14,12 @@ STARTS_S = 180.0
 """The timeout for a first start under load, which compiles the interpreter."""
 
 
+def skip_paper(phone: Phone) -> None:
+    """Go on without writing the seed phrase down."""
+    phone.press("Do this later")
+    phone.press("Continue without paper")
+
+
 @dataclass
 class Held:
     """The devices: `home` and `offline` run in terminals, and the phone in the browser."""
@@ -40,7 +46,7 @@ class Held:
         [address] = self.devices.addresses()
         assert address in "".join(self.phone.text.split())
         self.phone.press("Done")
-        self.phone.sees("Nothing waits for you")
+        self.phone.at("home")
         return address
 
     def invite(self) -> None:
@@ -51,12 +57,12 @@ class Held:
         self.phone = self.browser.phone(home.see(r"\n    (http://\S+)\n")[1])
         self.phone.sees("home invites this phone", STARTS_S)
         self.phone.press("Begin with face or finger")
-        self.phone.sees("Your seed phrase", STARTS_S)
+        self.phone.at("words", STARTS_S)
         self.words = re.findall(
             r"\b[a-z]{3,8}\b", str(self.phone.run("document.querySelector('.seed').innerText"))
         )
         assert len(self.words) == 24
-        self.phone.press("Continue without paper")
+        skip_paper(self.phone)
         self.phone.sees("Waiting for the others")
 
     def compare(self) -> None:
@@ -87,7 +93,7 @@ class Held:
         """Unlock the phone with biometrics."""
         self.phone.sees("is locked", STARTS_S)
         self.phone.press("Open with face or finger")
-        self.phone.sees("for you", STARTS_S)
+        self.phone.at("home", STARTS_S)
 
     def close(self) -> None:
         """Stop all processes."""

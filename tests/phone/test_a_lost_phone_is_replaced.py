@@ -139,6 +139,7 @@ def invited(solo, browser, looked):
     phone.sees("home invites this phone", STARTS_S)
     looked(phone, "new-node-offer")
     phone.press("Begin with face")
+    phone.press("Do this later")
     phone.press("Continue without paper")
     phone.sees("Do both screens show the same?")
     assert inviter.see(COMMON)[1] == phone.run("document.querySelector('.words').innerText")

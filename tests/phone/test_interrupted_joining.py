@@ -51,6 +51,7 @@ def test_the_seed_phrase_is_shown_until_it_is_written_down_or_skipped(joining, l
         phone.go(f"{url}#j=first")
         phone.press(button)
         phone.reads("word24")
+    phone.press("Do this later")
     phone.press("Continue without paper")
     phone.reads("the invitation has ended")
     phone.go(f"{url}#j=first")

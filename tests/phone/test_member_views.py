@@ -136,6 +136,7 @@ def test_a_newcomer_joins_in_the_built_page_and_votes_on_the_next_change(browser
         phone.sees("home invites this phone")
         looked(phone, "admission-offer")
         phone.press("Begin with face")
+        phone.press("Do this later")
         phone.press("Continue without paper")
         phone.sees("Do both screens show the same?")
         looked(phone, "admission-codes")

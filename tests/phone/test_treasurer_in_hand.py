@@ -18,6 +18,7 @@ def joined(devices, phone):
     phone.type("What this device is called", "anna")
     phone.tick("I am a treasurer")
     phone.press("Begin with face")
+    phone.press("Do this later")
     phone.press("Continue without paper")
     devices.join("office")
     devices.join("ben")

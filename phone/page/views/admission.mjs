@@ -2,7 +2,7 @@
 import { address, button, card, el, facts, field, notice, show } from "../dom.mjs";
 import { make, unlock } from "../passkey.mjs";
 import { MONEY, names, plain, sentence, short } from "../words.mjs";
-import { missedPaper, paper } from "./paper.mjs";
+import { firstPaper, missedPaper } from "./paper.mjs";
 import { accepted, edits, terms, unreviewed } from "./shares.mjs";
 
 const busy = (title, lead) => show({ name: "admitting", title, lead, body: [el("progress", { "aria-label": title })] });
@@ -42,13 +42,13 @@ export function offered(app, link, { network, host, offer }) {
   const key = async () => {
     if (app.state.stage !== "new") {
       const secret = await unlock(app.state.passkey);
-      await missedPaper(app, secret);
+      await new Promise((done) => missedPaper(app, { secret }, done));
       return secret;
     }
     const { passkey, secret } = await make(offer.name);
     const { words } = await app.phone.act("create", { secret: secret.slice(), passkey, name: offer.name, role: offer.kind });
     await app.known();
-    await paper(app, words);
+    await new Promise((done) => firstPaper(app, { words, secret }, done));
     return secret;
   };
   const begin = async () => {

@@ -5,7 +5,7 @@ import { scan } from "../scan.mjs";
 import { MONEY } from "../words.mjs";
 import { offered, otherWallet, toWaiting } from "./admission.mjs";
 import { mainnet } from "./mainnet.mjs";
-import { missedPaper, paper } from "./paper.mjs";
+import { firstPaper, missedPaper } from "./paper.mjs";
 import { sit } from "./table.mjs";
 
 const NAMES = ["phone", "offline", "laptop", "office", "spare"];
@@ -76,7 +76,7 @@ function invited(app, link, { network, names: there, wanted: count, host }) {
     const { passkey, secret } = await make(called);
     const { words } = await app.phone.act("create", { secret: secret.slice(), passkey, name: called, role: treasurer.checked ? "person" : "node" });
     await app.known();
-    await paper(app, words);
+    await new Promise((done) => firstPaper(app, { words, secret }, done));
     await sit(app, link, secret);
   };
   return {
@@ -102,7 +102,7 @@ function goOn(app, link) {
       return;
     }
     const chosen = link || (typed ? linkOf(typed) : ""), secret = await unlock(app.state.passkey);
-    await missedPaper(app, secret);
+    await new Promise((done) => missedPaper(app, { secret }, done));
     await sit(app, chosen, secret, name.querySelector("input").value);
   };
   return {

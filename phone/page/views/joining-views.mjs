@@ -3,6 +3,7 @@ import { admission } from "./admission.mjs";
 import { join } from "./join.mjs";
 import { locked } from "./locked.mjs";
 import { moved } from "./moved.mjs";
+import { paper } from "./paper.mjs";
 import { recover } from "./recover.mjs";
 
-export const JOINING_VIEWS = { admission, join, locked, moved, recover };
+export const JOINING_VIEWS = { admission, join, locked, moved, paper, recover };

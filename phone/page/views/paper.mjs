@@ -1,48 +1,149 @@
-// The seed phrase, which restores the share without the passkey. Two words are asked for, to check the copy.
-import { button, card, el, notice, show } from "../dom.mjs";
+// The seed phrase: writing it down, and the check of three words that the worker chooses.
+import { button, card, command, el, field, notice, show, typed } from "../dom.mjs";
+import { Failure } from "../errors.mjs";
+import { unlock } from "../passkey.mjs";
+import { t } from "../text.mjs";
 
-const ASKED = [6, 18];
+const forRole = (app, key) => t(app.state.role === "person" ? `${key}.person` : key);
 
-// Resolves once the seed phrase is written down or skipped. The browser remembers that for this passkey.
-export async function paper(app, words) {
-  await new Promise((done) => written(words, done));
-  localStorage.paper = app.state.passkey.join();
+// Show a new key's `words` as the `step` of joining. Call `done` once they are checked or put off.
+export function firstPaper(app, { words, secret, step }, done) {
+  const passed = () => {
+    localStorage.paper = app.state.passkey.join();
+    return done();
+  };
+  showWords(app, { secret, step, done: passed, later: passed }, words);
 }
 
-// Show the seed phrase again if the page was closed while the owner copied it.
-export async function missedPaper(app, secret) {
-  if (!app.state.unused || localStorage.paper === app.state.passkey.join()) return;
-  await paper(app, (await app.phone.act("words", { secret: secret.slice() })).words);
+// The same for an owner who closed the page at that step.
+export async function missedPaper(app, { secret, step }, done) {
+  if (!app.state.unused || app.state.paper === "written" || localStorage.paper === app.state.passkey.join()) return done();
+  return firstPaper(app, { words: await wordsOf(app, secret), secret, step }, done);
 }
 
-function written(words, done) {
+const wordsOf = async (app, secret) => (await app.phone.act("words", { secret: secret.slice() })).words;
+
+function showWords(app, flow, words) {
+  const again = async () => showWords(app, flow, await wordsOf(app, flow.secret));
   show({
-    name: "paper",
-    title: "Your seed phrase",
-    lead: "These words restore this phone's share even if its passkey is lost. They are not shown again once you go on.",
+    name: "words",
+    step: flow.step,
+    title: t("paper.title"),
+    lead: forRole(app, "paper.lead"),
     body: [
-      card(el("ol", { class: "words seed" }, words.map((word) => el("li", {}, word)))),
-      notice("bad", "Write them by hand. A photo of them can be stolen, and anyone who has them has this share."),
+      notice("warn", t("paper.secret")),
+      card(el("ol", { class: "words seed", translate: "no" }, words.map((word) => el("li", {}, word)))),
     ],
-    acts: [button("I have written them down", () => checked(words, done)), button("Continue without paper", done, "quiet")],
+    acts: [
+      button(t("paper.written"), () => showCheck(app, flow, again)),
+      button(t("paper.later"), flow.step ? () => confirmSkip(app, flow, again) : flow.later, "quiet"),
+    ],
   });
 }
 
-function checked(words, done) {
-  const fields = ASKED.map((at) => {
-    const input = el("input", { id: `word-${at}`, autocomplete: "off", autocapitalize: "off", spellcheck: "false" });
-    return { at, input, row: el("div", { class: "field" }, el("label", { for: input.id }, `Word ${at + 1} of your paper`), input) };
-  });
-  const compare = () => {
-    const wrong = fields.find(({ at, input }) => input.value.trim().toLowerCase() !== words[at]);
-    if (!wrong) return done();
-    wrong.input.focus();
-    throw new Error(`Word ${wrong.at + 1} is another one. Look at your paper, or at the words again.`);
+const confirmSkip = (app, { step, later }, again) => show({
+  name: "paper-skip",
+  step,
+  title: t("paper.skip.title"),
+  body: [notice("warn", forRole(app, "paper.risk")), el("p", {}, t("paper.skip.reminder"))],
+  acts: [button(t("paper.skip.back"), again), button(t("paper.skip"), later, "no")],
+});
+
+// Return the fields of the check, and a function that submits them with the passkey secret from `prove`.
+async function question(app) {
+  const { positions } = await app.phone.act("paper-positions");
+  const answer = async (prove) => {
+    const empty = positions.find((number) => !typed(`word-${number}`));
+    if (empty) throw new Failure(t("paper.check.empty", { number: empty }), { field: `word-${empty}` });
+    const words = positions.map((number) => typed(`word-${number}`));
+    const { is_right: isRight, wrong: [number] } = await app.phone.act("check-paper", { typed: words, secret: await prove() });
+    if (number) throw new Failure(t("paper.check.wrong", { number }), { field: `word-${number}` });
+    if (!isRight) throw new Failure(t("paper.check.some-wrong"));
+    await app.known();
+  };
+  return { answer, form: card(positions.map((number) => field(`word-${number}`, t("paper.check.word", { number }), "", { autocorrect: "off" }))) };
+}
+
+async function showCheck(app, { secret, step, done }, again) {
+  const { form, answer } = await question(app);
+  const check = async () => {
+    await answer(() => secret.slice());
+    await done();
   };
   show({
     name: "paper-check",
-    title: "Type two of them from your paper",
-    body: [card(fields.map(({ row }) => row))],
-    acts: [button("Continue", compare), button("Show the words again", () => written(words, done), "quiet")],
+    step,
+    title: t("paper.check.title"),
+    lead: t("paper.check.lead"),
+    body: [form],
+    acts: [button(t("paper.check"), check), button(t("paper.again"), again, "quiet")],
   });
+}
+
+// The view behind the reminder on the home screen.
+export async function paper(app, { isMissing }) {
+  await app.known();
+  if (app.state.paper === "skipped") return unwritten(app);
+  if (isMissing) return missing(app);
+  return app.state.paper === "written" ? written(app) : unknown(app);
+}
+
+const written = (app) => ({
+  title: t("paper.done.title"),
+  back: app.back,
+  body: [notice("good", t("paper.done")), el("p", {}, t("paper.done.keep"))],
+  acts: [button(t("do.done"), app.home), button(t("paper.lost"), () => app.go("paper", { isMissing: true }), "quiet")],
+});
+
+function unwritten(app) {
+  const begin = async () => {
+    const secret = await unlock(app.state.passkey);
+    const then = (next) => () => {
+      secret.fill(0);
+      return next();
+    };
+    showWords(app, { secret, done: then(app.again), later: then(app.home) }, await wordsOf(app, secret));
+  };
+  return {
+    title: t("paper.skipped.title"),
+    back: app.back,
+    body: [notice("warn", forRole(app, "paper.risk")), el("p", {}, t("paper.skipped.prepare"))],
+    acts: [button(t("paper.show"), begin, "key")],
+  };
+}
+
+async function unknown(app) {
+  const { form, answer } = await question(app);
+  const check = async () => {
+    await answer(() => unlock(app.state.passkey));
+    await app.again();
+  };
+  return {
+    title: t("paper.unknown.title"),
+    lead: t("paper.unknown.lead"),
+    back: app.back,
+    body: [form],
+    acts: [button(t("paper.check"), check, "key"), button(t("paper.none"), () => app.go("paper", { isMissing: true }), "quiet")],
+  };
+}
+
+function missing(app) {
+  const { name, role, paper: state } = app.state, isNode = role !== "person";
+  const dismiss = async () => {
+    await app.phone.act("dismiss-paper");
+    await app.known();
+    await app.home();
+  };
+  return {
+    title: t("paper.missing.title"),
+    lead: t("paper.missing.lead"),
+    back: app.back,
+    body: [
+      notice("warn", forRole(app, "paper.risk")),
+      el("p", {}, forRole(app, "paper.missing.replace")),
+      command(`assent member replace ${name}${isNode ? " --lost" : ""} --phone`, t("join.replace.how")),
+      isNode && el("p", { class: "soft" }, t("join.replace.limit")),
+    ],
+    acts: [button(t("do.done"), app.home), state === "unknown" && button(t("paper.dismiss"), dismiss, "quiet")],
+  };
 }

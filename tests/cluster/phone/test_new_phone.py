@@ -213,7 +213,7 @@ def test_an_abandoned_second_invitation_leaves_a_waiting_phone_as_it_was(new):
     assert (new.phone.state()["role"], new.phone.state()["name"]) == ("person", "cara")
 
 
-def test_the_seed_phrase_is_shown_again_only_with_the_passkey_and_before_the_key_is_in_use(new):
+def test_a_skipped_seed_phrase_is_shown_again_only_with_the_passkey_and_a_used_key_is_not_replaced(new):
     assert new.phone.state()["unused"]
     assert " ".join(asyncio.run(new.phone.words(SECRET))["words"]) == new.words
     with pytest.raises(WrongPassphrase):
@@ -222,10 +222,24 @@ def test_the_seed_phrase_is_shown_again_only_with_the_passkey_and_before_the_key
     for go_on in (lambda: asyncio.run(new.phone.admit_terms(accept_unreviewed=False)), new.gets_admitted):
         go_on()
         assert not new.phone.state()["unused"]
-        with raises_code(StateError, "key-exists"):
-            asyncio.run(new.phone.words(SECRET))
+        assert new.phone.state()["paper"] == "skipped"
+        assert " ".join(asyncio.run(new.phone.words(SECRET))["words"]) == new.words
         with raises_code(StateError, "key-exists"):
             asyncio.run(new.phone.recover("", "{}", new.words, b"other", SECRET))
+
+
+@pytest.mark.parametrize(("by_words", "paper"), [(True, "written"), (False, "unknown")])
+def test_a_restored_phone_never_shows_its_seed_phrase_even_in_place_of_a_skipped_one(new, by_words, paper):
+    new.compares()
+    new.waits()
+    with new.opens() as phone:
+        phone.does(phone.phone.keep())
+    new.words = new.words if by_words else ""
+    host = new.recovered(over_a_key=True)
+    phone = Phone(host, host.records, host.things, READY)
+    assert phone.state()["paper"] == paper
+    with raises_code(StateError, "key-exists"):
+        asyncio.run(phone.words(SECRET))
 
 
 def test_a_waiting_phone_joins_no_new_wallet_until_its_owner_gives_up(new):

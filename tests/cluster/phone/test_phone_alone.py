@@ -84,8 +84,7 @@ def test_a_key_stays_in_use_once_its_owner_has_approved_a_pairing(monkeypatch) -
     world, _ = created()
     phone = phone_of(world)
     asyncio.run(approve_and_close())
-    with raises_code(StateError, "key-exists"):
-        asyncio.run(phone.words(SECRET))
+    assert not phone.state()["unused"]
     asyncio.run(phone.sit(f"#j={invitations[1]}", SECRET))
     with pytest.raises(ClusterError):
         asyncio.run(phone.agree({}, SECRET))
