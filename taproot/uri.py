@@ -33,6 +33,7 @@ class PaymentLink:
     label: str
     invoice: str
     other_keys: frozenset[str]
+    message: str = ""
 
 
 def is_link(text: str) -> bool:
@@ -57,6 +58,7 @@ def read_link(text: str) -> PaymentLink:
         label=first.get("label", ""),
         invoice=first.get("lightning", ""),
         other_keys=frozenset(values).difference(_KNOWN_KEYS),
+        message=first.get("message", ""),
     )
 
 

@@ -187,7 +187,12 @@ class NodeQueries:
 
     def _ticket(self, ticket: Ticket, now: Now | None, lines: tuple[str, ...] = ()) -> RequestShown:
         # Imported late so that a node loads it only if its owner looks at a request.
-        from cluster.admin.request_details import approvals_at_node, named_payments, requester_says
+        from cluster.admin.request_details import (
+            approvals_at_node,
+            grounds_at_node,
+            named_payments,
+            requester_says,
+        )
 
         subject = ticket.subject
         unusual = Unusual.of(subject.spend, replaced_here(self._judge, subject))
@@ -214,8 +219,10 @@ class NodeQueries:
             invoices=app_views.invoices_of(subject.spend) or None,
             requester_says=requester_says(subject),
             approvals=None if now is None else approvals_at_node(self._node, ticket, now.wall_ms),
+            txid=subject.spend.txid_hex,
         )
-        return replace(shown, **unusual.facts())
+        grounds = {} if now is None else grounds_at_node(self._judge, ticket, now)
+        return replace(shown, **unusual.facts(), **grounds)
 
     def _trace(self, trace: TicketTrace) -> RequestShown:
         """Describe a finished signing request from its in-memory summary, which has no payment details."""

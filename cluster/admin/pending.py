@@ -26,12 +26,14 @@ class InvoicePaid(Struct, frozen=True):
 class Payment(Struct, frozen=True, omit_defaults=True):
     """A payment to one payee. `to` is an address, or `script:HEX` if the script has none.
 
-    `unverified_name` is what the requester calls the payee. It never comes from the owner's policy.
+    `unverified_name` is what the requester calls the payee. It never comes from the owner's policy. `is_first` is
+    False if this device's own records show that it has paid the payee before.
     """
 
     to: str
     amount_sats: int
     unverified_name: str | None = None
+    is_first: bool | None = None
 
 
 class RequesterSays(Struct, frozen=True):
@@ -98,6 +100,8 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     replaces: list[dict[str, str | int | None]] | None = None
     requester_says: RequesterSays | None = None
     approvals: Approvals | None = None
+    txid: str | None = None
+    asked_because: list[dict[str, str | int]] | None = None
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):

@@ -5,14 +5,15 @@ All of it is only displayed, and affects no decision.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
 from cluster.admin.app_views import payments_of
 from cluster.admin.pending import Approvals, Payment, RequesterSays
-from cluster.judge.judgement import Judgement
+from cluster.judge.judgement import NO_REPLIES, Judge, Judgement
+from cluster.machine.step import Now
 from cluster.messages.kinds import Decision, Verdict
 from cluster.messages.states import StatusState
 from cluster.node.node import Node
@@ -26,16 +27,43 @@ if TYPE_CHECKING:
     from cluster.devices.person import Person
     from cluster.devices.person_requests import RequestView
 
-__all__ = ["approvals_at_approver", "approvals_at_node", "named_payments", "requester_says"]
+__all__ = [
+    "approvals_at_approver",
+    "approvals_at_node",
+    "grounds_at_node",
+    "named_payments",
+    "requester_says",
+]
 
 
-def named_payments(subject: Subject) -> list[Payment]:
-    """Return each payment that leaves the wallet, with the name that the request's note gives its payee."""
+def named_payments(subject: Subject, has_paid: Callable[[bytes], bool] | None = None) -> list[Payment]:
+    """Return each payment that leaves the wallet, with the name that the request's note gives its payee.
+
+    `has_paid(payee)` says whether the device's own records show an earlier payment.
+    """
     names = read_note(subject.note).names
     return [
-        replace(payment, unverified_name=names.get(output.index))
+        replace(
+            payment,
+            unverified_name=names.get(output.index),
+            is_first=None if has_paid is None else not has_paid(output.payee),
+        )
         for payment, output in zip(payments_of(subject.spend), subject.spend.outputs_to_others, strict=True)
     ]
+
+
+def grounds_at_node(judge: Judge, ticket: Ticket, now: Now) -> dict[str, object]:
+    """Return a request's `payments` with `is_first`, and `asked_because`, which is empty unless the node asks."""
+    from policy.explaining.asking import asked_because  # imported late: only a screen needs it
+
+    subject, profile = ticket.subject, judge.profiles.profile_for(ticket.wallet_id)
+    facts = judge.facts(subject, NO_REPLIES, now)
+    book, asks = facts.book, ticket.judgement.decision is Decision.ASK or ticket.judgement.asks_owner
+    assert book is not None  # a judge always sets it
+    return {
+        "payments": named_payments(subject, lambda payee: book.paid_before(payee, subject.spend_id)),
+        "asked_because": asked_because(profile, facts) if asks and profile is not None else [],
+    }
 
 
 def requester_says(subject: Subject) -> RequesterSays:

@@ -132,8 +132,9 @@ class Person(Device):
             expires_at_ms=until_ms,
         )
         view.says(signed, body, len(self._turning.all))
-        if yes and spend_id not in self.book.approved:
-            # Store the whole request, so that a later spend of the same coins can be shown as its replacement.
+        if spend_id not in (self.book.approved if yes else self.book.said_ms):
+            # Store the whole request, so that a later spend of the same coins can be shown as its replacement, and a
+            # rejected payment is recognised if it is signed all the same.
             turn.store(RequestRecord(now.wall_ms, view.letter.signed), wallet_id)
         turn.store(ApproverReplyRecord(now.wall_ms, signed, 0), wallet_id)
         self._said_at_ms = None

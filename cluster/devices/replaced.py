@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from itertools import pairwise
 
 from cluster.devices.asked import ClientRequest
 from cluster.messages.codec import open_inner
-from cluster.messages.kinds import Kind, Request
-from cluster.records.journal import RequestRecord, read
+from cluster.messages.kinds import ApproverReply, Kind, Request
+from cluster.records.journal import ApproverReplyRecord, RequestRecord, read
 from cluster.records.log import Record
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Earlier
@@ -38,8 +39,10 @@ def approved_before(
     """Return the transactions that `spend` would replace: any that this approver approved and that share an input."""
     txids = {coin.outpoint.txid for coin in spend.inputs}
     conflicts: dict[str, Earlier] = {}
-    for record in records:
+    for record, following in pairwise(records):
         if record.kind != "request" or not any(txid in record.body for txid in txids):
+            continue
+        if _is_rejection(following):  # a request is stored together with the reply to it
             continue
         entry = read(record)
         assert isinstance(entry, RequestRecord)  # the record kind was checked above
@@ -56,3 +59,9 @@ def approved_before(
         if _conflicts_with(facts, spend):
             conflicts[facts.txid_hex] = Earlier(facts.sent_sats + fee_sats, fee_sats, facts.txid_hex)
     return tuple(conflicts.values())
+
+
+def _is_rejection(record: Record) -> bool:
+    entry = read(record)
+    reply = open_inner(entry.word, Kind.PERSON_SAYS).body if isinstance(entry, ApproverReplyRecord) else None
+    return isinstance(reply, ApproverReply) and not reply.yes

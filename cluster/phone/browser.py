@@ -11,7 +11,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from cluster.errors import ClusterError, PeerError, UsageError
+from cluster.inputs.forms import error_reply
 from cluster.machine.step import Now
+from cluster.phone.acts import ACTS, Call
 from cluster.phone.phone import Phone
 from cluster.phone.selfcheck import check_answers
 from cluster.records.log import Record
@@ -112,73 +114,23 @@ class BrowserPhone:
 
     async def act(self, name: str, text: str, secret: Any = None, passkey: Any = None) -> str:
         """Run the page's action `name` with the JSON arguments `text`. Return JSON with a `reply` or an `error`."""
-        arguments = json.loads(text)
+        call = Call(
+            json.loads(text),
+            None if secret is None else plain(secret),
+            b"" if passkey is None else plain(passkey),
+        )
         try:
-            reply = await self._act(
-                name,
-                arguments,
-                None if secret is None else plain(secret),
-                b"" if passkey is None else plain(passkey),
-            )
+            reply = await self._act(name, call)
         except ClusterError as error:
-            return json.dumps({"error": str(error)})
+            return json.dumps(error_reply(error))
         return json.dumps({"reply": reply}, default=_hex)
 
-    async def _act(
-        self, name: str, arguments: dict[str, Any], secret: bytes | None, passkey: bytes
-    ) -> dict[str, object]:
-        phone, proof = self.phone, secret or b""
-        if name == "state":
-            return phone.state()
-        actions: dict[str, Callable[[], Awaitable[dict[str, object]]]] = {
-            "look": lambda: phone.look(arguments["link"]),
-            "acknowledge": lambda: phone.acknowledge(arguments["typed"]),
-            "create": lambda: phone.create(proof, passkey, arguments["name"], arguments["role"]),
-            "words": lambda: phone.words(proof),
-            "paper-positions": phone.paper_positions,
-            "check-paper": lambda: phone.check_paper(arguments["typed"], proof),
-            "dismiss-paper": phone.dismiss_paper,
-            "give-up": lambda: phone.give_up(proof),
-            "kept": lambda: phone.kept(arguments["link"]),
-            "recover": lambda: phone.recover(
-                arguments["link"], arguments["file"], arguments["words"], passkey, proof
-            ),
-            "keep": phone.keep,
-            "ready": phone.ready,
-            "upgrades": lambda: phone.upgrades(arguments["wallet"]),
-            "subscribe": lambda: phone.subscribe(arguments["subscription"]),
-            "holdings": lambda: phone.paying.holdings(arguments["wallet"], fresh=arguments["fresh"]),
-            "draft": lambda: phone.paying.draft(
-                arguments["wallet"],
-                arguments["to"],
-                arguments["amount"],
-                arguments["within"],
-                note=arguments.get("note", ""),
-                again=arguments.get("again", False),
-            ),
-            "draft-cancel": lambda: phone.paying.draft_cancel(arguments["wallet"], arguments["payment"]),
-            "payment": lambda: phone.paying.payment(arguments["wallet"], arguments["payment"]),
-            "new-address": lambda: phone.paying.new_address(arguments["wallet"]),
-            "pay": lambda: phone.pay(arguments["spend"], proof),
-            "sit": lambda: phone.sit(arguments.get("link", ""), proof, arguments.get("name", "")),
-            "agree": lambda: phone.agree(arguments.get("typed", {}), proof),
-            "admit": lambda: phone.admit(arguments["link"], proof),
-            "admit-code": lambda: phone.admit_code(arguments["typed"], proof),
-            "admit-terms": lambda: phone.admit_terms(
-                accept_unreviewed=arguments.get("accept_unreviewed") is True
-            ),
-            "admitted": phone.admitted,
-            "follow": phone.follow,
-            "differ": phone.differ,
-            "live": lambda: phone.live(secret),
-            "ask": lambda: phone.ask(arguments["request"], secret),
-            "move": lambda: phone.move(arguments["link"], proof),
-            "lock": phone.lock,
-            **round_trip_acts(lambda: phone.carrying, arguments),
-        }
-        if name not in actions:
-            raise UsageError(f"this version of the app does not support the action {name}; update the app")
-        return await actions[name]()
+    async def _act(self, name: str, call: Call) -> dict[str, object]:
+        if name in ACTS:
+            return await ACTS[name](self.phone, call)
+        if act := round_trip_acts(lambda: self.phone.carrying, call).get(name):
+            return await act()
+        raise UsageError(f"this version of the app does not support the action {name}; update the app")
 
 
 def round_trip_acts(

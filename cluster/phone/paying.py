@@ -10,7 +10,8 @@ from msgspec.structs import asdict
 
 from cluster.admin.app_views import invoices_of
 from cluster.admin.facts import called
-from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError, UsageError
+from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, StateError
+from cluster.inputs.forms import form_text
 from cluster.judge.judgement import NO_REPLIES
 from cluster.keys.seed import Seed
 from cluster.messages.codec import stored_message
@@ -88,6 +89,8 @@ class Paying:
         self._first = FirstDevice(running, journal, world, carry)
         self._approvals = OwnApprovals(running, journal, world) if isinstance(running, PhoneNode) else None
         self._shown: _Shown | None = None
+        self.is_barred = False
+        """True if the first device refused the last draft because this phone may not pay."""
 
     async def holdings(self, name: str, *, fresh: bool) -> Facts:
         """Return a wallet's cached balance and history, or {} if none is cached. With `fresh`, fetch them first."""
@@ -125,15 +128,17 @@ class Paying:
         self._shown = None
         wallet = called(name, self.running.wallets)
         typed = Typed.read(to, amount, wallet.public.network)
-        if len(note) > MAX_NOTE_CHARS or not note.isprintable():
-            raise UsageError(
-                f"A note is one line of at most {MAX_NOTE_CHARS} characters.", code="invalid-note"
-            )
+        typed.check_dust()
+        note = form_text(note, "note", MAX_NOTE_CHARS)
         wish = DraftTransfer((Payee(typed.to, typed.sats, typed.name),), note, within=within, again=again)
         try:
             shown = await self._fetch_draft(wallet, wish)
         except AlreadyPaid as error:
             return _repeat_facts(error, again=again)
+        except ClusterError as error:
+            self.is_barred = error.code == "not-a-payer"
+            raise
+        self.is_barred = False
         if shown.subject is None:  # an equal payment is on the network
             return _draft_facts(shown, 0)
         spend = shown.subject.spend

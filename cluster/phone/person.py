@@ -6,6 +6,7 @@ from collections.abc import Mapping
 
 from msgspec import to_builtins
 
+from cluster.admin.answered import Answered
 from cluster.admin.app_views import invoices_of
 from cluster.admin.request_details import approvals_at_approver, named_payments, requester_says
 from cluster.admin.request_fields import text_of
@@ -48,6 +49,7 @@ class PhonePerson:
         self.roster = roster
         self._journal, self._world = journal, world
         self._polled_ms: int | None = None
+        self._answered = Answered(self.identity.public)
         self._roster_exact = roster_exact
         self.sealing_key = seed.keys(roster.network).sealing_key()
         self.running = Running(self._build, roster, journal, world)
@@ -71,6 +73,11 @@ class PhonePerson:
     def board(self) -> Board:
         """The roster changes that this phone knows."""
         return self.person.board
+
+    @property
+    def answered(self) -> Answered:
+        """The requests that this approver has answered."""
+        return self._answered.catch_up(self._journal.records)
 
     async def start(self) -> None:
         """Start the approver's state machine."""
@@ -215,7 +222,13 @@ class PhonePerson:
             "sent_sats": spend.sent_sats,
             "fee_sats": spend.fee_sats,
             "change_sats": spend.change_sats,
-            "payments": to_builtins(named_payments(subject)),
+            "payments": to_builtins(
+                named_payments(
+                    subject, lambda payee: self.answered.has_paid(subject, payee, self.person.wallets)
+                )
+            ),
+            "txid": spend.txid_hex,
+            "asked_because": [{"why": "people"}],
             "invoices": to_builtins(invoices_of(spend)),
             "said": None if view.body is None else view.body.yes,
             "kept_by": sorted(self.roster.name_of(node) for node in view.acknowledged_nodes()),

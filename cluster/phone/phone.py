@@ -10,11 +10,13 @@ from msgspec.structs import replace
 from cluster.errors import AuthenticationError, PeerError, StateError, UsageError
 from cluster.joining.gateway import GatewayLink, answer_to
 from cluster.keys.seed import Seed
-from cluster.members.board import Board
+from cluster.members.board import Board, later_roster
+from cluster.messages.codec import decode
 from cluster.phone.backup import packed
 from cluster.phone.device import (
     ADMISSION,
     COORDINATOR,
+    coordinator_of,
     device_of,
     keep_device,
     need_device,
@@ -29,6 +31,7 @@ from cluster.phone.paying import Paying
 from cluster.phone.person import PhonePerson
 from cluster.phone.setup import PhoneSetup
 from cluster.records.log import Record
+from cluster.roster.roster import Roster
 
 if TYPE_CHECKING:
     from cluster.phone.airgap import Carrying
@@ -73,6 +76,8 @@ class Phone(PhoneSetup):
             "passkey": device.passkey,
             "door": device.door,
             "admission": bool(self.journal.things.get(ADMISSION)),
+            "first_device": self._first_device_name(),
+            "may": self._may(device.role),
             "paper": self.paper.state,
             "unused": not is_done and is_key_unused(self.journal),
             "trips": [
@@ -253,6 +258,23 @@ class Phone(PhoneSetup):
         return 500 if self._running is None else await self._running.tick()
 
     # Helpers.
+
+    def _first_device_name(self) -> str:
+        """Return the name of the node after which this phone's coordinator is named, or "" if there is none."""
+        if self._running is not None:
+            roster = self._running.roster
+        elif exact := stored_roster(self.journal):
+            roster = later_roster(self.journal.records) or decode(exact, Roster)
+        else:
+            return ""
+        key = coordinator_of(self.journal, roster)
+        name = roster.name_of(key).rpartition("-coordinator")[0] if key else ""
+        return name if any(node.name == name for node in roster.nodes) else ""
+
+    def _may(self, role: str) -> Facts:
+        """Return what the first device allows this phone, as far as its refusals have shown."""
+        is_barred = self._paying is not None and self._paying.is_barred
+        return {"send": role == "node" and not is_barred, "receive": role == "node"}
 
     def _unsealed(self, secret: bytes) -> Seed:
         seed = unsealed(need_device(self.journal), secret)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 from cluster.errors import Misbehaviour, UsageError
-from cluster.inputs.amounts import agreed_sats, amount_sats
-from cluster.inputs.destinations import names_invoice, parse_invoice, read_destination
-from cluster.requests.wallet_payloads import MAX_SATS
-from taproot import CHANGE, NODE, Network, Spend, SpendOutput, script_to_address
+from cluster.inputs.amounts import agreed_sats
+from cluster.inputs.destinations import names_invoice, parse_invoice, payee_name, read_destination
+from cluster.inputs.forms import amount_error, at_field, form_sats, without_marks
+from taproot import CHANGE, NODE, Network, Spend, SpendOutput, least_sats, script_to_address
+from taproot.uri import is_link, read_link
 
 __all__ = ["Typed"]
 
@@ -22,39 +23,58 @@ class Typed:
     sats: int
     name: str = ""
     """The label of the link, if any. The payee wrote it, so escape it for display."""
+    note: str = field(default="", compare=False)
+    """The message of the link or the description of the invoice, also the payee's."""
+    is_invoice: bool = False
 
     @classmethod
-    def read(cls, to: str, amount: str, network: Network) -> Typed:
+    def read(cls, to: str, amount: str, network: Network, *, everything: bool = False) -> Typed:
         """Parse an invoice, address or `bitcoin:` URI, and an amount with unit. Raise UsageError if either is invalid.
 
-        The amount is empty for an invoice, and may be empty for a URI that includes one.
+        The amount is empty for an invoice, and may be empty for a URI that includes one. With `everything`, `sats`
+        is 0 and the payee gets all that is available.
         """
-        if names_invoice(to):
-            return cls._of_invoice(to, amount, network)
-        destination = read_destination(to, network, "To")
-        # Many keypads have only a comma.
-        entered = amount_sats(amount, "Amount", decimal_comma=True) if amount else None
-        sats = agreed_sats("Amount", {"the link": destination.sats, "the form": entered})
-        if not sats or sats > MAX_SATS:
-            raise UsageError("Enter an amount above zero and at most 21 million BTC.", code="invalid-amount")
-        return cls(
-            script_to_address(destination.script, network) or "", destination.script, sats, destination.label
-        )
+        payee, entered = cls.payee(to, network), form_sats(amount)
+        if payee.is_invoice and (entered or everything or not payee.sats):
+            raise amount_error("invoice")
+        if everything and payee.sats:
+            raise amount_error("differs")
+        if everything:
+            return payee
+        with at_field("amount", problem="differs"):
+            sats = agreed_sats("Amount", {"the link": payee.sats or None, "the form": entered})
+        if sats is None:
+            raise amount_error("empty")
+        return replace(payee, sats=sats)
 
     @classmethod
-    def _of_invoice(cls, text: str, amount: str, network: Network) -> Typed:
-        invoice = parse_invoice(text, network)
-        if amount or not invoice.amount_sats:
-            raise UsageError(
-                "The invoice must include its amount. Leave the amount field empty.", code="invalid-amount"
-            )
-        return cls(invoice.text, NODE + invoice.payee, invoice.amount_sats)
+    def payee(cls, text: str, network: Network) -> Typed:
+        """Parse an invoice, address or `bitcoin:` URI. `sats` is 0 if it has no amount. Raise UsageError."""
+        text = without_marks(text).strip()
+        with at_field("to"):
+            if names_invoice(text):
+                invoice = parse_invoice(text, network)
+                note = payee_name(invoice.words)
+                return cls(
+                    invoice.text, NODE + invoice.payee, invoice.amount_sats, note=note, is_invoice=True
+                )
+            place = read_destination(text, network, "To")
+        note = payee_name(read_link(text).message) if is_link(text) else ""
+        return cls(
+            script_to_address(place.script, network) or "", place.script, place.sats or 0, place.label, note
+        )
+
+    def check_dust(self) -> None:
+        """Raise UsageError if the amount is too small for the network to relay."""
+        if not self.is_invoice and 0 < self.sats < (limit := least_sats(self.script)):
+            with at_field("amount", limit_sats=limit):
+                raise UsageError(f"Amount: the least that can be paid is {limit} sat", code="dust-output")
 
     def _is_paid_by(self, paid: SpendOutput) -> bool:
         # Whatever a swap locks above the invoice's amount is displayed as the provider's fee.
         if paid.swap is not None and paid.swap.invoice.text == self.to:
             return paid.amount_sats >= self.sats
-        return (paid.script_pubkey, paid.amount_sats) == (self.script, self.sats)
+        return paid.script_pubkey == self.script and self.sats in (0, paid.amount_sats)
 
     def check(self, spend: Spend) -> SpendOutput:
         """Verify that `spend` makes only this payment, plus change, and return its output. Else raise Misbehaviour."""
@@ -63,7 +83,8 @@ class Typed:
             for output in spend.outputs
             if output.path is None or output.path.branch != CHANGE or output.script_pubkey == self.script
         ]
-        if len(paid) != 1 or not self._is_paid_by(paid[0]):
+        has_change_despite_max = not self.sats and len(spend.outputs) > 1
+        if len(paid) != 1 or has_change_despite_max or not self._is_paid_by(paid[0]):
             raise Misbehaviour(
                 "The first device drafted a different payment than you entered, so this phone rejects it. "
                 "That device may be compromised: freeze the wallet on all devices.",

@@ -2,6 +2,7 @@
 
 import json
 from types import SimpleNamespace
+from unittest.mock import ANY
 
 import pytest
 from click.testing import CliRunner
@@ -105,7 +106,9 @@ def test_json_keeps_the_whole_note_and_gains_its_parts(home, capsys):
     [pending] = [one for one in at_node(home, capsys, "pending", "--json")["pending"] if one["id"] == request]
     assert pending["note"].startswith("March | ")
     for facts in (pending, at_node(home, capsys, "explain", request, "--json")):
-        assert {"to": address, "amount_sats": 20_000, "unverified_name": "Ben"} in facts["payments"]
+        assert {"to": address, "amount_sats": 20_000, "unverified_name": "Ben", "is_first": ANY} in facts[
+            "payments"
+        ]
         assert facts["requester_says"] == {"note": "March", "origin": "phone", "more_names": 0}
         assert facts["approvals"]["missing"] == ["node0", "node2"]
     assert at_node(home, capsys, "refuse", request, "--json")["approvals"]["refused"] == ["node0"]

@@ -1,0 +1,94 @@
+"""Says why a policy asks for an approval, and whom it asks, as codes and numbers that an app can word."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+
+from policy.judging import velocity
+from policy.judging.conditions import said_of
+from policy.judging.facts import Facts
+from policy.profile.actions import Action, Ask
+from policy.profile.profile import Clause, Profile, Tier
+from policy.profile.windows import Rolling, Velocity
+
+__all__ = ["Cause", "asked_because", "asks_of"]
+
+Cause = dict[str, str | int]
+"""`why` is `amount`, `payee`, `budget`, `fee`, `always`, `people` or `other`. It may have `limit_sats`, `window_ms`."""
+
+_AMOUNT = frozenset({"sent_up_to", "total_up_to", "each_up_to"})
+_PAYEE = frozenset({"pays_only", "paid_before", "listed_for"})
+_FEE = frozenset({"fee_up_to", "fee_rate_up_to", "fee_share_up_to"})
+
+
+def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
+    """Return what keeps a spend out of the nearest tier that would approve it without asking."""
+    causes: list[Cause] = []
+    for layer, tier in _matching(profile, facts):
+        if (ask := tier.then.ask) is not None:
+            causes += _nearest_miss(layer, tier, facts)
+            causes += [{"why": "people"}] if ask.people.groups or ask.distinct else []
+    return _distinct(causes) or [{"why": "always"}]
+
+
+def asks_of(profile: Profile, facts: Facts) -> list[Ask]:
+    """Return the approvals that the matching tiers of a profile and its bases ask for."""
+    return [tier.then.ask for _, tier in _matching(profile, facts) if tier.then.ask is not None]
+
+
+def _matching(profile: Profile | None, facts: Facts) -> Iterator[tuple[Profile, Tier]]:
+    while profile is not None:
+        for tier in profile.tiers:
+            if not _misses(tier, profile, facts):
+                yield profile, tier
+                break
+        profile = profile.base
+
+
+def _nearest_miss(profile: Profile, asking: Tier, facts: Facts) -> list[Cause]:
+    earlier = profile.tiers[: profile.tiers.index(asking)]
+    misses = [_misses(tier, profile, facts) for tier in earlier if tier.then == Action()]
+
+    def distance(causes: list[Cause]) -> tuple[int, int]:
+        return len(causes), -sum(int(cause["limit_sats"]) for cause in causes if cause["why"] == "amount")
+
+    return min(misses, key=distance, default=[])
+
+
+def _misses(tier: Tier, profile: Profile, facts: Facts) -> list[Cause]:
+    """Return why a tier does not match, or nothing if it does."""
+    results = ((clause, said_of(clause, profile, facts).holds) for clause in tier.clauses)
+    causes: list[Cause] = [
+        {"why": "other"} if holds is None else _cause(clause, profile, facts)
+        for clause, holds in results
+        if not holds
+    ]
+    if tier.unless and all(said_of(clause, profile, facts).holds is not False for clause in tier.unless):
+        causes.append({"why": "other"})
+    if any(cause["why"] == "amount" for cause in causes):  # it may exceed even a budget that is unused
+        causes = [cause for cause in causes if cause["why"] != "budget"]
+    return _distinct(causes)
+
+
+def _cause(clause: Clause, profile: Profile, facts: Facts) -> Cause:
+    if clause.key in _AMOUNT and isinstance(clause.value, int):
+        return {"why": "amount", "limit_sats": clause.value}
+    if isinstance(clause.value, Velocity):
+        return _budget(clause.value, profile, facts)
+    return {"why": "payee" if clause.key in _PAYEE else "fee" if clause.key in _FEE else "other"}
+
+
+def _budget(rule: Velocity, profile: Profile, facts: Facts) -> Cause:
+    """Name the wallet's sum only if that is used up, rather than the count or the fees."""
+    cause: Cause = {"why": "budget"}
+    only_sum = replace(rule, count=None, fees_sats=None, recipients=None)
+    if rule.sum_sats is not None and velocity.kept(only_sum, profile, facts) is not None:
+        cause["limit_sats"] = rule.sum_sats
+    if isinstance(rule.window, Rolling):
+        cause["window_ms"] = rule.window.length_ms
+    return cause
+
+
+def _distinct(causes: list[Cause]) -> list[Cause]:
+    return [cause for index, cause in enumerate(causes) if cause not in causes[:index]]
