@@ -1,102 +1,134 @@
-// A payment request, as parsed by this device's own node, with three buttons of equal size.
-import { amount, button, card, el, facts, icon, notice } from "../dom.mjs";
-import { asker, grouped, length, plain, quoted, reason, sats, short } from "../words.mjs";
-import { answers, approvalsOf, claim, payee } from "./answers.mjs";
+// One payment or deposit: what has happened to the money, its timeline, and what the owner can do next.
+import { fiat, hideable, price } from "../amounts.mjs";
+import { address, amount, banner, button, card, details, el, facts, notice } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { firstDevice, names, oneOf, short } from "../words.mjs";
+import { freeze } from "./approval.mjs";
 import { carry } from "./carry.mjs";
-import { outcome, seen } from "./outcome.mjs";
+import { paymentFacts } from "./payment-facts.mjs";
+import { whyRefused } from "./reasons.mjs";
+import { claim } from "./spend.mjs";
+import { isRefusedHere, toneOf } from "./stages.mjs";
+import { timeline } from "./timeline.mjs";
 
-const percent = (part, whole) => (whole ? ` (${((100 * part) / whole).toFixed(part * 100 < whole ? 1 : 0)} %)` : "");
+const MOST_PAYEES = 3;
 
-function paid(one) {
-  if (one.payments.length === 0) return [el("p", { class: "amount" }, "Nobody is paid"), el("p", {}, "All of it stays in this wallet.")];
-  const [only] = one.payments;
-  const total = amount(one.sent_sats);
-  if (one.payments.length === 1) return [total, el("p", { class: "soft to" }, "to"), payee(only)];
+const isOthersTurn = (one) => ["waiting", "approved"].includes(one.stage);
+const maySignWithout = (one) => ["refused-here", "rules-refuse"].includes(one.stage);
+
+function nextStep(app, one) {
+  const { answers, request } = one;
+  const missing = [...(answers?.missing ?? []), ...(answers?.unknown ?? [])].filter((name) => name !== app.state.name);
+  const people = missing.filter((name) => answers.people.includes(name));
+  if (maySignWithout(one)) return [one.stage === "rules-refuse" && whyRefused(request.codes), t("payment.may-freeze")];
+  if (!isOthersTurn(one)) return [];
   return [
-    total,
-    el("p", { class: "soft to" }, `to ${one.payments.length} payees`),
-    el("ul", { class: "payees", tabindex: "0", "aria-label": "The payees" }, one.payments.map((each) => el("li", {}, el("b", {}, sats(each.amount_sats)), payee(each)))),
+    request?.said && request.kept_by.length === 0 && t("payment.undelivered"),
+    missing.length > 0 && t("payment.ask-them", { names: people.length ? names(people) : oneOf(missing) }),
+    one.stage === "approved" && app.state.role === "node" && !app.state.desk && t("payment.keep-open"),
   ];
 }
 
-const says = ({ note, origin, more_names: more }) =>
-  Boolean(note || origin || more) && el("div", { class: "says" },
-    more > 0 && el("p", { class: "claim" }, `The requester says: ${more} more payees have names, which did not fit.`),
-    note && claim("note", note),
-    origin && claim("entered on", origin));
-
-// The transaction's effects, as parsed by this device.
-export const spend = (one) => [
-  one.warnings.length > 0 && notice("bad", one.warnings.map((line) => el("p", {}, plain(line)))),
-  card(
-    paid(one),
-    facts([
-      ...(one.invoices ?? []).flatMap((invoice) => [
-        ["Its invoice", sats(invoice.amount_sats), invoice.words && el("span", { class: "soft" }, el("bdi", {}, quoted(invoice.words)), ", checked by nobody")],
-        ["For the provider", sats(invoice.provider_fee_sats)],
-        ["If it is not paid", `the coins can come back from block ${grouped(invoice.refund_height)} on`],
-      ]),
-      ["Fee", sats(one.fee_sats), percent(one.fee_sats, one.sent_sats)],
-      ["Comes back", one.change_sats > 0 && [sats(one.change_sats), el("span", { class: "own" }, icon("check"), "to this wallet's own address")]],
-      ["Leaves in all", sats(one.sent_sats + one.fee_sats)],
-      ["From", one.wallet],
-    ]),
-    one.requester_says && says(one.requester_says),
-  ),
-];
-
-// If the policy requires it, the owner types a number from the requesting device, which shows that they saw both screens.
-function numberField(one) {
-  const typed = el("input", { id: "number", inputmode: "numeric", autocomplete: "off", maxlength: 7, placeholder: "000 000" });
-  return [typed, card(el("label", { for: "number" }, `The number that ${asker(one.client)} shows for this payment`), typed,
-    el("small", {}, "Find it there with ", el("code", {}, "assent payments"), ", or on the phone that asked."))];
+// A payment that was given up stays valid for whoever holds its signatures, until its coins are spent.
+function mayStillConfirm({ stage, payment, request }) {
+  if (toneOf(stage) !== "stopped" || !payment || ["cancelled", "swap-refunded"].includes(stage)) return false;
+  const wasSigned = request?.state === "final" || payment.attempts.some((one) => one.signed);
+  return !payment.final && t(wasSigned ? "payment.was-signed" : "payment.not-final");
 }
 
-export async function payment(app, { id }) {
-  const [one] = (await app.ask({ do: "pending" })).pending.filter((known) => known.id === id);
-  if (!one) return outcome(app, { id });
-  seen.set(id, one);
-  const answer = (yes, number) => async () => {
-    const said = { do: "answer", id, yes, number };
-    await (yes ? app.proven(said) : app.ask(said));
-    await app.go("outcome", { id }, { replace: true });
-  };
-  const [typed, field] = one.number ? numberField(one) : [];
-  const yes = () => {
-    const number = document.getElementById("number")?.value.replace(/\D/g, "") ?? "";
-    if (typed && number.length !== 6) {
-      document.getElementById("number").focus();
-      throw new Error(`Type the six digits that ${asker(one.client)} shows.`);
-    }
-    return answer(true, number)();
-  };
-  const wrong = async () => {
-    await app.ask({ do: "answer", id, yes: false }).catch(() => {}); // the request may have just ended; freeze anyway
-    await app.ask({ do: "freeze", wallet: one.wallet });
-    await app.go("frozen", { wallet: one.wallet }, { replace: true });
-  };
-  const holdsShare = app.state.role === "node";
+function summary(one, value) {
+  const tone = toneOf(one.stage), shown = one.paid.length <= MOST_PAYEES ? one.paid : [];
+  return one.sats !== undefined && el("section", { class: `card summary ${tone}` },
+    amount(one.sats, { sign: tone === "in" ? "+" : "", mayHide: true }),
+    value && tone !== "stopped" && el("small", {}, value),
+    one.paid.length > 1 && el("p", { class: "soft" }, t("spend.payees", { count: one.paid.length })),
+    shown.map((paid) => payee(paid, one.paid.length > 1)),
+    claim("spend.note", one.note),
+    facts([[t("spend.fee"), one.feeSats > 0 && tone !== "stopped" && hideable(one.feeSats)], cancellationFee(one)]));
+}
+
+const payee = ({ to, sats, name }, withAmount) => [withAmount && el("b", {}, hideable(sats)), claim("spend.name", name), to && address(to)];
+
+function cancellationFee({ stage, payment }) {
+  const attempt = ["cancelling", "cancelled"].includes(stage) && payment.attempts.findLast((one) => one.role === "cancel");
+  return [t("cancel.fee"), attempt && hideable(attempt.fee_sats)];
+}
+
+const numberCard = (number) =>
+  card(el("p", { class: "soft" }, t("payment.number")), el("p", { class: "amount" }, number.replace(/^(\d{3})/, "$1\u202f")));
+
+function more(app, one) {
+  const { request, txid } = one, mayRefuse = request?.state === "open" && !isRefusedHere(request) && !one.isAsked;
+  return details(
+    one.paid.length > MOST_PAYEES && el("ol", { class: "payees" }, one.paid.map((paid) => el("li", {}, payee(paid, true)))),
+    facts([
+      [t("spend.total"), toneOf(one.stage) === "out" && one.feeSats > 0 && hideable(one.sats + one.feeSats)],
+      [t("payment.match-words"), one.isLive && request.match_words],
+      [t("spend.wallet"), one.wallet],
+      [t("payment.txid"), txid && el("code", {}, txid)],
+      [t("payment.receipt"), one.payment?.invoice?.preimage && el("code", {}, one.payment.invoice.preimage)],
+      [t("payment.id"), one.id && el("code", {}, one.id.slice(0, 12))],
+      [t("payment.request"), request && el("code", {}, short(request.id))],
+    ]),
+    one.isLive && app.has("codes") && carry(app, request.id),
+    mayRefuse && button(t("payment.refuse"), async () => { await app.ask({ do: "answer", id: request.id, yes: false }); await app.again(); }, "no"),
+  );
+}
+
+function acts(app, one) {
+  const { wallet, id, payment } = one;
+  const replace = (view, act) => async () => app.go(view, await app.phone.act(act, { wallet, payment: id }));
+  const signAgain = async () => { await app.proven({ do: "lend" }); await app.again(); };
+  const first = [
+    one.isAsked && button(t("payment.review"), () => app.go("approval", { id: one.request.id }, { replace: true }), "yes"),
+    one.stage === "sign-again" && !one.isAsked && button(t("payment.sign-again"), signAgain, "yes key"),
+    maySignWithout(one) && button(t("payment.freeze"), () => freeze(app, wallet), "yes wrong"),
+  ].filter(Boolean);
+  const changes = [
+    payment?.can_bump && button(t("bump.button"), replace("bump", "draft-bump"), "no"),
+    payment?.can_cancel && button(t("cancel.button"), replace("cancel", "draft-cancel"), "no"),
+  ].filter(Boolean);
+  return [...first, changes.length > 0 && el("div", { class: "side-by-side" }, changes), button(t("do.done"), app.home, first.length ? "no" : "")];
+}
+
+async function alarmOf(app, { request, txid }) {
+  const { alarms } = await app.phone.act("alarms");
+  const found = alarms.find((one) => one.id === request?.id || one.txid === txid);
+  return found && banner("bad", t(`alarm.${found.by}.title`), t("alarm.banner"), () => app.go("alarm", { id: found.id }));
+}
+
+const unknown = (app, { fault, id }) => ({
+  title: t(id && !fault ? "payment.loading" : "payment.unknown"),
+  lead: !id && t("payment.unknown.lead"),
+  back: app.back,
+  body: [fault && notice("warn", fault)],
+  acts: [button(t("do.done"), app.home)],
+});
+
+export async function payment(app, args) {
+  const one = await paymentFacts(app, args), { stage } = one;
+  if (!stage) return unknown(app, one);
+  const lead = [t(`stage.${stage}.lead`, { first: firstDevice() }), ...nextStep(app, one)].filter(Boolean).join(" ");
+  const isElsewhere = one.payment?.can_cancel === false && stage === "broadcast", caveat = mayStillConfirm(one);
+  // A fee bump or a cancellation of a signed payment needs approvals of its own.
+  const awaitsChange = one.payment?.request_id && one.isSigned && toneOf(stage) !== "stopped";
   return {
-    title: `${asker(one.client)} asks to pay`,
-    back: app.home,
-    small: holdsShare,
-    below: carry(app, id),
+    title: t(`stage.${stage}.title`),
+    back: app.back,
     body: [
-      spend(one),
-      field,
-      card(facts([
-        ["Why you are asked", one.reasons.length > 0 && one.reasons.map((why) => el("div", {}, reason(why)))],
-        ["Time left", length(one.expires_at_ms - Date.now())],
-        ...answers(await approvalsOf(app, one)),
-        ["Match words", el("b", {}, one.match_words), el("span", { class: "soft" }, "every screen shows the same")],
-        ["Request", el("code", {}, short(one.id))],
-      ])),
+      await alarmOf(app, one),
+      maySignWithout(one) || stage === "swap-refund-due" ? notice("warn", lead) : el("p", { class: "lead" }, lead),
+      awaitsChange && notice("wait", t(stage === "cancelling" ? "payment.cancel-waits" : "payment.bump-waits")),
+      one.fault && one.payment && notice("warn", t("history.old"), " ", one.fault),
+      one.payment?.number && (isOthersTurn(one) || awaitsChange) && numberCard(one.payment.number),
+      summary(one, one.sats > 0 && fiat(one.sats, await price(app))),
+      timeline(one),
+      caveat && el("small", {}, caveat),
+      isElsewhere && el("small", {}, t("payment.elsewhere", { name: one.payment.device || firstDevice() })),
+      more(app, one),
     ],
-    acts: [
-      button("Approve with face or finger", yes, "yes"),
-      button("Reject", answer(false), "no"),
-      holdsShare && button("Something is wrong", wrong, "wrong"),
-    ],
+    acts: acts(app, one),
   };
 }
 payment.live = true;
+payment.polls = true;

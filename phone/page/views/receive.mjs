@@ -1,23 +1,26 @@
-// A receiving address. The first device hands out its index, and this phone derives it, within the scanned range.
-import { address, button, card, el, notice, qr } from "../dom.mjs";
-import { MONEY, plain } from "../words.mjs";
+// A receiving address. The first device hands out its index, and this device derives it, within the scanned range.
+import { money } from "../amounts.mjs";
+import { address, button, card, el, field, notice, qr, typed } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { firstDevice } from "../words.mjs";
+import { typedAmount, unitChoice } from "./send.mjs";
+import { claim } from "./spend.mjs";
 
-export function shown(found) {
-  return card(qr(found.qr, `QR code of the address ${found.address}`), address(found.address));
-}
+export const shown = (found) => card(qr(found.qr, t("receive.qr", { address: found.address })), address(found.address));
 
-// Without the first device, this phone knows only of the addresses that signed payments have used.
+// Without the first device, this device knows only of the addresses that signed payments have used.
 const unreachable = (app, wallet, error) => ({
-  title: `Receive into “${wallet}”`,
-  back: app.back,
-  body: [notice("wait", `No new address was handed out: ${plain(error.message)}`)],
+  title: t("receive.title", { wallet }),
+  back: app.home,
+  body: [notice("warn", t("receive.no-address"), " ", error.message)],
   acts: [
-    button("Try again", app.again),
-    button("Show one that may be used already", () => app.go("receive", { wallet, taken: {} }, { replace: true }), "quiet"),
+    button(t("do.retry"), app.again),
+    button(t("receive.older"), () => app.go("receive", { wallet, taken: {} }, { replace: true }), "quiet"),
   ],
 });
 
-export async function receive(app, { wallet, taken }) {
+// `taken` is the reply to `new-address`, and `link` that to `payment-link` with its `label`.
+export async function receive(app, { wallet, taken, link }) {
   if (!taken) {
     try {
       taken = await app.phone.act("new-address", { wallet });
@@ -26,21 +29,49 @@ export async function receive(app, { wallet, taken }) {
     }
     history.replaceState({ name: "receive", args: { wallet, taken } }, ""); // going back here takes no other
   }
-  const found = await app.ask({ do: "receive", wallet, index: taken.index });
-  const copied = el("p", { class: "soft", role: "status" });
+  const found = await app.ask({ do: "receive", wallet, index: taken.index }), text = link?.uri ?? found.address;
+  const copied = el("p", { class: "foot", role: "status" });
+  const copy = async () => {
+    await navigator.clipboard.writeText(text);
+    copied.textContent = t("receive.copied");
+  };
+  const share = () => navigator.share({ text }).catch((error) => error.name === "AbortError" || copy());
   const next = taken.is_reserved ? undefined : { index: found.index + 1 };
   return {
-    title: `Receive into “${wallet}”`,
-    lead: `For ${MONEY[found.network]} on ${found.network} only. Compare the address with another of your devices.`,
-    back: app.back,
+    title: t("receive.title", { wallet }),
+    lead: found.network === "mainnet" ? t("receive.lead") : t("receive.lead.test", { network: found.network }),
+    back: app.home,
     body: [
-      !taken.is_reserved && notice("wait", "This address is yours, but somebody else may get it too: the first device is off, or needs an upgrade."),
-      shown(found),
+      !taken.is_reserved && notice("warn", t("receive.shared", { first: firstDevice() })),
+      el("section", { class: "card receiving" },
+        link?.sats > 0 && el("b", {}, money(link.sats)),
+        claim("receive.labelled", link?.label),
+        qr(link?.qr ?? found.qr, t("receive.qr", { address: found.address })),
+        address(found.address)),
+      link?.label && !link.is_label_stored && el("small", {}, t("receive.label-lost", { first: firstDevice() })),
       copied,
     ],
     acts: [
-      button("Copy the address", async () => { await navigator.clipboard.writeText(found.address); copied.textContent = "Copied."; }),
-      button("Another address", () => app.go("receive", { wallet, taken: next }, { replace: true }), "quiet"),
+      el("div", { class: "side-by-side" }, navigator.share && button(t("receive.share"), share), button(t("receive.copy"), copy, navigator.share ? "no" : "")),
+      button(t(link ? "receive.change" : "receive.add"), () => app.go("request", { wallet, taken: { ...taken, index: found.index }, link }, { replace: true }), "quiet"),
+      button(t("receive.another"), () => app.go("receive", { wallet, taken: next }, { replace: true }), "link"),
     ],
+  };
+}
+
+export function request(app, { wallet, taken, link }) {
+  const toAddress = (made) => app.go("receive", { wallet, taken, link: made }, { replace: true });
+  const make = async () => {
+    const form = { label: typed("label"), typed: typed("amount"), unit: typed("unit") };
+    await toAddress({ ...(await app.phone.act("payment-link", { wallet, index: taken.index, amount: typedAmount(), label: form.label })), ...form });
+  };
+  return {
+    title: t("request.title"),
+    lead: t("request.lead"),
+    back: () => toAddress(link),
+    body: [card(
+      field("amount", t("send.amount"), "", { inputmode: "decimal", value: link?.typed }, unitChoice(link?.unit)),
+      field("label", t("request.label"), t("request.label.hint"), { value: link?.label, maxlength: 100, autocapitalize: "sentences" }))],
+    acts: [button(t("request.show"), make)],
   };
 }

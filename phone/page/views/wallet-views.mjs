@@ -1,10 +1,13 @@
 // The everyday views, by name. The phone and the dashboard share them.
+import { alarm } from "./alarm.mjs";
+import { approval, number } from "./approval.mjs";
+import { history } from "./history.mjs";
 import { home } from "./home.mjs";
-import { money } from "./money.mjs";
-import { outcome } from "./outcome.mjs";
-import { pay, review } from "./pay.mjs";
 import { payment } from "./payment.mjs";
-import { cancel, progress } from "./progress.mjs";
-import { receive } from "./receive.mjs";
+import { receive, request } from "./receive.mjs";
+import { bump, cancel } from "./replace.mjs";
+import { review } from "./review.mjs";
+import { send } from "./send.mjs";
+import { settings, update } from "./settings.mjs";
 
-export const WALLET_VIEWS = { cancel, home, money, outcome, pay, payment, progress, receive, review };
+export const WALLET_VIEWS = { alarm, approval, bump, cancel, history, home, number, payment, receive, request, review, send, settings, update };

@@ -1,0 +1,28 @@
+// A payment that this device refused, and that the others signed all the same.
+import { button, card, el, facts, notice } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { moment } from "../words.mjs";
+import { freeze } from "./approval.mjs";
+import { feeRows, payees } from "./spend.mjs";
+
+export async function alarm(app, { id }) {
+  const one = (await app.phone.act("alarms")).alarms.find((known) => known.id === id);
+  if (!one) return app.home();
+  const dismiss = async () => {
+    await app.phone.act("dismiss-alarm", { id });
+    await app.home();
+  };
+  return {
+    title: t(`alarm.${one.by}.title`),
+    back: app.home,
+    body: [
+      notice("bad", el("p", {}, t("alarm.lead")), el("p", {}, t("alarm.advice"))),
+      card(payees(one), facts([...feeRows(one), [t("spend.wallet"), one.wallet], [t("alarm.when"), moment(one.at_ms)]])),
+    ],
+    acts: [
+      button(t("payment.freeze"), () => freeze(app, one.wallet), "wrong"),
+      button(t("alarm.show"), () => app.go("payment", { wallet: one.wallet, request: id, txid: one.txid }), "no"),
+      button(t("alarm.dismiss"), dismiss, "quiet"),
+    ],
+  };
+}

@@ -1,0 +1,107 @@
+// A request for the owner's approval. All that decides it fits a small screen, and the buttons come after it.
+import { amount, button, card, details, el, facts, field, typed } from "../dom.mjs";
+import { Failure } from "../errors.mjs";
+import { t } from "../text.mjs";
+import { asker, length, short } from "../words.mjs";
+import { carry } from "./carry.mjs";
+import { remember } from "./payment-facts.mjs";
+import { whyAsked } from "./reasons.mjs";
+import { claim, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
+import { answerLines, answersTo } from "./timeline.mjs";
+
+const THREE_DAYS_MS = 3 * 86_400_000;
+
+const follow = (app, { wallet, id }) => app.go("payment", { wallet, request: id }, { replace: true });
+
+// Return the request if it still waits for the owner. Otherwise show what became of it.
+async function waiting(app, id, isOld) {
+  const one = (await app.ask({ do: "pending" })).pending.find((known) => known.id === id);
+  if (one) remember(one);
+  else if (!isOld()) await follow(app, { id });
+  return one;
+}
+
+async function approve(app, one, number) {
+  await app.proven({ do: "answer", id: one.id, yes: true, number });
+  await follow(app, one);
+}
+
+// A node freezes itself first, which its owner can undo. A treasurer can only ask all nodes.
+export async function freeze(app, wallet) {
+  await app.ask({ do: "freeze", wallet, everywhere_ms: app.state.role === "node" ? 0 : THREE_DAYS_MS });
+  await app.go("frozen", { wallet }, { replace: true });
+}
+
+function requesterSays(one) {
+  const note = one.requester_says?.note, hasClaims = note || one.payments.some((paid) => paid.unverified_name) || one.invoices?.some((invoice) => invoice.words);
+  return hasClaims && [claim("spend.note", note), invoiceClaims(one), el("p", { class: "unverified" }, t("approval.unverified", { name: asker(one.client) }))];
+}
+
+async function more(app, one) {
+  const says = one.requester_says ?? {}, answers = await answersTo(app, one);
+  return details(
+    one.payments.length === 1 && claim("spend.name", one.payments[0].unverified_name),
+    claim("spend.note", says.note),
+    invoiceClaims(one),
+    claim("approval.origin", says.origin),
+    says.more_names > 0 && el("p", { class: "claim" }, t("approval.more-names", { count: says.more_names })),
+    facts([
+      totalRow(one),
+      ...detailRows(one),
+      [t("approval.why"), whyAsked(one).map((line) => el("div", {}, line))],
+      [t("approval.answers"), answers && [t("approval.needed", { count: answers.nodes_needed }), ...answerLines(answers)].map((line) => el("div", {}, line))],
+      [t("approval.time-left"), length(one.expires_at_ms - Date.now())],
+      [t("payment.request"), el("code", {}, short(one.id))],
+    ]),
+    app.has("codes") && carry(app, one.id),
+  );
+}
+
+export async function approval(app, { id }, isOld) {
+  const one = await waiting(app, id, isOld);
+  if (!one) return undefined;
+  const refuse = () => app.ask({ do: "answer", id, yes: false });
+  const wrong = async () => {
+    await refuse().catch(() => {}); // the request may have just ended; freeze anyway
+    await freeze(app, one.wallet);
+  };
+  return {
+    title: t("approval.title", { name: asker(one.client) }),
+    lead: whyAsked(one)[0],
+    back: app.home,
+    small: true,
+    body: [
+      warnings(one),
+      card(payees(one, requesterSays(one)), facts(feeRows(one)),
+        el("p", { class: "match" }, el("small", {}, t("approval.match-words")), " ", el("b", {}, one.match_words))),
+      await more(app, one),
+    ],
+    acts: [
+      one.number ? button(t("do.approve"), () => app.go("number", { id }, { replace: true }), "yes") : button(t("do.approve"), () => approve(app, one), "yes key"),
+      button(t("do.refuse"), async () => { await refuse(); await follow(app, one); }, "no"),
+      button(t("approval.wrong"), wrong, "wrong"),
+    ],
+  };
+}
+approval.live = true;
+approval.dated = true;
+
+// If the policy requires it, the owner types a number from the requesting device, which shows that they saw both screens.
+export async function number(app, { id }, isOld) {
+  const one = await waiting(app, id, isOld);
+  if (!one) return undefined;
+  const yes = async () => {
+    const digits = typed("number").replace(/\D/g, "");
+    if (digits.length !== 6) throw new Failure(t("number.incomplete"), { field: "number" });
+    await approve(app, one, digits);
+  };
+  return {
+    title: t("number.title"),
+    lead: t("number.lead"),
+    back: () => app.go("approval", { id }, { replace: true }),
+    body: [card(amount(one.sent_sats), field("number", t("number.label"), t("number.hint"), { inputmode: "numeric", maxlength: 7, placeholder: "000 000" }))],
+    acts: [button(t("do.approve"), yes, "yes key")],
+  };
+}
+number.live = true;
+number.dated = true;

@@ -1,0 +1,79 @@
+// Collects what is known of one payment: this device's signing request, and the first device's payment and history entry.
+import { asker } from "../words.mjs";
+import { holdings } from "./balance.mjs";
+import { stageOf } from "./stages.mjs";
+import { answersIn, answersTo } from "./timeline.mjs";
+
+// The last details shown of each request, because a node keeps few once a request has ended.
+const requests = new Map();
+
+// The first device's last answer about each payment, so that the view never waits for it.
+const payments = new Map();
+
+export const remember = (request) => requests.set(request.id, { ...requests.get(request.id), ...request });
+
+export const forgetPayment = (id) => payments.delete(id);
+
+async function requestOf(app, id) {
+  const [found] = id ? (await app.ask({ do: "find", prefix: id })).found : [];
+  if (found) remember(found);
+  return found && requests.get(id);
+}
+
+function idIn(held, request, txid) {
+  const isIt = (one) => (request && one.request_id === request.id) || (txid && one.attempts.some((attempt) => attempt.txid === txid));
+  return held.payments.find(isIt)?.id || held.history.find((one) => txid && one.txid === txid)?.payment_id;
+}
+
+// `id` names a payment, `request` a signing request and `txid` a transaction. Any one of them finds the others.
+async function sources(app, args) {
+  let request = await requestOf(app, args.request);
+  const wallet = args.wallet ?? request?.wallet, txid = args.txid ?? request?.txid;
+  if (!wallet) return {};
+  const held = await holdings(app, wallet, args.id ? 30_000 : 3_000);
+  const id = args.id || request?.paymentId || idIn(held, request, txid);
+  const fetch = async () => payments.set(id, await app.phone.act("payment", { wallet, payment: id }));
+  const fault = id ? app.chores.every(2_000, `payment ${id}`, fetch) : held.fault;
+  const payment = payments.get(id) ?? held.payments.find((one) => one.id === id);
+  request = (payment?.request_id && (await requestOf(app, payment.request_id))) || request || [...requests.values()].findLast((one) => id && one.paymentId === id);
+  if (request && id) remember({ id: request.id, paymentId: id });
+  return { wallet, id, request, payment, fault, entry: held.history.find((one) => one.txid === (payment?.txid ?? txid)) };
+}
+
+// What this device parsed counts before what the first device says, unless the request is for a cancellation.
+function contents({ request, payment, entry }) {
+  if (request?.payments && (request.payments.length > 0 || !payment)) {
+    const paid = request.payments.map((one) => ({ to: one.to, sats: one.amount_sats, name: one.unverified_name }));
+    return { sats: request.sent_sats, feeSats: payment?.fee_sats || request.fee_sats, paid, note: request.requester_says?.note };
+  }
+  if (payment) {
+    const paid = payment.outputs.map((one) => ({ to: one.address, sats: one.sats, name: one.name }));
+    return { sats: payment.sent_sats, feeSats: payment.fee_sats, paid, note: payment.note };
+  }
+  if (!entry) return { paid: [] };
+  const feeSats = entry.sats < 0 ? entry.fee_sats ?? 0 : 0;
+  return { sats: Math.abs(entry.sats) - feeSats, feeSats, paid: [], note: entry.label };
+}
+
+export async function paymentFacts(app, args) {
+  const found = await sources(app, args), { request, payment, entry } = found;
+  const isAsked = Boolean(request) && (await app.ask({ do: "pending" })).pending.some((one) => one.id === request.id);
+  const isLive = ["open", "may-be-signed"].includes(request?.state), paying = payment?.attempts.filter((one) => one.role !== "cancel") ?? [];
+  const reported = payment?.approvals.length > 0 && answersIn(payment);
+  return {
+    ...found,
+    ...contents(found),
+    isAsked,
+    isLive,
+    stage: stageOf({ ...found, isAsked }),
+    answers: (!isLive && reported) || (request && (await answersTo(app, request))) || reported,
+    asker: payment?.device || (request && asker(request.client)),
+    createdMs: payment?.created_ms,
+    deadlineMs: payment?.deadline_ms ?? request?.expires_at_ms,
+    isSigned: paying.some((one) => one.signed),
+    isSent: paying.some((one) => one.broadcast),
+    confirmations: payment?.confirmations ?? 0,
+    confirmedMs: entry?.state === "confirmed" && entry.at_s * 1000,
+    txid: payment?.txid || entry?.txid,
+  };
+}

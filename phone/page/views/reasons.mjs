@@ -1,0 +1,23 @@
+// Why this device's rules ask about a payment, delay it or refuse it.
+import { money } from "../amounts.mjs";
+import { has, t } from "../text.mjs";
+import { length } from "../words.mjs";
+
+export function whyAsked({ asked_because: reasons = [] }) {
+  const lines = reasons.map(({ why, limit_sats: limit, window_ms: window }) => {
+    const key = `asked.${why}${why === "budget" && window ? "-window" : ""}`;
+    return has(key) && (why !== "amount" || limit !== undefined) ? t(key, { limit: money(limit ?? 0), length: length(window ?? 0) }) : t("asked.other");
+  });
+  return lines.length ? [...new Set(lines)] : [t("asked.other")];
+}
+
+// The kinds of refusal, by the start of their tags.
+const REFUSALS = {
+  frozen: /^policy-(frozen|freeze)/, fee: /^policy-(fee|swap-fee|velocity-fees)/, amount: /^policy-amount/, budget: /^policy-(velocity|grant-)/,
+  payee: /^policy-(destination|recipient|deny)/, invoice: /^policy-(invoice|swap)/, person: /^policy-(person-no|wait-cancelled)/,
+};
+
+export function whyRefused(codes) {
+  const kinds = codes.map((code) => Object.keys(REFUSALS).find((kind) => REFUSALS[kind].test(code))).filter(Boolean);
+  return [...new Set(kinds)].map((kind) => t(`refusal.${kind}`)).join(" ");
+}

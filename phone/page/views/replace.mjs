@@ -1,0 +1,38 @@
+// Speeding a payment up, and cancelling it. Both replace its transaction, so both are drafts that need approvals.
+import { money } from "../amounts.mjs";
+import { button, card, details, facts } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { confirm, notices, whoApproves } from "./review.mjs";
+import { detailRows, payees, totalRow, warnings } from "./spend.mjs";
+
+export const bump = (app, one) => ({
+  title: t("bump.title"),
+  lead: t("bump.lead"),
+  back: app.back,
+  body: [
+    notices(one),
+    warnings(one),
+    card(payees(one), facts([[t("bump.old-fee"), money(one.earlier_fee_sats)], [t("bump.new-fee"), money(one.fee_sats)], totalRow(one)])),
+    whoApproves(one),
+    details(facts(detailRows(one))),
+  ],
+  acts: [button(t("bump.confirm"), () => confirm(app, one), "key"), button(t("bump.keep"), app.back, "no")],
+});
+bump.dated = true;
+
+export function cancel(app, one) {
+  const payments = one.earlier.outputs.map((paid) => ({ to: paid.address ?? "", amount_sats: paid.sats, unverified_name: paid.name }));
+  return {
+    title: t("cancel.title"),
+    lead: t(one.on_chain ? "cancel.on-chain" : "cancel.free"),
+    back: app.back,
+    body: [
+      notices(one),
+      warnings(one),
+      card(payees({ ...one.earlier, payments }), facts([[t("cancel.fee"), one.on_chain && money(one.fee_sats)]])),
+      one.on_chain && whoApproves(one),
+    ],
+    acts: [button(t("cancel.confirm"), () => confirm(app, one), "wrong key"), button(t("cancel.keep"), app.back, "no")],
+  };
+}
+cancel.dated = true;

@@ -1,0 +1,95 @@
+// The last screen before the passkey: the first device's draft as this device parsed it, its fee, and who must approve.
+import { fiat, money, price } from "../amounts.mjs";
+import { button, card, details, el, facts, notice, radios } from "../dom.mjs";
+import { rich, t } from "../text.mjs";
+import { firstDevice, moment, names, oneOf, withoutCommands } from "../words.mjs";
+import { clock } from "./clock.mjs";
+import { forgetPayment } from "./payment-facts.mjs";
+import { whyRefused } from "./reasons.mjs";
+import { claim, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
+import { stageOfPayment } from "./stages.mjs";
+
+const SPEEDS = [2, 6, 144];
+
+// Confirm a draft, and show its payment. A first device of release 3 names no payment.
+export async function confirm(app, { spend, wallet }) {
+  const { id, payment } = await app.phone.act("pay", { spend, secret: await app.passkey() });
+  forgetPayment(payment);
+  app.chores.reset();
+  history.replaceState({ name: "home", args: {} }, ""); // going back must not offer this draft again
+  await (id || payment ? app.go("payment", { wallet, id: payment, request: id }) : app.go("history", { wallet }));
+}
+
+export const notices = (one) => one.notices.map(withoutCommands).filter(Boolean)
+  .map((line) => notice("warn", rich("review.notice", { first: firstDevice(), text: el("bdi", {}, line) })));
+
+export function whoApproves({ needs }) {
+  if (!needs) return false;
+  if (needs.own === "refuse") return notice("bad", t("review.rules-refuse"), " ", whyRefused(needs.own_codes));
+  const count = needs.nodes - 1, others = count < needs.others.length ? oneOf(needs.others) : names(needs.others);
+  return notice("info",
+    el("p", {}, count > 0 ? t("review.others", { count, names: others }) : t("review.alone")),
+    needs.people_needed > 0 && el("p", {}, t("review.people", { count: needs.people_needed, names: names(needs.people) })),
+    needs.own === "wait" && el("p", {}, t("review.delay")));
+}
+
+const redraft = async (app, order) => app.go("review", { ...(await app.phone.act("draft", order)), order }, { replace: true });
+
+// An equal payment is on the network, so the owner must say that a second one is wanted.
+function repeated(app, { earlier, order }) {
+  const payments = earlier.outputs.map((one) => ({ to: one.address ?? "", amount_sats: one.sats, unverified_name: one.name }));
+  const status = t(`stage.${stageOfPayment(earlier)}.short`);
+  return {
+    title: t("repeat.title"),
+    lead: t("repeat.lead"),
+    back: app.back,
+    body: [card(payees({ ...earlier, payments }), facts([[t("repeat.started"), moment(earlier.created_ms)], [t("repeat.status"), status]]))],
+    acts: [
+      button(t("repeat.show"), () => app.go("payment", { wallet: order.wallet, id: earlier.id }, { replace: true })),
+      earlier.kind !== "invoice" && button(t("repeat.again"), () => redraft(app, { ...order, again: true }), "no"),
+    ],
+  };
+}
+
+// The fees of the other speeds for the order on the screen.
+let quotes = {};
+
+function speeds(app, one) {
+  const { within: chosen, ...order } = one.order, key = JSON.stringify(order);
+  const fetch = async () => { quotes = { key, ...(await app.phone.act("fees", order)) }; };
+  const fault = app.chores.every(quotes.key === key ? 120_000 : 1_000, `fees ${key}`, fetch);
+  const known = quotes.key === key ? quotes.speeds : undefined;
+  const feeOf = (within) => (within === chosen ? one.fee_sats : known?.find((speed) => speed.within === within)?.fee_sats);
+  const choose = (within) => redraft(app, { ...order, within }).catch(async (error) => {
+    await redraft(app, one.order); // the failed draft has replaced the one on the screen
+    throw error;
+  });
+  const options = SPEEDS.filter((within) => feeOf(within) !== undefined || (!known && !fault))
+    .map((within) => [within, t(`speed.${within}`), feeOf(within) === undefined ? "…" : money(feeOf(within))]);
+  return radios("speed", t("speed.title"), options, chosen, choose);
+}
+
+export async function review(app, one) {
+  if (!one.payments) return repeated(app, one);
+  const isInvoice = one.invoices.length > 0, doubt = isInvoice && (await clock(app, t("review.clock")));
+  const named = { ...one, payments: one.payments.map((paid) => ({ ...paid, unverified_name: one.order.name })) };
+  const value = fiat(one.sent_sats + one.fee_sats, await price(app));
+  return {
+    title: t("review.title"),
+    back: app.back,
+    body: [
+      doubt,
+      one.paid_s > 0 && notice("bad", t(isInvoice ? "review.invoice-twice" : "review.twice", { time: moment(one.paid_s * 1000) })),
+      one.earlier && notice("info", t("review.continues", { time: moment(one.earlier.created_ms) })),
+      notices(one),
+      warnings(one),
+      card(payees(named, [claim("spend.note", one.note), invoiceClaims(one)])),
+      card(isInvoice || one.earlier ? facts(feeRows(one)) : speeds(app, one), facts([totalRow(one)]), value && el("small", {}, value)),
+      whoApproves(one),
+      details(el("p", { class: "soft" }, t("review.checked")), facts(detailRows(one))),
+    ],
+    acts: [!doubt && button(t("review.send"), () => confirm(app, one), "yes key"), button(t("do.cancel"), app.home, "no")],
+  };
+}
+review.live = true;
+review.dated = true;

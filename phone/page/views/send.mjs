@@ -1,0 +1,105 @@
+// The form for a payment. Python reads the payee and the amount; this only passes the texts on.
+import { hideable, unit } from "../amounts.mjs";
+import { button, card, clearFaults, el, field, folded, typed } from "../dom.mjs";
+import { Failure } from "../errors.mjs";
+import { scan } from "../scan.mjs";
+import { t } from "../text.mjs";
+import { inBtc, visible } from "../words.mjs";
+import { holdings, isKnown } from "./balance.mjs";
+
+const input = (id) => document.getElementById(id);
+
+export const unitChoice = (chosen = unit()) =>
+  el("select", { id: "unit", "aria-label": t("send.unit") }, ["sat", "btc"].map((one) => el("option", { value: one, selected: one === chosen }, t(`unit.${one}`))));
+
+// The amount as Python reads it. A unit that the owner typed is kept.
+export const typedAmount = () => (typed("amount") && !/\p{L}/u.test(typed("amount")) ? `${typed("amount")} ${typed("unit")}` : typed("amount"));
+
+const inTypedUnit = (sats) => (typed("unit") === "btc" ? inBtc(sats) : String(sats));
+
+// Fill a field from the payee, unless the owner typed into it. That also clears what an earlier payee filled in.
+function suggest(id, text) {
+  const { value, dataset } = input(id);
+  if (!value || value === dataset.suggested) input(id).value = dataset.suggested = text;
+}
+
+async function readPayee(app, wallet, name = "") {
+  const to = typed("to"), fill = (found) => Object.entries(found).forEach(([id, text]) => suggest(id, text));
+  fill({ amount: "", name: "", note: "" });
+  const found = to && (await app.phone.act("read-payee", { wallet, to }));
+  if (!found || !input("to") || typed("to") !== to) return;
+  fill({ amount: found.sats && !found.is_invoice ? inTypedUnit(found.sats) : "", name: name || found.name || "", note: found.note ?? "" });
+}
+
+async function pasted() {
+  const text = await navigator.clipboard?.readText().catch(() => "");
+  if (!text) throw new Failure(t("send.no-paste"), { field: "to" });
+  return text.trim();
+}
+
+const abridged = (to) => `${to.slice(0, 8)}…${to.slice(-8)}`;
+
+function payeeCard(app, { wallet, to }, known) {
+  const take = (get, name) => async () => {
+    input("to").value = (await get()) || typed("to");
+    await readPayee(app, wallet, name);
+  };
+  const changed = () => {
+    clearFaults(document.querySelector("main"));
+    readPayee(app, wallet).catch(() => {}); // Continue reports it
+  };
+  const choose = (one) => button([el("bdi", {}, visible(one.name)), " ", el("small", {}, abridged(one.to))], async () => {
+    document.querySelector(".known").closest("details").open = false;
+    await take(() => one.to, one.name)();
+  }, "quiet known");
+  return card(
+    field("to", t("send.to"), "", { value: to, placeholder: t("send.to.hint"), onchange: changed }),
+    el("div", { class: "side-by-side" }, button(t("send.paste"), take(pasted), "quiet small"), button(t("send.scan"), take(scan), "quiet small")),
+    known.length > 0 && folded(t("send.known", { count: known.length }), known.map(choose)));
+}
+
+// Max holds as long as the field shows what it wrote.
+const isMax = () => input("amount").dataset.max === typedAmount();
+
+function amountCard(form, held) {
+  const available = isKnown(held) ? t("send.available", { amount: hideable(held.available_sats) }) : "";
+  const hint = () => { input("amount-hint").textContent = isMax() ? t("send.max.hint") : available; };
+  const max = () => {
+    input("amount").value = inTypedUnit(held.available_sats);
+    input("amount").dataset.max = typedAmount();
+    hint();
+  };
+  const props = { inputmode: "decimal", value: form.amount, "data-max": form.max, oninput: hint };
+  const units = unitChoice(form.unit);
+  units.addEventListener("change", () => {
+    const { value, dataset } = input("amount");
+    if (value && (value === dataset.suggested || dataset.max?.startsWith(`${value} `))) input("amount").value = "";
+    hint();
+  });
+  return card(field("amount", t("send.amount"), form.max ? t("send.max.hint") : available, props, [units, held.available_sats > 0 && button(t("send.max"), max, "quiet small")]));
+}
+
+export async function send(app, form) {
+  const { wallet } = form, [held, { payees }] = await Promise.all([holdings(app, wallet, 10_000), app.phone.act("payees", { wallet })]);
+  const draft = async () => {
+    if (!typed("to")) throw new Failure(t("send.to.empty"), { field: "to" });
+    const texts = Object.fromEntries(["to", "amount", "unit", "name", "note"].map((id) => [id, typed(id)])), everything = isMax();
+    const order = { wallet, to: texts.to, amount: everything ? "" : typedAmount(), everything, within: 6, name: texts.name, note: texts.note };
+    const kept = { wallet, ...texts, max: everything && typedAmount() };
+    const found = await app.phone.act("draft", order);
+    history.replaceState({ name: "send", args: kept }, "");
+    await app.go("review", { ...found, order });
+  };
+  return {
+    title: t("send.title", { wallet }),
+    back: app.home,
+    body: [
+      payeeCard(app, form, payees),
+      amountCard(form, held),
+      card(
+        field("name", t("send.name"), t("send.name.hint"), { value: form.name, maxlength: 100, autocapitalize: "words" }),
+        field("note", t("send.note"), t("send.note.hint"), { value: form.note, maxlength: 200, autocapitalize: "sentences" })),
+    ],
+    acts: [button(t("do.continue"), draft)],
+  };
+}

@@ -1,0 +1,61 @@
+// The parts of a transaction that this device has parsed itself: payees, fee, change and warnings.
+import { money } from "../amounts.mjs";
+import { address, amount, el, icon, notice } from "../dom.mjs";
+import { locale, rich, t } from "../text.mjs";
+import { grouped, length, moment, plain, quoted } from "../words.mjs";
+
+// A text that nobody has checked. `key` names a catalogue entry with the placeholder {text}.
+export const claim = (key, text) => text && el("p", { class: "claim" }, rich(key, { text: el("bdi", {}, quoted(text)) }));
+
+const firstTime = ({ is_first: isFirst }) => isFirst && el("p", { class: "first" }, icon("warn"), t("spend.first"));
+
+// The amount and each payee. `about` stands between the amount and the address, or after a list.
+export function payees({ payments, sent_sats: sent }, about) {
+  if (payments.length === 0) return [el("p", { class: "amount" }, t("spend.nobody")), el("p", {}, t("spend.nobody.lead")), about];
+  const name = (one) => claim("spend.name", one.unverified_name);
+  if (payments.length === 1) return [amount(sent), el("div", { class: "claims" }, name(payments[0]), about), firstTime(payments[0]), address(payments[0].to)];
+  return [
+    amount(sent),
+    el("p", { class: "soft" }, t("spend.payees", { count: payments.length })),
+    el("ol", { class: "payees" }, payments.map((one) => el("li", {}, el("b", {}, money(one.amount_sats)), name(one), firstTime(one), address(one.to)))),
+    el("div", { class: "claims" }, about),
+  ];
+}
+
+export function feeRows({ fee_sats: fee, sent_sats: sent, invoices }) {
+  const share = new Intl.NumberFormat(locale, { style: "percent", maximumFractionDigits: 0 }).format(fee / sent);
+  return [
+    ...(invoices ?? []).map((one) => [t("spend.provider-fee"), t("spend.included", { amount: money(one.provider_fee_sats) })]),
+    [t("spend.fee"), sent && fee * 100 >= sent ? t("spend.fee-share", { amount: money(fee), share }) : money(fee)],
+  ];
+}
+
+export const totalRow = (one) => [t("spend.total"), money(one.sent_sats + one.fee_sats)];
+
+export const detailRows = (one) => [
+  [t("spend.change"), one.change_sats > 0 && [money(one.change_sats), el("span", { class: "own" }, icon("check"), t("spend.change.verified"))]],
+  ...(one.invoices ?? []).flatMap((invoice) => [
+    [t("spend.invoice"), money(invoice.amount_sats)],
+    [t("spend.refund"), t("spend.refund.from", { height: grouped(invoice.refund_height) })],
+  ]),
+  [t("spend.wallet"), one.wallet],
+];
+
+export const invoiceClaims = (one) => (one.invoices ?? []).map((invoice) => claim("spend.invoice-says", invoice.words));
+
+function warningLines({ unusual_fee: fee, locked, replaces }) {
+  return [
+    fee && t(`spend.warn.fee-${fee}`),
+    locked?.height && t("spend.warn.until-block", { height: grouped(locked.height) }),
+    locked?.until_ms && t("spend.warn.until-time", { time: moment(locked.until_ms) }),
+    locked?.coin_blocks && t("spend.warn.coin-age", { length: length(locked.coin_blocks * 600_000) }),
+    locked?.coin_s && t("spend.warn.coin-age", { length: length(locked.coin_s * 1000) }),
+    ...(replaces ?? []).map((earlier) => t("spend.warn.replaces", { amount: money(earlier.leaving_sats - earlier.fee_sats), fee: money(earlier.fee_sats) })),
+  ].filter(Boolean);
+}
+
+// If the node has a warning that this page cannot word, all are shown in the node's own words.
+export function warnings(one) {
+  const worded = warningLines(one), lines = worded.length < (one.warnings?.length ?? 0) ? one.warnings.map(plain) : worded;
+  return lines.length > 0 && notice("bad", lines.map((line) => el("p", {}, line)));
+}

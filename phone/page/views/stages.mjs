@@ -1,0 +1,62 @@
+// Names the stage of a payment, from a signing request, from the first device's payment, or from a history entry.
+// Each stage has the texts stage.NAME.short, .title and .lead.
+
+// "out" and "in" mean that money has moved, "open" that it may, and "stopped" that it did not.
+const TONES = {
+  open: ["queued", "waiting", "asked", "approved", "sign-again", "delayed", "refused-here", "rules-refuse", "cancelling", "ended"],
+  out: ["signed", "broadcast", "confirmed", "fee-only", "swap-sent", "swap-claimed", "swap-paid", "swap-refund-due"],
+  in: ["incoming", "received"],
+  stopped: ["blocked", "refused", "expired", "rejected", "conflict", "duplicate", "failed", "withdrawn", "cancelled", "swap-refunded", "reverted"],
+};
+
+export const toneOf = (stage) => Object.keys(TONES).find((tone) => TONES[tone].includes(stage));
+
+const SWAPS = {
+  lockup_broadcast: "swap-sent", locked: "swap-sent", claimed: "swap-claimed", paid: "swap-paid", refund_due: "swap-refund-due", refunded: "swap-refunded",
+};
+const FAILURES = ["refused", "expired", "rejected", "conflict", "duplicate"];
+
+export function stageOfPayment({ status, reason, kind, invoice }) {
+  if (invoice?.stage === "refunded") return SWAPS.refunded;
+  // The status of an invoice's payment is that of the swap's coins, and says nothing of the invoice.
+  if (kind === "invoice" && ["broadcast", "confirmed"].includes(status)) return Object.hasOwn(SWAPS, invoice?.stage) ? SWAPS[invoice.stage] : "swap-sent";
+  if (status === "failed") return FAILURES.includes(reason) ? reason : "failed";
+  return status === "awaiting_approval" ? "waiting" : status;
+}
+
+// `asked` and `failed` come only from a first device of release 3.
+export function stageOfEntry({ state, sats, fee_sats: fee }) {
+  if (["reverted", "failed"].includes(state)) return state;
+  if (sats > 0) return state === "confirmed" ? "received" : "incoming";
+  if (-sats === fee) return "fee-only";
+  return state === "asked" ? "waiting" : ["confirmed", "signed"].includes(state) ? state : "broadcast";
+}
+
+// A treasurer's request has `said`, and a node's has the verdict of its policy.
+export const isRefusedByOwner = (request) => request.said === false || request.codes.includes("policy-owner-no");
+
+export const isRefusedHere = (request) => request.said === false || request.decision === "refuse";
+
+export function stageOfRequest(request, isAsked = false) {
+  const { state, decision, said, approvals } = request;
+  if (state === "final") return "signed";
+  if (approvals?.can_be_signed === false && state !== "may-be-signed") return "blocked";
+  if (isRefusedHere(request) && request.expires_at_ms > Date.now() && ["open", "refused"].includes(state)) {
+    return isRefusedByOwner(request) ? "refused-here" : "rules-refuse";
+  }
+  if (!["open", "may-be-signed"].includes(state)) return "ended";
+  if (state === "may-be-signed" && decision === "ask") return "sign-again";
+  if (isAsked) return "asked";
+  if (decision === "wait") return "delayed";
+  return said || decision === "approve" ? "approved" : "waiting";
+}
+
+// This device has verified its request, so that decides until the first device reports more than it can know.
+export function stageOf({ request, payment, entry, isAsked }) {
+  const own = request && stageOfRequest(request, isAsked), reported = payment ? stageOfPayment(payment) : entry && stageOfEntry(entry);
+  if (!own || !reported) return own || reported;
+  if (reported === "waiting") return own === "ended" || isAnotherRequest(payment, request) ? reported : own;
+  return reported;
+}
+
+const isAnotherRequest = (payment, request) => Boolean(payment?.request_id) && payment.request_id !== request.id;

@@ -1,0 +1,79 @@
+// The steps of a payment: requested, approved, signed, sent, confirmed. A payment that stopped ends where it did.
+import { el, icon } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { length, moment, names } from "../words.mjs";
+import { toneOf } from "./stages.mjs";
+
+const GROUPS = { approve: "approved", refuse: "refused", wait: "delayed", ask: "missing" };
+
+// Who has answered a request. An older coordinator tells a node nothing of the others, but its gateway shows their verdicts.
+export async function answersTo(app, { id, approvals }) {
+  if (!approvals) return undefined;
+  const all = { ...structuredClone(approvals), unknown: [] };
+  const { others } = approvals.unknown.length ? await app.ask({ do: "others", id }) : {};
+  for (const name of approvals.unknown) all[Object.hasOwn(others, name) ? GROUPS[others[name]] : "unknown"].push(name);
+  const { members } = await app.ask({ do: "members" });
+  return { ...all, people: members.filter((one) => one.kind === "person").map((one) => one.name) };
+}
+
+// The same from the first device's report.
+export function answersIn({ approvals, nodes_needed: needed }) {
+  const all = { approved: [], refused: [], delayed: [], missing: [], unknown: [], nodes_needed: needed };
+  for (const { node, decision } of approvals) all[GROUPS[decision ?? "ask"]].push(node);
+  return { ...all, people: approvals.filter((one) => one.approver).map((one) => one.node) };
+}
+
+// One line for each kind of answer among the names that `counts`.
+export function answerLines(answers, counts = () => true, isOpen = true) {
+  const groups = isOpen ? ["approved", "refused", "delayed", "missing", "unknown"] : ["approved", "refused"];
+  return groups.map((group) => [group, answers[group].filter(counts)])
+    .filter(([, all]) => all.length)
+    .map(([group, all]) => t(`answers.${group}`, { names: names(all), count: all.length }));
+}
+
+const step = (state, title, lines = []) =>
+  el("li", { class: state, "aria-current": state === "now" && "step" },
+    el("span", { class: "dot", role: "img", "aria-label": t(`timeline.is-${state}`) }, state === "done" && icon("check"), state === "stopped" && icon("cross")),
+    el("div", {}, el("b", {}, title), lines.filter(Boolean).map((line) => el("small", {}, line))));
+
+function approvalSteps({ answers, deadlineMs }, state) {
+  if (!answers?.nodes_needed) return [step(state, t("timeline.approvals"))];
+  const isPerson = (name) => answers.people.includes(name), isNode = (name) => !isPerson(name), isOpen = state === "now";
+  const count = answers.approved.filter(isNode).length, needed = answers.nodes_needed, people = answerLines(answers, isPerson, isOpen);
+  // Not every approval reaches this device, but a signature proves that there were enough.
+  const title = t("timeline.count", { count: state === "done" ? needed : Math.min(count, needed), needed });
+  const left = isOpen && deadlineMs > Date.now() && t("timeline.time-left", { length: length(deadlineMs - Date.now()) });
+  return [people.length > 0 && step(state, t("timeline.people"), people), step(state, title, [...answerLines(answers, isNode, isOpen), left])];
+}
+
+// How many of the steps approved, signed, sent and confirmed are done.
+function reached({ stage, isSigned, isSent, confirmations }) {
+  if (confirmations > 0 || stage === "confirmed") return 4;
+  if (isSent || (toneOf(stage) === "out" && stage !== "signed")) return 3;
+  return isSigned || stage === "signed" ? 2 : 0;
+}
+
+const confirmation = ({ confirmations: count, confirmedMs }) => [confirmedMs && moment(confirmedMs), count > 0 && t("timeline.confirmations", { count })];
+
+const list = (...steps) => el("ol", { class: "timeline", "aria-label": t("timeline.title") }, steps);
+
+function ofDeposit(one) {
+  const last = one.stage === "reverted" ? step("stopped", t("stage.reverted.short")) : step(one.stage === "received" ? "done" : "now", t("timeline.confirmed"), confirmation(one));
+  return list(step("done", t("timeline.seen")), last);
+}
+
+export function timeline(one) {
+  if (["incoming", "received", "reverted"].includes(one.stage)) return ofDeposit(one);
+  const done = reached(one), isStopped = toneOf(one.stage) === "stopped" || ["cancelling", "ended"].includes(one.stage);
+  const state = (at) => (at < done ? "done" : at > done || one.stage === "queued" ? "later" : isStopped ? "missed" : "now");
+  const asked = [one.asker && t("timeline.asked-by", { name: one.asker }), one.createdMs && moment(one.createdMs)];
+  const rest = [["timeline.signed"], ["timeline.sent"], ["timeline.confirmed", confirmation(one)]]
+    .map(([key, lines], at) => (!isStopped || at + 1 < done) && step(state(at + 1), t(key), lines));
+  return list(
+    step("done", t("timeline.requested"), asked),
+    approvalSteps(one, state(0)),
+    rest,
+    isStopped && step(one.stage === "cancelling" ? "now" : "stopped", t(`stage.${one.stage}.short`)),
+    one.stage.startsWith("swap-") && !isStopped && step(one.stage === "swap-paid" ? "done" : done === 4 ? "now" : "later", t("timeline.invoice")),
+  );
+}
