@@ -126,9 +126,13 @@ class Phone:
         """Press these keyboard keys."""
         self._do("keys", keys=keys)
 
-    def tick(self, name: str) -> None:
-        """Tap the checkbox with this name."""
-        self._do("press", name=name, role="checkbox")
+    def tick(self, name: str, role: str = "checkbox") -> None:
+        """Tap the checkbox or radio button with this name."""
+        self._do("press", name=name, role=role)
+
+    def unfold(self, summary: str = "Details") -> None:
+        """Open the folded part with this heading."""
+        self._do("unfold", name=summary)
 
     def choose(self, label: str, file: Path) -> None:
         """Select a file in the field with this label."""

@@ -73,6 +73,9 @@ class Worker:
             "follow": dict,
             "upgrades": lambda **_: {"upgrades": []},
             "holdings": lambda **_: {},
+            "alarms": lambda: {"alarms": []},
+            "payees": lambda **_: {"payees": []},
+            "price": lambda **_: {},
             "new-address": lambda **_: {"index": 0, "is_reserved": True},
             **(acts or {}),
         }
@@ -148,6 +151,7 @@ MEMBER = {
     "wallet": "savings",
     "release": "0" * 64,
     "door": "",
+    "first_device": "home",
     "persisted": True,
 }
 

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Callable
 from pathlib import Path
 
-from handset.browser import Browser, Phone
+from handset.browser import Browser
 from handset.standin import Home, Server, Worker
 from worlds.spends import STRANGER, payment
 
@@ -13,7 +14,7 @@ from cluster.devices.client_views import SigningView
 from cluster.node.owner_commands import Answer
 from cluster.wallets.wallet import Wallet
 
-Look = Callable[[Phone, str], None]
+Look = Callable[..., None]
 
 SOLO = (Path(__file__).parents[2] / "configs" / "solo.yaml").read_text()
 
@@ -53,9 +54,8 @@ class Viewer:
             self.world.run(ms=1_500)
 
         self.worker.goes_on(ask)
-        self.phone.sees("This waits for you")
-        self.phone.press("home asks to pay")
-        self.phone.sees("home asks to pay")
+        self.phone.press("home asks to send")
+        self.phone.at("approval")
         return views[0]
 
     def send(self, name: str, view: SigningView, *, yes: bool = True) -> None:
@@ -66,3 +66,8 @@ class Viewer:
             self.world.run(ms=2_000)
 
         self.worker.goes_on(answer)
+
+    def opens(self, view: str, **args: object) -> None:
+        """Show a view, as the back button does."""
+        state = json.dumps({"name": view, "args": args})
+        self.phone.run(f"void dispatchEvent(new PopStateEvent('popstate', {{ state: {state} }}))")

@@ -96,6 +96,8 @@ class WebKit(Browser):
                 self._with("body", args["text"], timeout=args["timeout"])
             case "press":
                 self._with("button", args["name"], "it.click()")
+            case "unfold":
+                self._with("summary", args["name"], "it.click()")
             case "type":
                 self._with("label", args["label"], f"it.control.value = {json.dumps(args['text'])}")
             case "text":

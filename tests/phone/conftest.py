@@ -16,6 +16,8 @@ from cluster.errors import ConfigError
 SIZES = ((390, 844, False), (360, 640, True))
 """Wide and light, then small and dark."""
 
+ALL_SIZES = tuple((*size, dark) for size in ((360, 640), (390, 844), (1280, 800)) for dark in (False, True))
+
 
 @pytest.fixture
 def host(tmp_path: Path) -> Iterator[Host]:
@@ -42,19 +44,19 @@ def browser() -> Iterator[Browser]:
 def looked(request: pytest.FixtureRequest) -> Callable[[Phone, str], None]:
     """Check a view on both screens: terminal text, overflow, tap targets, accessibility and console errors.
 
-    With ASSENT_PICTURES=DIR, also save a screenshot of each.
+    With `everywhere`, check three sizes in both themes. With ASSENT_PICTURES=DIR, also save a screenshot of each.
     """
 
-    def look(phone: Phone, name: str) -> None:
+    def look(phone: Phone, name: str, *, everywhere: bool = False) -> None:
         assert phone.terminal_text() == [], name
-        for width, height, dark in SIZES:
+        for width, height, dark in ALL_SIZES if everywhere else SIZES:
             phone.resize(width, height, dark=dark)
             assert phone.misfits() == [], f"{name} at {width}"
             assert phone.unfit() == [], f"{name} at {width}"
             if os.environ.get("ASSENT_PICTURES"):
                 directory = Path(os.environ["ASSENT_PICTURES"])
                 directory.mkdir(parents=True, exist_ok=True)
-                phone.picture(directory / f"{name}-{width}.png")
+                phone.picture(directory / f"{name}-{width}-{'dark' if dark else 'light'}.png")
         phone.resize(390, 844)
         faults, hosts = phone.faults()
         assert faults == [], name

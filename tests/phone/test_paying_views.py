@@ -1,133 +1,229 @@
-"""The phone's screens for the balance, receiving, paying and cancelling, with scripted answers of the first device."""
-
-from __future__ import annotations
+"""Home, history, sending and receiving, with scripted answers of the first device."""
 
 import time
-from collections.abc import Callable
 
 import pytest
-from handset.viewer import Look, Viewer
+from handset import reports
+from handset.reports import BROADCAST, NOW_S, REFUSED, SALARY, WAITING
+from handset.standin import MEMBER
 from msgspec.structs import replace
 from worlds.btcd import MINER
-from worlds.first_device import PAYMENT
 
 from cluster.errors import PeerError
-from cluster.phone.first_device import OverviewRecord, _overview_facts, payment_facts
-from cluster.requests.wallet_payloads import Funds, OutputShown, Overview, TransactionShown, VerdictShown
+from cluster.requests.wallet_payloads import Funds
 
 pytestmark = pytest.mark.slow
 
-NOW_S = int(time.time())
-VERDICTS = {"phone": "approve", "home": "ask", "offline": "refuse"}
-RENT = replace(
-    PAYMENT, outputs=(OutputShown(MINER, 600_000, "Landlord"),), note="Rent <b>January</b>", number="158243",
-    created_ms=NOW_S * 1000, deadline_ms=(NOW_S + 86_400) * 1000, request_id="cd" * 32,
-    approvals=tuple(VerdictShown(node, "online", decision, ()) for node, decision in VERDICTS.items()),
-)  # fmt: skip
+FEES = {2: 465, 6: 310, 144: 233}
 DRAFT = {
-    "spend": "ef" * 32, "wallet": "savings", "payments": [{"to": MINER, "amount_sats": 600_000}], "invoices": [],
-    "sent_sats": 600_000, "fee_sats": 310, "change_sats": 99_690, "warnings": [], "notices": [], "paid_s": 0,
-    "note": "Rent", "earlier": None,
+    "spend": "ef" * 32, "wallet": "savings", "payments": [{"to": MINER, "amount_sats": 600_000, "is_first": True}],
+    "invoices": [], "sent_sats": 600_000, "fee_sats": 310, "change_sats": 99_690, "warnings": [], "notices": [],
+    "paid_s": 0, "note": "Rent", "earlier": None,
+    "needs": {"nodes": 2, "others": ["home", "offline"], "people": [], "people_needed": 0, "own": "approve"},
 }  # fmt: skip
+HISTORY = (
+    replace(SALARY, txid="01" * 32, sats=-42_310, fee_sats=310, label="Bike repair", at_s=NOW_S - 90_000),
+    replace(SALARY, txid="02" * 32, sats=-757_690, fee_sats=690, label="Flights", at_s=NOW_S - 400_000),
+    SALARY,
+)
 
 
-def test_a_payment_is_followed_by_its_real_status_and_cancelled(
-    handler: Callable[..., Viewer], looked: Look
-) -> None:
-    at, payments = handler(), [RENT]
-    at.worker.acts |= {
-        "draft": lambda **_: DRAFT,
-        "pay": lambda **_: {"id": "", "payment": RENT.id},
-        "payment": lambda **_: payment_facts(payments[-1]),
-        "draft-cancel": lambda **_: {**DRAFT, "on_chain": True, "earlier": payment_facts(payments[-1])},
-    }
-    at.phone.press("Pay")
-    at.phone.type("To", MINER)
-    at.phone.type("Note", "Rent")
-    looked(at.phone, "pay")
-    at.phone.press("Show the payment")
-    at.phone.sees("Pay this?")
-    assert [said["note"] for said in at.worker.said if said["act"] == "draft"] == ["Rent"]
-    looked(at.phone, "pay-review")
-    at.phone.press("Pay with face")
-    at.phone.sees("It waits for approval")
-    shown = "".join(at.phone.text.split())
-    for part in (
-        RENT.number,
-        "Approvedphone",
-        "Refusedoffline",
-        "Noansweryethome",
-        "<b>",
-    ):
-        assert part in shown
-    looked(at.phone, "progress")
-    payments.append(replace(RENT, status="signed", txid="12" * 32))
-    at.phone.reads("may not have reached the network")
-    at.phone.press("Cancel this payment")
-    at.phone.reads("A miner may still confirm")
-    looked(at.phone, "cancel")
-    payments.append(replace(RENT, status="cancelling"))
-    at.phone.press("Cancel it with face")
-    at.phone.sees("It is being cancelled")
+def squeezed(at):
+    return "".join(at.phone.text.split())
 
 
-def test_a_second_equal_payment_is_asked_for_explicitly(handler: Callable[..., Viewer], looked: Look) -> None:
+def said(at, act):
+    return [one for one in at.worker.said if one["act"] == act]
+
+
+@pytest.fixture
+def at(handler):
     at = handler()
-    repeat = {
-        "spend": "00",
-        "wallet": "savings",
-        "notices": [],
-        "earlier": payment_facts(replace(RENT, status="broadcast")),
+    at.worker.acts |= {
+        "holdings": reports.holdings(history=HISTORY),
+        "read-payee": lambda to, **_: {"to": to},
+        "draft": lambda within, **_: {**DRAFT, "fee_sats": FEES[within], "spend": str(within)},
+        "fees": lambda **_: {"speeds": [{"within": within, "fee_sats": fee} for within, fee in FEES.items()]},
     }
-    at.worker.acts["draft"] = lambda again=False, **_: DRAFT if again else repeat
-    at.phone.press("Pay")
-    at.phone.press("Show the payment")
-    at.phone.sees("This was paid already")
-    looked(at.phone, "paid-already")
-    at.phone.press("Pay a second time")
-    at.phone.sees("Pay this?")
+    at.worker.goes_on(lambda: None)
+    at.phone.reads("Salary")
+    return at
 
 
-def test_the_balance_has_its_parts_and_a_refused_payment_is_not_shown_as_spent(
-    handler: Callable[..., Viewer],
-    looked: Look,
-) -> None:
-    at, deposit = (
-        handler(),
-        TransactionShown("34" * 32, 2_000_000, None, 101, NOW_S, "confirmed", "salary", ""),
-    )
-    refused = replace(RENT, status="failed", reason="refused")
-    overview = Overview(
-        Funds(1_200_000, 700_000, 50_000, 100_000, 0, 0, 0), 110, NOW_S, "", (refused,), (deposit,), 0
-    )
-    at.worker.acts["holdings"] = lambda **_: _overview_facts(OverviewRecord(NOW_S * 1000, overview))
-    at.worker.acts["payment"] = lambda **_: payment_facts(refused)
+def test_home_begins_with_the_balance_and_a_refused_payment_is_no_debit(at, looked):
+    looked(at.phone, "home", everywhere=True)
+    funds = Funds(1_200_000, 700_000, 50_000, 100_000, 0, 0, 0)
+    at.worker.acts["holdings"] = reports.holdings([replace(REFUSED, id="01" * 16), WAITING], HISTORY, funds)
+    at.worker.goes_on(lambda: None)
+    at.phone.reads("Refused, not sent")
+    assert "Settings2000000sat" in squeezed(at) and "Availabletosend1200000sat" in squeezed(at)
+    assert "Incoming,notconfirmed+50000sat" in squeezed(at) and "Testcoins" in squeezed(at)
+    looked(at.phone, "home-busy")
     at.phone.press("History")
-    at.phone.reads("not paid")
-    shown = "".join(at.phone.text.split())
-    assert "Reservedbypayments700000satUnconfirmed50000satFrozen100000sat" in shown
-    assert "−" not in shown
-    looked(at.phone, "money")
-    at.phone.press("Details")
-    at.phone.reads("Too many devices refused it. It can still be mined")
+    at.phone.sees("History")
+    assert "−600" not in squeezed(at) and "−42310sat" in squeezed(at) and "+2000000sat" in squeezed(at)
+    looked(at.phone, "history")
 
 
-def test_each_address_comes_from_the_first_device(handler: Callable[..., Viewer], looked: Look) -> None:
-    at, indexes = handler(), [7, 3]
+def test_home_has_banners_for_waiting_offline_and_the_seed_phrase(at, looked):
+    at.worker.acts["state"] = lambda: {
+        **MEMBER,
+        "passkey": at.worker.passkey,
+        "paper": "skipped",
+        "network": "mainnet",
+    }
+    at.phone.reload()
+    at.phone.reads("Seed phrase not written down")
+    assert "Test coins" not in at.phone.text
+    at.asks()
+    at.phone.press("Back")
+    at.worker.events.put({"event": "line", "up": False})
+    at.phone.reads("You are offline")
+    at.phone.reads("home asks to send 600")
+    looked(at.phone, "home-banners")
 
-    def hand_out(**_: object) -> object:
+
+def test_amounts_switch_and_are_never_hidden_or_in_fiat_at_an_approval(at, looked):
+    at.worker.acts["price"] = lambda **_: {
+        "currency": "EUR",
+        "per_btc": "80000",
+        "at_ms": (time.time() - 7_300) * 1000,
+    }
+    assert "€" not in at.phone.text and not said(at, "price")
+    at.phone.press("Settings")
+    at.phone.tick("Also show their value")
+    at.phone.tick("BTC", "radio")
+    at.phone.reads("€80,000.00")
+    looked(at.phone, "settings")
+    at.phone.press("Back")
+    at.phone.reads("About €960.00, at the price of 2 hours ago")
+    assert "−0.0004231BTC" in squeezed(at)
+    looked(at.phone, "home-btc-fiat")
+    at.asks()
+    assert "€" not in at.phone.text
+    at.phone.press("Back")
+    at.phone.press("0.012")
+    at.phone.reads("•••••")
+    at.phone.reload()
+    at.phone.reads("Salary")
+    assert (
+        not {"sat", "BTC", "€"} & {*at.phone.text.replace("\u00a0", " ").split()} and "€" not in at.phone.text
+    )
+    looked(at.phone, "home-hidden")
+    at.phone.press("home asks to send")
+    at.phone.reads("0.006")
+
+
+def test_a_payment_is_sent_at_the_chosen_speed_then_sped_up_and_cancelled(at, looked):
+    payments = [WAITING]
+    earlier = lambda: {"earlier": reports.shown(payments[-1])}  # noqa: E731
+    at.worker.acts |= {
+        "payees": lambda **_: {"payees": [{"to": MINER, "name": "Landlord"}]},
+        "pay": lambda **_: {"id": "", "payment": WAITING.id},
+        "payment": lambda **_: reports.shown(payments[-1]),
+        "draft-bump": lambda **_: {
+            **DRAFT,
+            **earlier(),
+            "spend": "bump",
+            "fee_sats": 620,
+            "earlier_fee_sats": 310,
+        },
+        "draft-cancel": lambda **_: {**DRAFT, **earlier(), "spend": "cancel", "on_chain": True},
+    }
+    at.phone.press("Send")
+    at.phone.unfold("Known payees")
+    looked(at.phone, "send-known")
+    at.phone.press("Landlord")
+    at.phone.type("Amount", "600000")
+    at.phone.type("Note", "Rent")
+    at.phone.reads("Available: 1")
+    looked(at.phone, "send")
+    at.phone.press("Continue")
+    at.phone.reads("233")
+    assert (
+        said(at, "draft")[0].items()
+        >= {"to": MINER, "amount": "600000 sat", "name": "Landlord", "note": "Rent"}.items()
+    )
+    assert "One more device must approve: home or offline" in at.phone.text
+    looked(at.phone, "review", everywhere=True)
+    at.phone.tick("Fast", "radio")
+    at.phone.reads("600\u202f465")
+    at.phone.press("Send")
+    at.phone.sees("Waiting for approval")
+    payments.append(BROADCAST)
+    at.phone.press("Speed up")
+    at.phone.reads("620")
+    looked(at.phone, "speed-up", everywhere=True)
+    at.phone.press("Pay the higher fee")
+    at.phone.press("Cancel payment")
+    at.phone.reads("fails if the payment is confirmed first")
+    looked(at.phone, "cancel", everywhere=True)
+    payments.append(reports.STATES["cancelling"][0])
+    at.phone.press("Cancel the payment")
+    at.phone.sees("Being cancelled")
+    assert [one["spend"] for one in said(at, "pay")] == ["2", "bump", "cancel"]
+
+
+def test_max_sends_everything_only_while_the_field_shows_it(at):
+    at.phone.press("Send")
+    at.phone.run(f"navigator.clipboard.writeText(' {MINER}\\n')")
+    at.phone.press("Paste")
+    at.phone.press("Max")
+    at.phone.reads("The fee is taken from it")
+    for typed in ("", "120000"):
+        if typed:
+            at.phone.type("Amount", typed)
+        at.phone.press("Continue")
+        at.phone.at("review")
+        at.phone.press("Back")
+        at.phone.at("send")
+    drafts = [(one["to"], one["everything"], one["amount"]) for one in said(at, "draft")]
+    assert drafts == [(MINER, True, ""), (MINER, False, "120000 sat")]
+
+
+def test_a_second_equal_payment_is_asked_for_explicitly(at, looked):
+    repeat = {"spend": "00", "wallet": "savings", "notices": [], "earlier": reports.shown(BROADCAST)}
+    at.worker.acts["draft"] = lambda again=False, **_: DRAFT if again else repeat
+    at.phone.press("Send")
+    at.phone.type("To", MINER)
+    at.phone.press("Continue")
+    at.phone.sees("You sent this already")
+    looked(at.phone, "sent-already")
+    at.phone.press("Send it a second time")
+    at.phone.sees("Send this payment?")
+
+
+def test_an_invoice_that_was_paid_before_is_warned_of(at, looked):
+    at.worker.acts["draft"] = lambda **_: {
+        **DRAFT,
+        "payments": [{"to": "node:02" + "5c" * 32, "amount_sats": 50_400}],
+        "invoices": [{"amount_sats": 50_000, "provider_fee_sats": 400, "words": "tea", "refund_height": 244}],
+        "sent_sats": 50_400,
+        "paid_s": 1_790_000_000,
+    }
+    at.phone.press("Send")
+    at.phone.type("To", "lnbcrt1")
+    at.phone.press("Continue")
+    at.phone.reads("You may be paying twice")
+    looked(at.phone, "review-invoice-paid-before")
+
+
+def test_each_address_comes_from_the_first_device(at, looked):
+    indexes = [7, 3]
+
+    def hand_out(**_):
         if not indexes:
-            raise PeerError("the first device does not answer")
+            raise PeerError("the first device does not answer", code="first-device-unreachable")
         return {"index": indexes.pop(), "is_reserved": True}
 
     at.worker.acts["new-address"] = hand_out
-    for button, index in (("Receive", 3), ("Another address", 7)):
+    for button, index in (("Receive", 3), ("New address", 7)):
         at.phone.press(button)
         at.phone.reads(at.worker.ask({"do": "receive", "wallet": "savings", "index": index})["address"])
     looked(at.phone, "receive")
-    at.phone.press("Another address")
-    at.phone.reads("No new address was handed out")
+    at.phone.press("New address")
+    at.phone.reads("Cannot reach home")
     looked(at.phone, "receive-unreachable")
     at.phone.press("Show one that may be used")
-    at.phone.reads("somebody else may get it too")
+    at.phone.reads("Another payer may get it too")
     looked(at.phone, "receive-unreserved")

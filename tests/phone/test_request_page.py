@@ -1,4 +1,4 @@
-"""The phone's page of a request shows names below addresses, who has answered, and what a rejection does."""
+"""The phone's page of a request shows names with addresses, who has answered, and what a refusal does."""
 
 import pytest
 from worlds.spends import STRANGER
@@ -9,10 +9,11 @@ from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
 
 pytestmark = pytest.mark.slow
 
+TOP = "document.querySelector('%s').getBoundingClientRect().top"
 OTHER = b"\x00\x14" + bytes(range(20))
 
 
-def test_names_stand_below_their_addresses_as_what_the_requester_says(handler, looked):
+def test_approve_follows_all_payees_and_their_unverified_names(handler, looked):
     at = handler()
     psbt = build_psbt(
         at.wallet.public,
@@ -23,25 +24,30 @@ def test_names_stand_below_their_addresses_as_what_the_requester_says(handler, l
     outputs = {output.script_pubkey: output for output in read_spend(psbt, at.wallet.public).outputs}
     names = {outputs[OTHER].index: "<b>Ben</b>”\u202e"}
     at.send("home", at.asks(psbt=psbt, note=write_note("wages | March", names, "anna-phone")))
-    at.phone.reads("Approved byhome")
-    assert "No approval yet\nphone and offline\n" in at.phone.text
-    looked(at.phone, "payment-names")
+    at.phone.resize(360, 640)
+    assert (
+        at.phone.run(TOP % ".acts .yes")
+        > at.phone.run(TOP % ".match")
+        > at.phone.run(TOP % ".payees li:last-child")
+    )
+    assert at.phone.run("getComputedStyle(document.querySelector('.payees')).overflowY") == "visible"
+    looked(at.phone, "approval-two-payees", everywhere=True)
     payees = at.phone.run("[...document.querySelectorAll('.payees li')].map((item) => item.textContent)")
-    [named] = [text for text in payees if "requester" in text]
-    claim = 'The requester says: payee “<b>Ben</b>"\\u{202e}” (unverified)'
-    assert named.endswith(outputs[OTHER].address + claim)
-    assert "note “wages | March”" in at.phone.text and "entered on “anna-phone”" in at.phone.text
-    at.phone.press("Reject")
-    at.phone.reads("Others can still sign it without you")
-    looked(at.phone, "refused-names")
+    [named] = [text for text in payees if "Ben" in text]
+    assert 'To “<b>Ben</b>"\\u{202e}”' in named and named.endswith(outputs[OTHER].address)
+    at.phone.unfold()
+    at.phone.reads("Approved by home")
+    assert "No approval yet from phone and offline" in at.phone.text
+    assert "Note: “wages | March”\n\nWritten by the requester" in at.phone.text
+    assert "entered on “anna-phone”" in at.phone.text
 
 
-def test_a_rejection_that_leaves_no_quorum_says_so(handler):
+def test_a_rejection_that_leaves_no_quorum_says_so(handler, looked):
     at = handler()
     at.send("home", at.asks(), yes=False)
-    at.phone.reads("Refused by")
-    at.phone.press("Reject")
+    at.phone.press("Refuse")
     at.phone.reads("Too few devices are left")
+    looked(at.phone, "state-blocked", everywhere=True)
 
 
 def test_an_older_coordinator_shows_verdicts_through_its_gateway(handler, monkeypatch):
@@ -50,4 +56,5 @@ def test_an_older_coordinator_shows_verdicts_through_its_gateway(handler, monkey
     ask, others = at.worker.ask, {"others": {"home": "approve"}}
     at.worker.ask = lambda request, **how: others if request["do"] == "others" else ask(request, **how)
     at.asks()
-    assert "Approved by\nhome\n" in at.phone.text and "Not known here\noffline\n" in at.phone.text
+    at.phone.unfold()
+    assert "Approved by home" in at.phone.text and "No word here from offline" in at.phone.text

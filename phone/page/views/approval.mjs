@@ -53,7 +53,7 @@ async function more(app, one) {
       [t("approval.time-left"), length(one.expires_at_ms - Date.now())],
       [t("payment.request"), el("code", {}, short(one.id))],
     ]),
-    app.has("codes") && carry(app, one.id),
+    carry(app, one.id),
   );
 }
 

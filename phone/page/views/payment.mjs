@@ -70,7 +70,7 @@ function more(app, one) {
       [t("payment.id"), one.id && el("code", {}, one.id.slice(0, 12))],
       [t("payment.request"), request && el("code", {}, short(request.id))],
     ]),
-    one.isLive && app.has("codes") && carry(app, request.id),
+    one.isLive && carry(app, request.id),
     mayRefuse && button(t("payment.refuse"), async () => { await app.ask({ do: "answer", id: request.id, yes: false }); await app.again(); }, "no"),
   );
 }
@@ -92,7 +92,7 @@ function acts(app, one) {
 }
 
 async function alarmOf(app, { request, txid }) {
-  const { alarms } = await app.phone.act("alarms");
+  const { alarms } = await app.phone.act("alarms").catch(() => ({ alarms: [] })); // TODO(remove) the catch
   const found = alarms.find((one) => one.id === request?.id || one.txid === txid);
   return found && banner("bad", t(`alarm.${found.by}.title`), t("alarm.banner"), () => app.go("alarm", { id: found.id }));
 }

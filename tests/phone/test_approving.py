@@ -1,0 +1,255 @@
+"""Approving and refusing a request on the phone, and each state that it can then reach.
+
+The worker is a stand-in here, whose answers come from a real node in a small world.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+from collections.abc import Callable
+from decimal import Decimal
+from queue import SimpleQueue
+from random import Random
+
+import pytest
+from btclib.script import ScriptPubKey
+from btclib.tx import Tx
+from handset.viewer import SOLO, Viewer
+from worlds.spends import STRANGER, payment
+
+from cluster.requests.match_words import request_words
+from cluster.requests.notes import write_note
+from cluster.requests.subject import request_number
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
+
+pytestmark = pytest.mark.slow
+
+
+NUMBER = SOLO.replace("then: ask\n", "then: {ask: {match: true}}\n")
+WAITS = SOLO.replace("then: ask\n", "then: {ask: owner, wait: {delay: 20min, expires: 50min}}\n")
+
+ASKS = SOLO[: SOLO.index("tiers:")] + "tiers: [{name: any, when: {pays_only: anyone}, then: ask}]\n"
+
+PUSHES = """
+Object.defineProperty(Notification, 'permission', { get: () => localStorage.may ?? 'default' });
+Notification.requestPermission = async () => { localStorage.may = 'granted'; };
+PushManager.prototype.subscribe = async (wish) => wish;
+"""
+"""A stub for the browser vendor's push service."""
+
+
+def test_a_payment_is_approved_only_with_the_passkey(handler, looked):
+    at = handler()
+    view = at.asks()
+    looked(at.phone, "approval", everywhere=True)
+    at.phone.unfold()
+    looked(at.phone, "approval-details")
+    shown = "".join(at.phone.text.split())
+    assert "600000sat" in shown and "verifiedtoreturn" in shown
+    assert view.subject.spend.outputs_to_others[0].address in shown
+    assert view.subject.request_id.hex()[:16] in shown, "as `assent pay` shows it"
+    at.phone.face(knows=False)
+    at.phone.press("Approve")
+    at.phone.run(
+        "new Promise((done) => setInterval(() => document.querySelector('.fault').textContent && done(), 50))"
+    )
+    assert not any(said["act"] == "ask" and said["request"]["do"] == "answer" for said in at.worker.said)
+    at.phone.face(knows=True)
+    at.phone.press("Approve")
+    at.phone.sees("You approved it")
+    at.phone.reads("1 of 2 approvals")
+    assert "Approved by phone" in at.phone.text and "Ask home or offline to approve it" in at.phone.text
+    looked(at.phone, "state-approved", everywhere=True)
+    at.send("home", view)
+    at.phone.sees("Signed, not sent yet")
+    looked(at.phone, "state-signed-here", everywhere=True)
+    assert view.final is not None
+
+
+def test_all_that_decides_an_approval_fits_the_smallest_screen(handler, looked):
+    at = handler()
+    at.worker.goes_on(lambda: restart_without_the_third_device(at))  # this adds the date
+    psbt = payment(at.wallet, script=STRANGER, amount_sats=723_456, coins=8, fee_sats=9_000)
+    [output] = read_spend(psbt, at.wallet.public).outputs_to_others
+    view = at.asks(psbt=psbt, note=write_note("W" * 200, {output.index: "M" * 100}, ""))
+    at.phone.resize(360, 640)
+    for part in (
+        "723456sat",
+        "MMM",
+        "WWW",
+        "notverified",
+        "Firstpaymenttothisaddress",
+        output.address,
+        "9000sat",
+    ):
+        assert part in "".join(at.phone.text.split())
+    assert request_words(view.subject.request_id) in at.phone.text and "You also confirm" in at.phone.text
+    assert at.phone.run("document.documentElement.scrollHeight") == 640
+    looked(at.phone, "approval-longest")
+
+
+def test_a_refusal_says_that_others_may_sign_and_offers_the_freeze(handler, looked):
+    at = handler()
+    view = at.asks()
+    at.phone.press("Refuse")
+    at.phone.sees("You refused it")
+    at.phone.reads("Others may still sign")
+    looked(at.phone, "state-refused-here", everywhere=True)
+    at.send("home", view)
+    assert view.final is None
+    at.phone.press("Freeze the wallet")
+    at.phone.at("frozen")
+    assert at.worker.ask({"do": "wallets"})["wallets"][0]["frozen_by_owner"]
+
+
+def test_something_is_wrong_refuses_and_freezes_at_once(handler, looked):
+    at = handler()
+    view = at.asks()
+    at.phone.press("Something is wrong")
+    at.phone.at("frozen")
+    assert at.world.node("phone").ticket(view.subject.request_id).said_no
+    at.phone.press("Done")
+    at.phone.reads("“savings” is frozen")
+    looked(at.phone, "home-frozen")
+
+
+def test_a_request_that_others_signed_or_that_expired_says_so(handler, looked):
+    at = handler()
+    view = at.asks()
+    at.send("home", view)
+    at.send("offline", view)
+    at.phone.sees("Signed, not sent yet")
+    at.phone.press("Done")
+    at.asks("books", life_ms=60_000)
+    at.worker.goes_on(lambda: at.world.run(ms=120_000))
+    at.phone.sees("The request has ended")
+    looked(at.phone, "state-ended", everywhere=True)
+
+
+def test_the_number_is_typed_with_the_keyboard_alone_and_news_takes_nothing_away(handler, looked):
+    at = handler(NUMBER)
+    view = at.asks()
+    at.phone.press("Approve")
+    at.phone.at("number")
+    at.phone.press("Approve")
+    at.phone.reads("Type all six digits")
+    looked(at.phone, "number")
+    at.phone.type("The number on", "000 001")
+    at.phone.press("Approve")
+    at.phone.reads("not the number of this payment")
+    at.phone.type("The number on", "")
+    at.phone.keys(*request_number(view.subject.request_id))
+    at.phone.run("void (window.before = document.querySelector('h1'))")
+    at.worker.goes_on(lambda: None)
+    at.phone.run("new Promise((done) => setInterval(() => before.isConnected || done(), 50))")
+    at.phone.keys("Tab", "Enter")
+    at.phone.sees("You approved it")
+
+
+def test_a_delayed_payment_can_still_be_refused(handler, looked):
+    at = handler(WAITS)
+    at.asks()
+    at.phone.press("Approve")
+    at.phone.sees("Delayed by your rules")
+    looked(at.phone, "state-delayed", everywhere=True)
+    at.phone.unfold()
+    at.phone.press("Refuse it after all")
+    at.phone.sees("You refused it")
+
+
+def test_a_payment_that_only_this_devices_rules_refuse_says_why(handler, looked):
+    at = handler()
+    at.worker.ask({"do": "freeze", "wallet": "savings"})
+    view = at.world.request(at.wallet, payment(at.wallet, script=STRANGER, amount_sats=600_000, coins=8), "")
+    at.worker.goes_on(lambda: at.world.run(ms=1_500))
+    at.opens("payment", wallet="savings", request=view.subject.request_id.hex())
+    at.phone.sees("Your rules refuse it")
+    at.phone.reads("The wallet is frozen here")
+    looked(at.phone, "state-rules-refuse", everywhere=True)
+
+
+def restart_without_the_third_device(at):
+    at.world.stop(at.world.node_names[-1])
+    at.world.restart("phone")
+    at.world.run(ms=21_000)
+
+
+def test_a_face_also_confirms_the_date_that_is_shown(handler: Callable[..., Viewer]) -> None:
+    at = handler()
+
+    at.worker.goes_on(lambda: restart_without_the_third_device(at))
+    at.asks()
+    at.phone.reads("You also confirm that it is")
+    assert at.world.watch.judges["phone"].clock_in_doubt
+    at.phone.press("Approve")
+    at.phone.sees("You approved it")
+    assert not at.world.watch.judges["phone"].clock_in_doubt
+
+
+def test_what_the_page_shows_is_what_is_signed(handler: Callable[..., Viewer]) -> None:
+    """Random spends: the screen is read, the owner agrees, and another library reads the signed transaction."""
+    at, random = handler(ASKS), Random(17)
+    for number in range(int(os.environ.get("ASSENT_SHOWN", "8"))):
+        forms = [b"\x00\x14" + random.randbytes(20), b"\x00\x20" + random.randbytes(32), STRANGER]
+        forms += [
+            b"\xa9\x14" + random.randbytes(20) + b"\x87",
+            b"\x76\xa9\x14" + random.randbytes(20) + b"\x88\xac",
+        ]
+        paid = [
+            Payment(script, int(10 ** random.uniform(4, 11)))
+            for script in random.sample(forms, random.randint(1, 4))
+        ]
+        fee, change = random.randint(400, 4_000), random.choice([0, random.randint(1_000, 10**10)])
+        held = sum(one.amount_sats for one in paid) + fee + change
+        coin = Coin(OutPoint(random.randbytes(32), 0), held, WalletPath(0, number))
+        psbt = build_psbt(
+            at.wallet.public,
+            coins=[coin],
+            payments=paid,
+            fee_sats=fee,
+            change=WalletPath(1, number) if change else None,
+        )
+        view = at.asks("<img src=x> \u202e", psbt=psbt)
+        at.phone.unfold()
+        shown = "".join(at.phone.text.split()).replace("Firstpaymenttothisaddress", "")
+        at.phone.press("Approve")
+        at.phone.sees("You approved it")
+        at.send("home", view)
+        outputs = Tx.parse(view.final.tx).vout
+        own = at.wallet.public.script(WalletPath(1, number))
+        others = [
+            (one.value, ScriptPubKey(one.script_pub_key.script, "regtest").address)
+            for one in outputs
+            if one.script_pub_key.script != own
+        ]
+        sent, total = sum(sats for sats, _ in others), sum(one.value for one in outputs)
+        payees = (
+            f"Note:[^”]*”Writtenbytherequester,notverified{others[0][1]}"
+            if len(others) == 1
+            else f"To{len(others)}payees"
+            + "".join(f"{sats}sat{to}" for sats, to in others)
+            + "Note:[^”]*”Writtenbytherequester,notverified"
+        )
+        found = re.search(rf"\D{sent}sat([\d.]+)BTC{payees}Networkfee{held - total}sat", shown)
+        assert found, shown
+        assert Decimal(found[1]) * 10**8 == sent
+        assert re.findall(r"Change(\d+)sat", shown) == ([str(total - sent)] if total > sent else [])
+        assert "<imgsrc=x>" in shown
+        at.phone.sees("Signed, not sent yet")
+        at.phone.press("Done")
+
+
+def test_a_phone_subscribes_anew_at_each_start(handler: Callable[..., Viewer]) -> None:
+    at, said = handler(script=PUSHES), SimpleQueue()
+    at.worker.acts["subscribe"] = lambda subscription: (
+        subscription and said.put(subscription),
+        {"key": "K"},
+    )[1]
+    for act in (
+        lambda: (at.phone.press("Settings"), at.phone.press("Notify me"), at.phone.press("Back")),
+        at.phone.reload,
+    ):
+        act()
+        assert json.loads(said.get(timeout=60)) == {"userVisibleOnly": True, "applicationServerKey": "K"}
