@@ -17,7 +17,7 @@ const acts = {
       viewport: { width, height }, deviceScaleFactor: 2, isMobile: true, hasTouch: true, acceptDownloads: true, locale: "en-GB",
       colorScheme: dark ? "dark" : "light", reducedMotion: "reduce", permissions: ["clipboard-read", "clipboard-write"],
     });
-    context.setDefaultTimeout(90_000);
+    context.setDefaultTimeout(1000 * (process.env.ASSENT_BROWSER_WAIT_S ?? 90));
     const page = await context.newPage();
     const faults = [], hosts = new Set();
     const listen = (one) => {

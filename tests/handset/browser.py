@@ -13,6 +13,7 @@ from pathlib import Path
 __all__ = ["Browser", "Phone", "missing"]
 
 HERE = Path(__file__).parent
+WAIT_S = float(os.environ.get("ASSENT_BROWSER_WAIT_S", "90"))
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
 PACKAGES = CACHE / "assent" / "peers" / "browser"
 """Where `make browser` installs the browser and its driver."""
@@ -93,21 +94,21 @@ class Phone:
     def _do(self, act: str, **args: object) -> object:
         return self._browser.do(act, phone=self._number, **args)
 
-    def sees(self, heading: str, timeout_s: float = 90) -> None:
+    def sees(self, heading: str, timeout_s: float = WAIT_S) -> None:
         """Wait until the page has this heading."""
         try:
             self._do("sees", heading=heading, timeout=timeout_s * 1000)
         except AssertionError as late:
             raise AssertionError(f"not seen: {heading!r}\n{self.text}\n{self.faults()}") from late
 
-    def at(self, view: str, timeout_s: float = 90) -> None:
+    def at(self, view: str, timeout_s: float = WAIT_S) -> None:
         """Wait until the page shows the view with this name."""
         try:
             self._do("at", view=view, timeout=timeout_s * 1000)
         except AssertionError as late:
             raise AssertionError(f"not at: {view!r}\n{self.text}\n{self.faults()}") from late
 
-    def reads(self, text: str, timeout_s: float = 90) -> None:
+    def reads(self, text: str, timeout_s: float = WAIT_S) -> None:
         """Wait until this text appears on the page."""
         try:
             self._do("reads", text=text, timeout=timeout_s * 1000)

@@ -52,7 +52,9 @@ def test_each_state_of_a_payment(at, looked, name):
     opens(at, payment, heading)
     if payment.approvals:
         at.phone.reads("of 2 approvals")
-    text, facts = at.phone.text, reports.shown(payment)
+    if (facts := reports.shown(payment))["can_cancel"]:
+        at.phone.reads("Cancel payment")
+    text = at.phone.text
     assert ("Speed up" in text, "Cancel payment" in text) == (facts["can_bump"], facts["can_cancel"])
     assert ("158\u202f243" in text) == bool(payment.number)
     is_struck = (
