@@ -28,6 +28,7 @@ def verdicts(**decisions):
 UNSIGNED = AttemptShown(TXID, "pay", "", 310, 2_000, False, False, 0, None)
 SIGNED = replace(UNSIGNED, signed=True)
 SENT = replace(SIGNED, broadcast=True)
+BUMP = replace(UNSIGNED, txid="b0" * 32, role="bump")
 CANCEL = replace(SENT, txid="ca" * 32, role="cancel", fee_sats=520)
 
 WAITING = replace(
@@ -68,7 +69,7 @@ STATES = {
     ),
     "signed": (replace(BROADCAST, status="signed", attempts=(SIGNED,)), "Signed, not sent yet"),
     "broadcast": (BROADCAST, "Sent, not confirmed yet"),
-    "speeding-up": (replace(WAITING, status="broadcast", attempts=(SENT, replace(UNSIGNED, txid="b0" * 32, role="bump"))), "Sent, not"),
+    "speeding-up": (replace(WAITING, status="broadcast", attempts=(SENT, BUMP)), "Sent, not"),
     "confirmed": (CONFIRMED, "Paid"),
     "cancelling": (replace(BROADCAST, status="cancelling", attempts=(SENT, CANCEL)), "Being cancelled"),
     "cancelled": (replace(BROADCAST, status="cancelled", final=True, attempts=(SIGNED, CANCEL)), "Cancelled"),

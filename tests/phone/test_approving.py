@@ -225,12 +225,11 @@ def test_what_the_page_shows_is_what_is_signed(handler: Callable[..., Viewer]) -
             if one.script_pub_key.script != own
         ]
         sent, total = sum(sats for sats, _ in others), sum(one.value for one in outputs)
+        note = "Note:[^”]*”Writtenbytherequester,notverified"
         payees = (
-            f"Note:[^”]*”Writtenbytherequester,notverified{others[0][1]}"
+            note + others[0][1]
             if len(others) == 1
-            else f"To{len(others)}payees"
-            + "".join(f"{sats}sat{to}" for sats, to in others)
-            + "Note:[^”]*”Writtenbytherequester,notverified"
+            else f"To{len(others)}payees" + "".join(f"{sats}sat{to}" for sats, to in others) + note
         )
         found = re.search(rf"\D{sent}sat([\d.]+)BTC{payees}Networkfee{held - total}sat", shown)
         assert found, shown
@@ -247,9 +246,8 @@ def test_a_phone_subscribes_anew_at_each_start(handler: Callable[..., Viewer]) -
         subscription and said.put(subscription),
         {"key": "K"},
     )[1]
-    for act in (
-        lambda: (at.phone.press("Settings"), at.phone.press("Notify me"), at.phone.press("Back")),
-        at.phone.reload,
-    ):
+    at.phone.press("Settings")
+    at.phone.press("Notify me")
+    for act in (lambda: at.phone.press("Back"), at.phone.reload):
         act()
         assert json.loads(said.get(timeout=60)) == {"userVisibleOnly": True, "applicationServerKey": "K"}

@@ -93,7 +93,9 @@ export async function number(app, { id }, isOld) {
   const yes = async () => {
     const digits = typed("number").replace(/\D/g, "");
     if (digits.length !== 6) throw new Failure(t("number.incomplete"), { field: "number" });
-    await approve(app, one, digits);
+    await approve(app, one, digits).catch((error) => {
+      throw error.code === "command-not-applicable" ? new Failure(t("number.wrong"), { field: "number" }) : error;
+    });
   };
   return {
     title: t("number.title"),

@@ -198,7 +198,7 @@ export default {
   "number.label": "The number on the requesting device",
   "number.hint": "Six digits, shown with this payment where it was entered. If you cannot see them, go back and refuse.",
   "number.incomplete": "Type all six digits.",
-  "error.wrong-number": "This is not the number of this payment. If the other device shows it, you are looking at different payments: go back and refuse.",
+  "number.wrong": "This is not the number of this payment. If the other device shows it, you are looking at different payments: go back and refuse.",
 
   "alarm.owner.title": "A payment that you refused was signed",
   "alarm.policy.title": "A payment that your rules refused was signed",
