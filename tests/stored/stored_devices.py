@@ -6,7 +6,7 @@ import json
 import os
 import subprocess
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -72,7 +72,9 @@ def devices_in(root: Path) -> DeviceCluster:
 
 
 @contextmanager
-def opened(archive: Path, root: Path) -> Iterator[tuple[DeviceCluster, dict[str, Any]]]:
+def opened(
+    archive: Path, root: Path, online: Sequence[str] = ONLINE
+) -> Iterator[tuple[DeviceCluster, dict[str, Any]]]:
     """Unpack the devices, and run the online ones at the hour when they were left. Yield them and their facts.
 
     The client's chain backend moves to a free port, `facts["chain_port"]`, where nothing listens yet.
@@ -86,5 +88,5 @@ def opened(archive: Path, root: Path) -> Iterator[tuple[DeviceCluster, dict[str,
         config.write_text(text.replace("@ROOT@", str(folder)))
     with alone_at(facts["endpoint"]), devices_in(folder) as devices:
         devices.shift_ns = facts["left_at_ms"] * 1_000_000 - time.time_ns()
-        devices.run_devices(*ONLINE)
+        devices.run_devices(*online)
         yield devices, facts

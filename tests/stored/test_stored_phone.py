@@ -1,0 +1,68 @@
+"""What release 2's page stored in a browser opens in today's phone code, and its key share signs."""
+
+from __future__ import annotations
+
+import time
+from pathlib import Path
+
+import pytest
+from e2e.joined import FRIEND
+from stored.stored_devices import opened
+from worlds.phone_owner import PhoneOwner, SocketWorld
+
+from assent.demo.regtest import RegtestChain
+from cluster.errors import WrongPassphrase
+from cluster.machine.step import Now
+from cluster.records.log import Record
+from cluster.wallets.backup import read_backup
+from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
+
+pytestmark = pytest.mark.slow
+
+ARCHIVE = Path(__file__).with_name("phones") / "release-2.tar.gz"
+
+
+def stored_phone(stored: dict, shift_ns: int) -> PhoneOwner:
+    world = SocketWorld(
+        [
+            Record(kind, bytes.fromhex(wallet), bytes.fromhex(body))
+            for kind, wallet, body in stored["records"]
+        ],
+        {name: bytes.fromhex(value) for name, value in stored["things"].items()},
+    )
+    world.now = lambda: Now((time.time_ns() + shift_ns) // 1_000_000, time.monotonic_ns() // 1_000_000)
+    return PhoneOwner(world, bytes.fromhex(stored["secret"]))
+
+
+@pytest.fixture
+def stored(tmp_path):
+    """The first device and the locked phone, at the hour when they were left. The third device is gone."""
+    with opened(ARCHIVE, tmp_path, online=["home"]) as (devices, facts):
+        owner = stored_phone(facts["phone"], devices.shift_ns)
+        yield devices, owner, facts["first_address"]
+        owner.closes()
+
+
+def test_the_stored_share_opens_with_its_passkey_and_signs(stored, tmp_path):
+    devices, owner, address = stored
+    assert (owner.phone.state()["stage"], owner.phone.state()["name"]) == ("member", "phone")
+    with pytest.raises(WrongPassphrase):
+        owner.does(lambda: owner.phone.live(bytes(32)))
+    owner.does(lambda: owner.phone.live(owner.secret))
+    owner.until(lambda: owner.asks({"do": "status"})["heads"]["settled"])
+
+    public = read_backup(devices.place("home").backup_file("savings").read_bytes())[1].public
+    file, paid = tmp_path / "payment.psbt", Payment.to_address(FRIEND, 500_000, Network.REGTEST)
+    with RegtestChain(tmp_path / "chain") as chain:
+        txid, vout, sats = chain.fund(address_to_script(address, Network.REGTEST))
+        coin = Coin(OutPoint(txid, vout), sats, WalletPath(0, 0))
+        file.write_bytes(
+            build_psbt(public, coins=[coin], payments=[paid], fee_sats=1_000, change=WalletPath(1, 5))
+        )
+        signing = devices.begin("home", "sign", str(file), "--tx")
+        [asked] = owner.until(lambda: owner.asks({"do": "pending"})["pending"])
+        owner.until(lambda: devices.pending("home"))
+        devices.approve("home", asked["id"])
+        owner.asks({"do": "answer", "id": asked["id"], "yes": True}, proven=True)
+        signed = devices.finish(signing).need()
+        chain.mine([bytes.fromhex(signed["transaction"])])
