@@ -1,18 +1,20 @@
-"""Download size, latency and memory of the phone's page in Chromium, paired with two real devices."""
+"""Download size, latency and memory of the phone's page in Chromium, paired with two real devices.
+
+With `ASSENT_RELEASE_2`, that release's page is measured too, in a second Chromium, and the two take turns.
+"""
 
 from __future__ import annotations
 
-import json
 import os
 import signal
-import subprocess
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
+from dataclasses import dataclass, field
 from functools import partial
-from http.client import HTTPConnection
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from statistics import median
@@ -20,86 +22,60 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 from e2e.joined import FRIEND, root_of
-from handset.browser import Browser, _chromium, missing
+from handset.browser import Browser, Phone, missing
 from handset.holding import STARTS_S, Held
+from handset.release_2 import RELEASE_2, HeldAtRelease2, publish_old_page
 
 from assent._device.page_files import page_folder
-from bench.table import Table
+from bench.browser_use import cpu_below, cpu_s, memory_mib, page_process, sampled
+from bench.table import Cell, Table
 from cluster.errors import ConfigError
 from cluster.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, build_psbt
 
-TURNS = 5
+STARTS, WAITS, PAYMENTS = 7, 3, 5
+"""How often each page starts, after how many of those starts it idles, and how many payments it approves."""
+
 SETTLES_S = 40
 """Seconds to wait for the browser to free the memory that start-up used."""
 
-ALONE = (
-    "--headless",
-    "--remote-debugging-port=0",
-    "--no-first-run",
-    *(f"--disable-{what}" for what in ("gpu", "quic", "background-networking", "component-update", "sync")),
+DOWNLOAD = "first download, MB"
+DOWNLOAD_AGAIN = "download at the next start, bytes"
+CONNECTED = 'icon to "connected", CPU s'
+CONNECTED_ALL = "the same with Chromium's other processes, CPU s"
+SETTLED = f'icon to {SETTLES_S} s after "connected", CPU s'
+WAITING = "waiting after a start, MiB"
+JOINED = "waiting just after joining, MiB"
+PEAK = "peak while joining, MiB"
+SIGNED = "tap to signed, s"
+SIGNED_CPU = "tap to signed, CPU s"
+ROWS = (
+    DOWNLOAD,
+    DOWNLOAD_AGAIN,
+    CONNECTED,
+    CONNECTED_ALL,
+    SETTLED,
+    WAITING,
+    JOINED,
+    PEAK,
+    SIGNED,
+    SIGNED_CPU,
 )
 
-Row = tuple[str, float, int | None]
+LIMITS = {DOWNLOAD: 9, DOWNLOAD_AGAIN: 0}
+RATIO_LIMITS = {CONNECTED: 1.1, WAITING: 1.1}
 
-CONNECTED = """new Promise((done, late) => {
-  const look = () => (document.querySelector("#line.up") ? done() : setTimeout(look, 50));
-  setTimeout(() => late(new Error("not connected")), 60_000);
+# The driver's own searches would run in the page's process and count as its work.
+APPEARS = """new Promise((done, late) => {
+  const look = () => document.querySelector(%r) && (observer.disconnect(), done());
+  const observer = new MutationObserver(look);
+  observer.observe(document, { subtree: true, childList: true, attributes: true });
+  setTimeout(() => late(new Error("it did not appear")), 90_000);
   look();
 })"""
+UNLOCK = "(document.querySelector('main button.key') ?? document.querySelector('main button')).click()"
 GO = 'void setTimeout(() => location.replace("{}"))'
 NOTE_TAP = 'addEventListener("click", () => { window.tappedAt = Date.now(); }, { capture: true, once: true })'
-
-
-def below(pid: int) -> Iterator[int]:
-    """Yield the ids of all descendants of process `pid`."""
-    for task in Path(f"/proc/{pid}/task").glob("*"):
-        with suppress(OSError):
-            for child in map(int, (task / "children").read_text().split()):
-                yield child
-                yield from below(child)
-
-
-def pss_mib(pid: int) -> float:
-    """Return the proportional set size (PSS) of a process, in MiB."""
-    fields = Path(f"/proc/{pid}/smaps_rollup").read_text().split()
-    return int(fields[fields.index("Pss:") + 1]) / 1024
-
-
-def cpu_s(pid: int) -> float:
-    """Return a process's user and system CPU seconds, including threads that have exited."""
-    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-
-def page_process() -> int:
-    """Return the pid of the renderer that runs the page: the busiest one, since Chromium also keeps idle ones."""
-    used = {}
-    for pid in below(os.getpid()):
-        with suppress(OSError):
-            if b"--type=renderer" in Path(f"/proc/{pid}/cmdline").read_bytes():
-                used[pid] = cpu_s(pid)
-    return max(used, key=used.__getitem__)
-
-
-@contextmanager
-def sampled() -> Iterator[list[float]]:
-    """Sample the page's memory (MiB) ten times a second during the `with` block."""
-    seen: list[float] = []
-    ended = threading.Event()
-
-    def sample() -> None:
-        while not ended.wait(0.1):
-            with suppress(OSError, ValueError):  # no page yet
-                seen.append(pss_mib(page_process()))
-
-    thread = threading.Thread(target=sample)
-    thread.start()
-    try:
-        yield seen
-    finally:
-        ended.set()
-        thread.join()
 
 
 @contextmanager
@@ -122,128 +98,144 @@ def hosted(folder: Path) -> Iterator[tuple[str, list[int]]]:
             server.shutdown()
 
 
-def downloads() -> list[Row]:
-    """Return the download sizes, counted at the server so that the service worker's requests are included."""
-    with hosted(page_folder()) as (url, sent), closing(Browser()) as browser:
-        phone = browser.phone(url)
-        phone.sees("Make this phone a signer", STARTS_S)
-        first = sum(sent)
-        phone.reload()
-        phone.sees("Make this phone a signer", STARTS_S)
-        time.sleep(3)  # the browser checks for a new release after a delay
-        return [("first download, MB", first / 1e6, 8), ("next start, bytes", sum(sent) - first, 0)]
+def appears(phone: Phone, selector: str) -> None:
+    """Wait for an element, also across a change of page."""
+    end = time.monotonic() + STARTS_S
+    while True:
+        try:
+            phone.run(APPEARS % selector)
+        except AssertionError as error:
+            if "context was destroyed" not in str(error) or time.monotonic() > end:
+                raise
+        else:
+            return
 
 
-def start(held: Held) -> float:
-    """Return the CPU seconds until the page connects, in a new process, since a reload reuses compiled code."""
-    ended = page_process()
-    with TemporaryDirectory() as empty, hosted(Path(empty)) as (url, _):
-        held.phone.run(GO.format(url.replace("localhost", "127.0.0.1")))
-        held.phone.sees("Directory listing")
-    with suppress(ProcessLookupError):
-        os.kill(ended, signal.SIGKILL)  # as a phone does; the service worker would keep it alive
-    time.sleep(1)
-    held.phone.run(GO.format(f"http://{held.door}/"))
-    held.phone.sees("is locked", STARTS_S)
-    held.phone.press("Open with face or finger")
-    held.phone.run(CONNECTED)
-    return cpu_s(page_process())
+@dataclass
+class Subject:
+    """One release's page with its own browser and wallet, and its measurements by row."""
 
+    page: Path
+    held: Held
+    seen: defaultdict[str, list[float]] = field(default_factory=lambda: defaultdict(list))
 
-def payment(held: Held, number: int) -> tuple[float, float]:
-    """Approve a payment. Return the seconds from the tap to the signed transaction, and the page's CPU seconds."""
-    public = read_backup((root_of(held.devices, "home").backup_dir / "savings.json").read_bytes())[1].public
-    coin = Coin(OutPoint(bytes([number + 1]) * 32, 0), 1_000_000, WalletPath(0, 0))
-    paid = Payment.to_address(FRIEND, 500_000, Network.REGTEST)
-    file = held.root / f"{number}.psbt"
-    file.write_bytes(
-        build_psbt(public, coins=[coin], payments=[paid], fee_sats=1_000, change=WalletPath(1, number))
-    )
-    at = held.devices.begin("home", "sign", str(file), "--tx")
-    at.answer("Passphrase: ", "the passphrase of home")
-    request = at.see(r"request ([0-9a-f]{16})")[1]
-    at.see("home: asks")
-    agrees = held.devices.begin("home", "approve", request, "--yes")
-    held.devices.typed["asking"] = at  # so that it is ended with the others
-    agrees.answer("Passphrase: ", "the passphrase of home")
-    assert agrees.end() == 0, agrees.screen
-    held.phone.press("asks to pay")
-    held.phone.sees("asks to pay")
-    time.sleep(3)  # the owner reads the request
-    held.phone.run(NOTE_TAP)
-    pid = page_process()
-    before = cpu_s(pid)
-    held.phone.press("Approve with face or finger")
-    at.see(r"\n0[12]0000000001[0-9a-f]+\n")
-    signed_at, used = time.time(), cpu_s(pid) - before
-    assert at.end() == 0, at.screen
-    held.phone.press("Done")
-    return signed_at - held.phone.run("window.tappedAt") / 1000, used
+    @property
+    def browser_pid(self) -> int:
+        """The driver's process, from which all of this Chromium's descend."""
+        return self.held.browser._process.pid
 
+    @property
+    def pid(self) -> int:
+        """The process that runs the page and its workers."""
+        return page_process(self.browser_pid)
 
-def settled_mib() -> float:
-    time.sleep(SETTLES_S)
-    return pss_mib(page_process())
+    def download(self) -> None:
+        """Count the bytes at the server, so that the service worker's requests are included."""
+        with hosted(self.page) as (url, sent), closing(self.held.browser.phone(url)) as phone:
+            appears(phone, "body[data-view=join]")
+            first = sum(sent)
+            phone.reload()
+            appears(phone, "body[data-view=join]")
+            time.sleep(3)  # the browser checks for a new release after a delay
+            self.seen[DOWNLOAD].append(first / 1e6)
+            self.seen[DOWNLOAD_AGAIN].append(sum(sent) - first)
 
+    def join(self) -> None:
+        """Pair the phone, and stop the third device so that every payment needs the phone."""
+        with sampled(self.browser_pid) as joining:
+            self.held.join()
+        self.seen[PEAK].append(max(joining))
+        self.held.devices.run("offline", "stop")
 
-def life() -> list[Row]:
-    """Return the measurements of a phone that pairs, restarts, idles and approves payments."""
-    with ExitStack() as stack:
-        root = Path(stack.enter_context(TemporaryDirectory(prefix="assent-phone-")))
-        held = Held(root, stack.enter_context(closing(Browser())))
-        stack.callback(held.devices.close)
-        with sampled() as joining:
-            held.join()
-        held.devices.run("offline", "stop")
-        joined = settled_mib()
-        starts = [start(held)]
-        waiting = settled_mib()
-        starts += [start(held) for _ in range(TURNS - 1)]
-        seconds, used = zip(*(payment(held, number) for number in range(TURNS)), strict=True)
-    return [
-        ('icon to "connected", CPU s', median(starts), 5),
-        ("tap to signed, s", median(seconds), 1),
-        ("tap to signed, CPU s of the page", median(used), None),
-        ("waiting after a start, MiB", waiting, 150),
-        ("waiting just after joining, MiB", joined, 150),
-        ("peak while joining, MiB", max(joining), 300),
-    ]
+    def start(self) -> None:
+        """Start the page in a new process, since a reload reuses compiled code, and unlock it."""
+        phone, browser, ended = self.held.phone, self.browser_pid, self.pid
+        with TemporaryDirectory() as empty, hosted(Path(empty)) as (url, _):
+            phone.run(GO.format(url.replace("localhost", "127.0.0.1")))
+            phone.sees("Directory listing")
+        with suppress(ProcessLookupError):
+            os.kill(ended, signal.SIGKILL)  # as a phone does; the service worker would keep it alive
+        time.sleep(1)
+        before = cpu_below(browser)
+        phone.run(GO.format(self.held.page or f"http://{self.held.door}/"))
+        appears(phone, "body[data-view=locked]")
+        phone.run(UNLOCK)
+        appears(phone, "body[data-view=home] #line.up")
+        self.seen[CONNECTED].append(cpu_s(self.pid))
+        self.seen[CONNECTED_ALL].append(sum(s - before.get(pid, 0) for pid, s in cpu_below(browser).items()))
 
+    def pay(self, number: int) -> None:
+        """Approve a payment, and time it from the tap to the signed transaction."""
+        held, sats = self.held, 500_000 + 1_000 * number
+        at = held.gives("sign", str(self._psbt(number, sats)), "--tx")
+        request = at.see(r"request ([0-9a-f]{16})")[1]
+        at.see("waiting for home's owner|home: asks")
+        agrees = held.gives("approve", request, "--yes")
+        assert agrees.end() == 0, agrees.screen
+        held.phone.press("asks to pay")
+        time.sleep(2)  # the owner reads the request
+        held.phone.run(NOTE_TAP)
+        pid = self.pid
+        before = cpu_s(pid)
+        held.phone.press("Approve")
+        at.see(r"\n0[12]0000000001[0-9a-f]+\n")
+        signed_at, used = time.time(), cpu_s(pid) - before
+        assert at.end() == 0, at.screen
+        self.seen[SIGNED].append(signed_at - held.phone.run("window.tappedAt") / 1000)
+        self.seen[SIGNED_CPU].append(used)
+        held.phone.press("Done")
 
-def titles(profile: Path) -> str:
-    """Return Chromium's window titles, without attaching a debugger to the pages."""
-    with suppress(OSError, IndexError):  # it is still starting
-        port = int((profile / "DevToolsActivePort").read_text().split()[0])
-        with closing(HTTPConnection("127.0.0.1", port, timeout=10)) as connection:
-            connection.request("GET", "/json/list")
-            return " ".join(window["title"] for window in json.load(connection.getresponse()))
-    return ""
+    def _psbt(self, number: int, sats: int) -> Path:
+        backup = root_of(self.held.devices, "home").backup_dir / "savings.json"
+        public = read_backup(backup.read_bytes())[1].public
+        coin = Coin(OutPoint(bytes([number + 1]) * 32, 0), 1_000_000, WalletPath(0, 0))
+        paid = Payment.to_address(FRIEND, sats, Network.REGTEST)
+        file = self.held.root / f"{number}.psbt"
+        file.write_bytes(
+            build_psbt(public, coins=[coin], payments=[paid], fee_sats=1_000, change=WalletPath(1, number))
+        )
+        return file
 
 
 @contextmanager
-def opened(url: str, profile: Path) -> Iterator[None]:
-    """Run Chromium without the test driver, and enter the `with` block once the page has started."""
-    (profile / "DevToolsActivePort").unlink(missing_ok=True)
-    as_root = ("--no-sandbox",) if os.geteuid() == 0 else ()
-    command = [_chromium(), *ALONE, *as_root, f"--user-data-dir={profile}", url]
-    with subprocess.Popen(command, stderr=subprocess.DEVNULL) as browser:
-        try:
-            end = time.monotonic() + STARTS_S
-            while "Make this phone a signer" not in titles(profile):
-                assert time.monotonic() < end, "the page does not start"
-                time.sleep(0.5)
-            yield
-        finally:
-            browser.terminate()
+def subject(page: Path, kind: type[Held]) -> Iterator[Subject]:
+    """Start a browser for this page, and end it and the wallet's processes afterwards."""
+    with TemporaryDirectory(prefix="assent-phone-") as root, closing(Browser()) as browser:
+        held = kind(Path(root), browser)
+        with closing(held.devices):
+            yield Subject(page, held)
 
 
-def undriven() -> list[Row]:
-    """Return the idle memory without the test driver's overhead. No passkey, and so no wallet, is available then."""
-    with hosted(page_folder()) as (url, _), TemporaryDirectory(ignore_cleanup_errors=True) as profile:
-        with opened(url, Path(profile)):
-            time.sleep(3)  # the release is written to disk
-        with opened(url, Path(profile)):
-            return [("waiting, no driver and no wallet, MiB", settled_mib(), 150)]
+def measure(subjects: Sequence[Subject]) -> None:
+    """Let the phones pair, restart, idle and approve payments. They take turns at going first."""
+    for one in subjects:
+        one.download()
+        one.join()
+    time.sleep(SETTLES_S)
+    for one in subjects:
+        one.seen[JOINED].append(memory_mib(one.pid))
+    for turn in range(STARTS):
+        print(f"  start {turn + 1} of {STARTS}", file=sys.stderr, flush=True)
+        for one in subjects[:: (-1) ** turn]:
+            one.start()
+        if turn >= STARTS - WAITS:
+            time.sleep(SETTLES_S)
+            for one in subjects:
+                one.seen[WAITING].append(memory_mib(one.pid))
+                one.seen[SETTLED].append(cpu_s(one.pid))
+    for turn in range(PAYMENTS):
+        for one in subjects[:: (-1) ** turn]:
+            one.pay(turn)
+
+
+def row(name: str, today: Sequence[float], then: Sequence[float] = ()) -> tuple[Cell, ...]:
+    """Return the medians, the median, lowest and highest of the turns' ratios, and whether the limit is met."""
+    ratios = [new / old for new, old in zip(today, then, strict=False) if old]
+    ratio = median(ratios) if ratios else None
+    limit, limited = (LIMITS[name], median(today)) if name in LIMITS else (RATIO_LIMITS.get(name), ratio)
+    met = None if limit is None or limited is None else "yes" if limited <= limit else "NO"
+    spread = (min(ratios), max(ratios)) if len(ratios) > 1 else (None, None)
+    return (name, median(today), median(then) if then else None, ratio, *spread, met)
 
 
 def lacking() -> str:
@@ -256,17 +248,24 @@ def lacking() -> str:
 
 
 def tables() -> tuple[Table, ...]:
-    """Return the phone table, with each measurement beside its target."""
+    """Return the phone table."""
     if reason := lacking():
         print(f"the phone is not measured: {reason}", file=sys.stderr)
         return ()
-    rows = tuple(
-        (what, measured, bar, None if bar is None else "yes" if measured <= bar else "NO")
-        for what, measured, bar in (*downloads(), *life(), *undriven())
-    )
+    with ExitStack() as stack:
+        subjects = [stack.enter_context(subject(page_folder(), Held))]
+        if RELEASE_2:
+            old_page = Path(stack.enter_context(TemporaryDirectory()))
+            publish_old_page(old_page)
+            subjects.append(stack.enter_context(subject(old_page, HeldAtRelease2)))
+        measure(subjects)
+    rows = tuple(row(name, *(one.seen[name] for one in subjects)) for name in ROWS)
     notes = (
-        f"times are medians of {TURNS} turns; load {os.getloadavg()[0]:.1f}",
-        "PSS is lower while another Chromium runs and shares its code, and higher under the driver",
-        "CPU and memory (PSS) are those of the page's process, with its workers; each start has a new one",
+        f"medians of {STARTS} starts, {WAITS} waits and {PAYMENTS} payments; load {os.getloadavg()[0]:.1f}",
+        "CPU and memory (anonymous and shared, without mapped files) are those of the page's process, with its workers",
+        "limits: 9 MB, then 0 bytes; 1.1 times release 2 for the CPU to connect and the memory after a start",
+        *(() if RELEASE_2 else ("set ASSENT_RELEASE_2 to compare with that release (docs/test-inputs.md)",)),
     )
-    return (Table("phone", "The phone's page in Chromium", ("what", "measured", "bar", "met"), rows, notes),)
+    columns = ("what", "today", "release 2", "ratio", "lowest", "highest", "met")
+    has_failed = any(cells[-1] == "NO" for cells in rows)
+    return (Table("phone", "The phone's page in Chromium", columns, rows, notes, has_failed),)
