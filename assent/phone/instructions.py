@@ -1,9 +1,9 @@
-"""Drafts the payments and cancellations that other devices ask for, and stores them once their owners confirm."""
+"""Drafts other devices' payments, fee bumps and cancellations, and stores them once their owners confirm."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 
 from msgspec import structs
@@ -27,7 +27,17 @@ from assent.phone.tokens import Tokens
 from cluster.errors import ClusterError, Refused, UsageError
 from cluster.records.payments import Origin, PaymentKind, Role
 from cluster.requests.phone_requests import DraftPayment, PaymentDraft
-from cluster.requests.wallet_payloads import Accepted, DraftCancel, Drafted, DraftTransfer, Payee
+from cluster.requests.wallet_payloads import (
+    Accepted,
+    DraftBump,
+    DraftCancel,
+    Drafted,
+    DraftTransfer,
+    FeeQuote,
+    FeeQuotes,
+    Payee,
+    QuoteFees,
+)
 from policy.profile.wording import sats
 from taproot import least_sats
 from taproot.invoices import is_lightning
@@ -43,7 +53,7 @@ class _Draft:
     """A plan that a device has been shown, and the request for it. `wish` is None once the plan is stored."""
 
     plan: Plan
-    wish: DraftTransfer | DraftCancel | None
+    wish: DraftTransfer | DraftCancel | DraftBump | None
 
 
 @dataclass(slots=True)
@@ -72,9 +82,31 @@ class DeviceInstructions:
             find_named(wallet.ledger, wish.name) if wish.name else _newest_unconfirmed(wallet, device)
         )
         with _naming(wallet, device, payment_id):
-            plan = _cancel_planner(wallet, payment_id, wish)()
+            plan = _replacement_planner(wallet, payment_id, wish)()
             _check_permitted(wallet, device, plan)
         return self._offer(wallet, device, _Draft(plan, wish), has_transaction=True)
+
+    def draft_bump(self, wallet: SyncedWallet, device: str, wish: DraftBump) -> Drafted:
+        """Plan a higher fee for a signed payment that `device` started. Nothing is stored."""
+        payment_id = find_named(wallet.ledger, wish.name)
+        with _naming(wallet, device, payment_id):
+            _check_bumpable(wallet, payment_id)
+            plan = _replacement_planner(wallet, payment_id, wish)()
+            _check_permitted(wallet, device, plan)
+        return self._offer(wallet, device, _Draft(plan, wish), has_transaction=True)
+
+    def quote_fees(self, wallet: SyncedWallet, device: str, wish: QuoteFees) -> FeeQuotes:
+        """Return a new payment's fee at each target that works. An invoice has none, as planning it makes a swap."""
+        quotes = []
+        for within in () if any(is_lightning(payee.to) for payee in wish.payees) else wish.targets:
+            transfer = DraftTransfer(wish.payees, within=within, everything=wish.everything)
+            with suppress(ClusterError):
+                planner = _planner_for(wallet, device, transfer)
+                if planner.repeat().match is not None:
+                    planner = _planner_for(wallet, device, structs.replace(transfer, again=True))
+                if (attempt := planner().transaction) is not None:
+                    quotes.append(FeeQuote(within, attempt.fee_sats, attempt.rate_kvb))
+        return FeeQuotes(tuple(quotes))
 
     def draft_for_older_app(self, wallet: SyncedWallet, device: str, old: DraftPayment) -> PaymentDraft:
         """Plan a payment for an app up to release 3. It has no `--again`, and warns of a confirmed repeat instead."""
@@ -131,15 +163,15 @@ def _store(
     wallet: SyncedWallet,
     device: str,
     shown: Plan,
-    wish: DraftTransfer | DraftCancel,
+    wish: DraftTransfer | DraftCancel | DraftBump,
     authority: Authority,
 ) -> Plan:
     """Plan the instruction again at the fee rate that was shown, and store it if the result is the same."""
     if shown.attempt is not None:
         wish = structs.replace(wish, rate_kvb=shown.attempt.rate_kvb)
     planner = (
-        _cancel_planner(wallet, shown.payment.id, wish)
-        if isinstance(wish, DraftCancel)
+        _replacement_planner(wallet, shown.payment.id, wish)
+        if isinstance(wish, DraftCancel | DraftBump)
         else _planner_for(wallet, device, wish)
     )
 
@@ -156,10 +188,24 @@ def _store(
     return commit(wallet, replace(shown, revision=-1), checked, authority, was_shown=True)
 
 
-def _cancel_planner(wallet: SyncedWallet, payment_id: bytes, wish: DraftCancel) -> ReplacementPlanner:
-    return ReplacementPlanner(
-        wallet, payment_id, Role.CANCEL, Fee(wish.rate_kvb or None, wish.within), wish.on_chain
-    )
+def _replacement_planner(
+    wallet: SyncedWallet, payment_id: bytes, wish: DraftCancel | DraftBump
+) -> ReplacementPlanner:
+    fee = Fee(wish.rate_kvb or None, wish.within)
+    if isinstance(wish, DraftBump):
+        return ReplacementPlanner(wallet, payment_id, Role.BUMP, fee, raises_estimate=True)
+    return ReplacementPlanner(wallet, payment_id, Role.CANCEL, fee, wish.on_chain)
+
+
+def _check_bumpable(wallet: SyncedWallet, payment_id: bytes) -> None:
+    """Raise UsageError unless a device could verify the bump: that of a signed payment to addresses."""
+    state = wallet.ledger.state(payment_id)
+    payment = state.payments[payment_id]
+    is_plain = payment.record.kind in (PaymentKind.PAY, PaymentKind.SWEEP) and payment.stop is None
+    if not state.confirmations(payment) and (not is_plain or state.standing(payment) is None):
+        raise UsageError(
+            "only the fee of a signed payment to an address can be raised here", code="not-bumpable"
+        )
 
 
 def _planner_for(wallet: SyncedWallet, device: str, wish: DraftTransfer) -> PaymentPlanner:

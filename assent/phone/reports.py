@@ -16,15 +16,19 @@ from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.repeats import find_named
 from assent._client.payments.results import PaymentInfo, payment_info, payment_result
 from assent._client.payments.standing import check_not_failed, is_sent, still_open
+from assent._client.price import current_price
 from assent._client.state import SyncedWallet
+from assent._client.verdicts import NodeVerdict
 from cluster.errors import ClusterError, one_line
 from cluster.messages.codec import encode
 from cluster.messages.types import MAX_NOTE_CHARS
 from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
+from cluster.records.journal import FinalRecord, read
 from cluster.records.payments import Origin, PaymentRecord, Role
 from cluster.requests import wallet_payloads as payloads
 from cluster.requests.phone_requests import MAX_HISTORY, Holdings, Movement
 from cluster.requests.wallet_payloads import MAX_LISTED, Failed, PaymentShown
+from cluster.storage.datadir import DataDir
 from taproot import RECEIVE
 
 __all__ = [
@@ -34,6 +38,7 @@ __all__ = [
     "is_own",
     "overview",
     "payments",
+    "price",
     "short",
     "shown_payment",
     "standing",
@@ -43,6 +48,9 @@ HERE = ""
 """Stands for a device's name if the owner asks at the client itself, in its dashboard."""
 
 _MOST_LISTED_BYTES = MAX_RELAYED_BYTES * 3 // 4
+
+_MAX_SEARCHED = 1_000
+"""How many of the newest signatures are searched for the signers of a payment."""
 
 _STOPPED_MS = 86_400_000
 """How long a payment that was stopped stays in the overview."""
@@ -79,7 +87,11 @@ def shown_payment(wallet: SyncedWallet, device: str, payment_id: bytes) -> Payme
 def payments(wallet: SyncedWallet, device: str, wish: payloads.GetPayments) -> payloads.PaymentList:
     """Return the payment that `wish` names, or else the newest and the open ones."""
     listed = [find_payment(wallet, wish.name)] if wish.name else list_payments(wallet, wish.limit)
-    shown = (_shown(listed[0], device),) if wish.name else _fitting(listed[-MAX_LISTED:], device)
+    shown = (
+        (_shown(_with_signers(wallet, listed[0]), device),)
+        if wish.name
+        else _fitting(listed[-MAX_LISTED:], device)
+    )
     return payloads.PaymentList(shown, short(wallet.trouble))
 
 
@@ -127,6 +139,14 @@ def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview
     )
 
 
+def price(client: DataDir) -> payloads.PriceShown:
+    """Return the last price from the client's price source, if it has one."""
+    found = current_price(client)
+    return payloads.PriceShown(
+        None if found is None else payloads.PriceQuote(found.currency, found.per_btc, found.at_s)
+    )
+
+
 def holdings_for_older_app(wallet: SyncedWallet, device: str) -> Holdings:
     """Return the balance and history as apps up to release 3 read them."""
     now = overview(wallet, device, MAX_HISTORY)
@@ -159,6 +179,26 @@ def _shown(info: PaymentInfo, device: str) -> PaymentShown:
         visible, explanation=info.explanation[:MAX_NOTE_CHARS], attempts=info.attempts[-MAX_LISTED:]
     )
     return convert(visible, PaymentShown, from_attributes=True)
+
+
+def _with_signers(wallet: SyncedWallet, info: PaymentInfo) -> PaymentInfo:
+    """Count the signers as having approved. The signature usually arrives before the last of their verdicts."""
+    party, known = wallet.ledger.party, wallet.known.wallet
+    # After a resharing, the signers' numbers in an old record may mean other nodes.
+    if party is None or not info.attempts or (known.holders is not None and info.final):
+        return info
+    attempt = wallet.ledger.state(bytes.fromhex(info.id)).attempt(bytes.fromhex(info.attempts[-1].txid)[::-1])
+    if attempt is None or not attempt.raw:
+        return info
+    with wallet.ledger.locked():
+        records = islice(party.store.backwards("final", known.wallet_id), _MAX_SEARCHED)
+        final = next((read(record) for record in records if attempt.raw in record.body), None)
+        roster = party.need_roster()
+    signers = final.signers if isinstance(final, FinalRecord) else ()
+    answers = {answer.node: answer for answer in info.approvals}
+    for name in (roster.name_of(m.identity) for i, m in enumerate(known.charter.members) if i in signers):
+        answers[name] = NodeVerdict(name, answers[name].reach if name in answers else "", "approve", ())
+    return replace(info, approvals=tuple(answers.values()))
 
 
 def _fitting(listed: Sequence[PaymentInfo], device: str) -> tuple[PaymentShown, ...]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -41,11 +42,23 @@ from cluster.requests.phone_requests import (
 )
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
+from taproot import RECEIVE, WalletPath
 
 __all__ = ["PhoneWalletService"]
 
 _Reading = GetBalance | payloads.GetBooks | payloads.GetOverview | payloads.GetPayments | payloads.GetStanding
-_Receiving = payloads.GetToken | payloads.TakeAddress
+_Receiving = payloads.GetToken | payloads.TakeAddress | payloads.LabelAddress
+_Instructing = (
+    DraftPayment
+    | Pay
+    | payloads.DraftTransfer
+    | payloads.DraftCancel
+    | payloads.DraftBump
+    | payloads.ConfirmDraft
+)
+
+_MAX_LABELLED = 32
+"""How many of its latest addresses a device may label."""
 
 _MAX_RESULT_BYTES = MAX_RELAYED_BYTES - 1024
 """The largest result that still fits into a message once it is signed."""
@@ -72,6 +85,7 @@ class PhoneWalletService:
     _instructions: DeviceInstructions = field(default_factory=DeviceInstructions)
     _books: BooksParts = field(default_factory=BooksParts)
     _addresses: Tokens[payloads.AddressTaken | None] = field(default_factory=Tokens)
+    _handed: dict[tuple[bytes, str], deque[int]] = field(default_factory=dict)
 
     def answer(self, message: bytes) -> bytes:
         """Return the signed answer to a device's request. Raise AuthenticationError if it is not authentic.
@@ -96,6 +110,8 @@ class PhoneWalletService:
         device, wish = self.roster.name_of(sender), request.wish
         if isinstance(wish, payloads.GetLane):
             return self._lane(sender, request.wallet_id)
+        if isinstance(wish, payloads.GetPrice):
+            return reports.price(self.datadir)
         with self._opened(request.wallet_id) as wallet:
             self._check_allowed(wallet, sender, wish)
             if isinstance(wish, payloads.GetBooks):
@@ -106,7 +122,11 @@ class PhoneWalletService:
                 return payloads.Token(self._addresses.issue(wallet, device, None))
             if isinstance(wish, payloads.TakeAddress):
                 return self._take_address(wallet, device, wish)
+            if isinstance(wish, payloads.LabelAddress):
+                return self._label_address(wallet, device, wish)
             wallet.sync()
+            if isinstance(wish, payloads.QuoteFees):
+                return self._instructions.quote_fees(wallet, device, wish)
             return self._instruct(wallet, device, wish)
 
     def _lane(self, sender: bytes, wallet_id: bytes) -> payloads.LaneGiven:
@@ -147,7 +167,7 @@ class PhoneWalletService:
         self,
         wallet: SyncedWallet,
         device: str,
-        wish: DraftPayment | Pay | payloads.DraftTransfer | payloads.DraftCancel | payloads.ConfirmDraft,
+        wish: _Instructing,
     ) -> Result:
         self._look_at_other_clients(wallet)
         match wish:
@@ -155,6 +175,8 @@ class PhoneWalletService:
                 return self._instructions.draft_payment(wallet, device, wish)
             case payloads.DraftCancel():
                 return self._instructions.draft_cancel(wallet, device, wish)
+            case payloads.DraftBump():
+                return self._instructions.draft_bump(wallet, device, wish)
             case DraftPayment():
                 return self._instructions.draft_for_older_app(wallet, device, wish)
         authority = Authority(self.keys.identity(), self.roster.cluster_id, wallet.ledger.wallet_id)
@@ -179,9 +201,23 @@ class PhoneWalletService:
             new = hand_out_address(wallet.ledger.party, wallet, for_device=True)
             taken = payloads.AddressTaken(new.index, reports.short(new.theft or new.warning))
             self._addresses.update(wallet, device, wish.token, taken)
+            self._handed_to(wallet, device).append(new.index)
             if wish.label:
                 wallet.labels.put("addr", new.address, wish.label)
         return taken
+
+    def _label_address(self, wallet: SyncedWallet, device: str, wish: payloads.LabelAddress) -> Result:
+        """Label an address that `device` was handed, so that a stolen one cannot rewrite the history's labels."""
+        if (taken := self._addresses.find(wallet, device, wish.token)) is None:
+            if wish.index not in self._handed_to(wallet, device):
+                raise Refused("this address was not handed to this device lately", code="not-own-address")
+            taken = payloads.AddressTaken(wish.index)
+            self._addresses.update(wallet, device, wish.token, taken)
+            wallet.labels.put("addr", wallet.book.wallet.address(WalletPath(RECEIVE, wish.index)), wish.label)
+        return taken
+
+    def _handed_to(self, wallet: SyncedWallet, device: str) -> deque[int]:
+        return self._handed.setdefault((wallet.ledger.wallet_id, device), deque(maxlen=_MAX_LABELLED))
 
     @contextmanager
     def _opened(self, wallet_id: bytes) -> Iterator[SyncedWallet]:

@@ -75,13 +75,13 @@ class Answered:
         """Read the records that were appended to `records` since the last call."""
         return self.add(records[self.count :])
 
-    def add(self, records: Iterable[Record]) -> Answered:
-        """Read the next records."""
+    def add(self, records: Iterable[Record], *, since_ms: int = 0) -> Answered:
+        """Read the next records, and skip those from before `since_ms`."""
         for record in records:
             self.count += 1
-            if record.kind in _KINDS:
+            if record.kind in _KINDS and (entry := read(record)).at_ms >= since_ms:
                 self.revision += 1
-                self._apply(read(record), record.wallet_id)
+                self._apply(entry, record.wallet_id)
         return self
 
     def newest(self, count: int | None = None) -> Iterator[Asked]:

@@ -43,6 +43,7 @@ from cluster.requests.match_words import request_words
 from policy.profile.spend_words import Unusual, describe
 
 if TYPE_CHECKING:
+    from cluster.admin.answered import Answered
     from cluster.admin.policy_tools import PolicyQuery
 
 __all__ = ["NodeQueries", "Query"]
@@ -63,6 +64,7 @@ class NodeQueries:
         self._roster_exact = roster_exact
         self._judge = judge
         self._records = records
+        self._answered: Answered | None = None
 
     def table(self) -> dict[type[requests.Request[Any]], Query]:
         """Return the function that answers each type of read-only request."""
@@ -115,6 +117,16 @@ class NodeQueries:
         from cluster.admin.policy_tools import answer_query
 
         return answer_query(self._node, self._judge, request, now, self._records)
+
+    def refusals(self, now: Now) -> Struct:
+        """Answer `cluster.admin.refusals.ListRefusals`. The log is read again only if it has grown."""
+        from cluster.admin.answered import Answered  # imported late: only the dashboard asks
+        from cluster.admin.overruled import WATCHED_MS, own_view
+
+        answered = self._answered = self._answered or Answered(self._node.me)
+        if answered.count != self._node.head.height:
+            answered.add(islice(self._records(), answered.count, None), since_ms=now.wall_ms - WATCHED_MS)
+        return own_view(answered, self._node.keygen.wallets, now.wall_ms)
 
     def _status(self, request: requests.GetStatus, now: Now) -> replies.NodeStatus:
         node, roster, counts = self._node, self._node.roster, self._node.signing.tickets.counts()

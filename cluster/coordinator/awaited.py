@@ -25,6 +25,9 @@ PEOPLE = frozenset({ASK_PEOPLE, ASK_DISTINCT})
 MOST = 256
 """The maximum number of open requests to examine, oldest first. The limit keeps this once-a-second scan cheap."""
 
+OVERRULED_MS = 5 * 60_000
+"""How long those who refused a payment that was signed all the same are listed, so that they are notified once."""
+
 
 def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[bytes]]:
     """Map each pending request, proposed wallet and change of policy or members to those who have yet to reply."""
@@ -48,6 +51,10 @@ def awaited(coordinator: Coordinator, now: Now) -> Mapping[bytes, frozenset[byte
             persons - coordinator.people.who_replied(request_id) if _waits_for_people(job) else frozenset()
         )
         pending[request_id] = frozenset(_silent(job)) | people
+    for at_ms, request_id, nodes in coordinator.signing.news.refused:
+        overruled = nodes | coordinator.people.who_rejected(request_id)
+        if overruled and now.monotonic_ms < at_ms + OVERRULED_MS:
+            pending[request_id + b"overruled"] = overruled
     return pending
 
 

@@ -6,13 +6,14 @@ payments, notifications are batched so that such a node wakes and syncs its disk
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Container
 
 from cluster.coordinator.job import Job
 from cluster.coordinator.signing_replies import SigningReplies
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
-from cluster.messages.kinds import Final, Kind, Propose
+from cluster.messages.kinds import Decision, Final, Kind, Propose
 
 RUN = 3
 BATCH_MS = 250
@@ -34,11 +35,17 @@ class PaymentNotifier:
         self._batch: list[Job] = []
         self._batch_until_ms = 0
         self._recent: dict[bytes, Job] = {}
+        self.refused: deque[tuple[int, bytes, frozenset[bytes]]] = deque(maxlen=LATE)
+        """When each of the latest payments was signed, its request id, and the nodes that had refused it."""
         self._late_ms: dict[tuple[bytes, bytes], int] = {}
 
     def ended(self, job: Job, final: Final, turn: Turn) -> None:
         """Notify the wallet's nodes of a signed payment. For nodes that were not asked to sign, this may be batched."""
         now_ms = turn.now.monotonic_ms
+        refusing = (
+            node for node, (verdict, _) in job.verdicts.items() if verdict.decision is Decision.REFUSE
+        )
+        self.refused.append((now_ms, job.request_id, frozenset(refusing)))
         for member in job.subject.wallet.charter.members:
             if member.identity not in job.spared:
                 turn.send_about(job, Kind.FINAL, member.identity, final)

@@ -178,6 +178,12 @@ class PeopleHandler:
         """Return the identity keys of the approvers who have replied to a request."""
         return frozenset(self._replies.get(request_id, {}))
 
+    def who_rejected(self, request_id: bytes) -> frozenset[bytes]:
+        """Return the identity keys of the approvers whose latest reply to a request is a rejection."""
+        return frozenset(
+            key for key, reply in self._replies.get(request_id, {}).items() if not _body(reply).yes
+        )
+
     def votes(self, job: Job, request: SignedMessage | None = None) -> ActivityEntry:
         """Return an entry with `request`, and with each node's verdict and each approver's reply on `job`."""
         replies = [mail.letter.signed for mail in self._replies.get(job.request_id, {}).values()]

@@ -74,6 +74,7 @@ class SigningHandler:
         self._replies = SigningReplies(presence)
         choice = QuorumSelector(roster, presence)
         self._asking = ProposalFanout(presence, choice, self._replies)
+        self.news = self._asking.news
         self.sessions = Sessions(self.jobs, choice, self._asking, self._replies)
         self.held = HeldRequests(roster, wallets, self.jobs, self.sessions)
         self._checked_at_ms: int | None = None

@@ -44,11 +44,25 @@ ACTS: dict[str, Callable[[Phone, Call], Awaitable[dict[str, object]]]] = {
     "draft": lambda phone, call: phone.paying.draft(
         call["wallet"],
         call["to"],
-        call["amount"],
+        call.get("amount", ""),
         call["within"],
         note=call.get("note", ""),
         again=call.get("again", False),
+        everything=call.get("everything") is True,
+        payee_name=call.get("name", ""),
     ),
+    "read-payee": lambda phone, call: phone.paying.read_payee(call["wallet"], call["to"]),
+    "payees": lambda phone, call: phone.paying.payees(call["wallet"]),
+    "fees": lambda phone, call: phone.paying.fees(
+        call["wallet"], call["to"], call.get("amount", ""), everything=call.get("everything") is True
+    ),
+    "draft-bump": lambda phone, call: phone.paying.draft_bump(call["wallet"], call["payment"]),
+    "payment-link": lambda phone, call: phone.paying.payment_link(
+        call["wallet"], call["index"], call.get("amount", ""), call.get("label", "")
+    ),
+    "alarms": lambda phone, call: phone.paying.alarms.shown(),
+    "dismiss-alarm": lambda phone, call: phone.paying.alarms.dismiss(call["id"]),
+    "price": lambda phone, call: phone.paying.price(fresh=call.get("fresh") is True),
     "draft-cancel": lambda phone, call: phone.paying.draft_cancel(call["wallet"], call["payment"]),
     "payment": lambda phone, call: phone.paying.payment(call["wallet"], call["payment"]),
     "new-address": lambda phone, call: phone.paying.new_address(call["wallet"]),

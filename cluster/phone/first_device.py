@@ -22,13 +22,23 @@ from cluster.requests.phone_requests import (
     read_result,
     write_phone_request,
 )
-from cluster.requests.wallet_payloads import GetOverview, Overview, PaymentShown
+from cluster.requests.wallet_payloads import (
+    GetOverview,
+    GetPrice,
+    Overview,
+    PaymentShown,
+    PriceShown,
+    TransactionShown,
+)
 from cluster.wallets.wallet import Wallet
 
 __all__ = ["Facts", "FirstDevice", "OlderRelease", "payment_facts"]
 
 HOLDINGS, OVERVIEW = "holdings/", "overview/"
 """The storage key prefixes for what a first device of release 3, or a later one, last said. The wallet id follows."""
+
+PRICE = "price"
+"""The storage key of the first device's last `PriceShown`."""
 
 _UNREADABLE = "a device of this cluster"
 """Part of the text with which every release rejects a request that it cannot decode. Gateways send no codes."""
@@ -103,6 +113,34 @@ class FirstDevice:
         if raw := self.journal.things.get(HOLDINGS + wallet.wallet_id.hex()):
             return _holdings_facts(decode(raw, HoldingsRecord))
         return {}
+
+    def history(self, wallet: Wallet) -> tuple[TransactionShown, ...]:
+        """Return the stored transactions that are signed, newest first."""
+        if raw := self.journal.things.get(OVERVIEW + wallet.wallet_id.hex()):
+            return decode(raw, OverviewRecord).said.history
+        raw = self.journal.things.get(HOLDINGS + wallet.wallet_id.hex())
+        return tuple(
+            TransactionShown(entry.txid, entry.sats, None, 0, entry.at_s, entry.state, entry.words, "")
+            for entry in (decode(raw, HoldingsRecord).said.history if raw else ())
+            if entry.state in ("signed", "waiting", "confirmed")
+        )
+
+    async def refresh_price(self, wallet: Wallet) -> None:
+        """Fetch and store the price. An older first device has none."""
+        try:
+            raw = encode((await self.ask_newer(wallet, GetPrice(), PriceShown))[1])
+        except OlderRelease:
+            raw = b""
+        if raw != self.journal.things.get(PRICE, b""):
+            await self.journal.commit(things={PRICE: raw})
+
+    def cached_price(self) -> Facts:
+        """Return the stored price for the page, or {} if there is none."""
+        raw = self.journal.things.get(PRICE)
+        price = decode(raw, PriceShown).price if raw else None
+        if price is None:
+            return {}
+        return {"currency": price.currency, "per_btc": price.per_btc, "at_ms": price.at_s * 1000}
 
     async def _store(self, wallet: Wallet, *, old: bytes = b"", new: bytes = b"") -> None:
         wallet_id = wallet.wallet_id.hex()

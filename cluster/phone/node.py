@@ -8,6 +8,7 @@ from typing import TypeVar
 
 from msgspec import Struct, to_builtins
 
+from cluster.admin.answered import Answered
 from cluster.admin.facts import called
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_of
@@ -94,6 +95,7 @@ class PhoneNode:
         self.expects_request = False
         """True while the owner has approved a draft whose signing request has not arrived."""
         self._others = Others(lambda: self.roster)
+        self._answered_index = Answered(self.identity.public)
         self._previous: Node | None = None
         self._roster_exact = roster_exact
         self.sealing_key = keys.sealing_key()
@@ -133,6 +135,11 @@ class PhoneNode:
     def board(self) -> Board:
         """The roster changes that this phone knows."""
         return self.node.members.board
+
+    @property
+    def answered(self) -> Answered:
+        """The requests that this node has stored, and what it answered."""
+        return self._answered_index.catch_up(self._journal.records)
 
     async def start(self) -> None:
         """Start the node, and snapshot its state if many records were logged since the last snapshot."""

@@ -8,8 +8,10 @@ from msgspec import to_builtins
 
 from cluster.admin.answered import Answered
 from cluster.admin.app_views import invoices_of
+from cluster.admin.facts import called
 from cluster.admin.request_details import approvals_at_approver, named_payments, requester_says
 from cluster.admin.request_fields import text_of
+from cluster.admin.requests import FreezeWallet
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.person import Person
@@ -23,12 +25,14 @@ from cluster.messages.kinds import Decision
 from cluster.phone.backup import Papers
 from cluster.phone.device import coordinator_of
 from cluster.phone.host import Journal, PhoneHost
+from cluster.phone.own_freezes import OwnFreezes
 from cluster.phone.running import Running
 from cluster.requests.match_words import request_words
 from cluster.roster.roster import Roster, digest
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import Unusual, describe
+from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["PhonePerson"]
 
@@ -50,6 +54,7 @@ class PhonePerson:
         self._journal, self._world = journal, world
         self._polled_ms: int | None = None
         self._answered = Answered(self.identity.public)
+        self._freezes = OwnFreezes(journal)
         self._roster_exact = roster_exact
         self.sealing_key = seed.keys(roster.network).sealing_key()
         self.running = Running(self._build, roster, journal, world)
@@ -67,6 +72,7 @@ class PhonePerson:
             coordinators=[coordinator_of(self._journal, roster) or roster.coordinators[0].identity],
             board=Board.of(records, me) or Board(roster.first, me),
         )
+        self._freezes.restore(self.person, self._world.now().wall_ms)
         return self.person
 
     @property
@@ -78,6 +84,11 @@ class PhonePerson:
     def answered(self) -> Answered:
         """The requests that this approver has answered."""
         return self._answered.catch_up(self._journal.records)
+
+    @property
+    def signed_txids(self) -> set[str]:
+        """The transactions of the fetched requests that the coordinator reports as signed."""
+        return {view.subject.spend.txid_hex for view in self.person.views.values() if view.state == "final"}
 
     async def start(self) -> None:
         """Start the approver's state machine."""
@@ -95,8 +106,11 @@ class PhonePerson:
         """Process a signed message, and notify the page if any request or wallet that it displays has changed."""
         before = self._shown()
         await self.running.receive(message)
-        if self._shown() != before:
+        if await self._store_freezes() or self._shown() != before:
             self._world.tell("step", {})
+
+    async def _store_freezes(self) -> bool:
+        return await self._freezes.store(self.person, self._world.now().wall_ms)
 
     def _shown(self) -> object:
         views = [
@@ -153,6 +167,8 @@ class PhonePerson:
                 return await self._answer(
                     text_of(request, "id"), yes=request.get("yes") is True, is_proven=is_proven
                 )
+            case "freeze":
+                return await self._freeze(FreezeWallet.from_json(request))
             case _:
                 raise UsageError(
                     "an approver's device does not support this command, because it has no key share and no policy"
@@ -179,6 +195,20 @@ class PhonePerson:
         await self.running.do(act)
         return {"answered": yes, "about": self._describe(view)}
 
+    async def _freeze(self, request: FreezeWallet) -> dict[str, object]:
+        """Ask every node to freeze a wallet. Freezing cannot release funds, so it needs no passkey."""
+        wallet = called(request.wallet, self.wallets)
+        if not 0 < request.everywhere_ms <= MAX_FREEZE_MS:
+            raise UsageError("an approver's freeze needs a duration of at most 30 days", code="invalid-field")
+        await self.running.do(
+            lambda now, entropy: self.person.freeze(wallet, request.everywhere_ms, now, entropy)[1]
+        )
+        await self._store_freezes()
+        return {"wallet": wallet.charter.name, **self._freeze_facts(wallet)}
+
+    def _freeze_facts(self, wallet: Wallet) -> dict[str, object]:
+        return self._freezes.facts(self.person, wallet.wallet_id, self._world.now().wall_ms)
+
     def _open(self) -> list[RequestView]:
         """Return the open requests that this approver has not answered."""
         return [view for view in self.person.views.values() if view.state not in _ENDED and view.said is None]
@@ -189,9 +219,10 @@ class PhonePerson:
             "name": self.roster.name_of(self.identity.public),
             "network": self.roster.network,
             "records": len(self._journal.records),
-            "wallets": to_builtins(
-                [wallet_facts(wallet, "complete") for wallet in self.person.wallets.values()]
-            ),
+            "wallets": [
+                to_builtins(wallet_facts(wallet, "complete")) | self._freeze_facts(wallet)
+                for wallet in self.wallets
+            ],
             "pending": len(self._open()),
             "unread": {one.hex(): code for one, code in self.person.unread.items()},
             "trouble": self.person.trouble,

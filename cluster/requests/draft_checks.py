@@ -12,9 +12,9 @@ from cluster.requests.subject import Subject, describe
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import HIGH_RATE
 from policy.profile.wording import rate, sats
-from taproot import CHANGE, Payment, Spend
+from taproot import CHANGE, Payment, Spend, SpendOutput
 
-__all__ = ["check_cancel", "check_fee", "check_payees", "read_draft"]
+__all__ = ["check_bump", "check_cancel", "check_fee", "check_payees", "read_draft"]
 
 _FEE_SLACK_SATS = 1_000
 """Change that is too small to be worth an output goes to the fee, so a fee may exceed its rate by this much."""
@@ -48,6 +48,26 @@ def check_payees(spend: Spend, payees: Sequence[Payment], *, everything: bool = 
 
     if counted(paid) != counted(payees):
         raise _mismatch("a different payment than you entered")
+
+
+def check_bump(spend: Spend, earlier: Spend, *, everything: bool = False) -> list[SpendOutput]:
+    """Raise Misbehaviour unless `spend` only raises the fee of `earlier`. Return the outputs for the payees.
+
+    It must keep every coin: if it dropped one, a later version could confirm beside an earlier one. With `everything`
+    the only payee pays the higher fee, and no coin may be added.
+    """
+    coins, old_coins = ({coin.outpoint for coin in version.inputs} for version in (spend, earlier))
+    if not old_coins <= coins or (everything and coins != old_coins):
+        raise _mismatch("a fee bump with other coins than the payment")
+    if spend.fee_sats <= earlier.fee_sats:
+        raise _mismatch("a fee bump that does not raise the fee")
+    payees = [Payment(output.script_pubkey, output.amount_sats) for output in _without_change(earlier)]
+    check_payees(spend, payees, everything=everything)
+    return _without_change(spend)
+
+
+def _without_change(spend: Spend) -> list[SpendOutput]:
+    return [output for output in spend.outputs if output.path is None or output.path.branch != CHANGE]
 
 
 def check_cancel(spend: Spend) -> None:

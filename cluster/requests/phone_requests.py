@@ -21,20 +21,26 @@ from cluster.requests.wallet_payloads import (
     AddressTaken,
     BooksPart,
     ConfirmDraft,
+    DraftBump,
     DraftCancel,
     Drafted,
     DraftTransfer,
     Failed,
+    FeeQuotes,
     GetBooks,
     GetLane,
     GetOverview,
     GetPayments,
+    GetPrice,
     GetStanding,
     GetToken,
+    LabelAddress,
     LaneGiven,
     Overview,
     Payload,
     PaymentList,
+    PriceShown,
+    QuoteFees,
     Sats,
     Seconds,
     ShortText,
@@ -71,7 +77,7 @@ class Pay(Payload, frozen=True, tag="pay"):
 
 OldWish = GetBalance | DraftPayment | Pay
 _Harmless = (
-    GetBalance | DraftPayment | GetBooks
+    GetBalance | DraftPayment | GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice
     | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
 )  # fmt: skip
 Wish = _Harmless | Pay | ConfirmDraft
@@ -133,7 +139,7 @@ class Declined(Payload, frozen=True, tag="declined"):
 
 
 Result = (
-    Holdings | PaymentDraft | PaymentAccepted | Declined | BooksPart
+    Holdings | PaymentDraft | PaymentAccepted | Declined | BooksPart | FeeQuotes | PriceShown
     | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed
 )  # fmt: skip
 Wanted = TypeVar("Wanted", bound=Result)

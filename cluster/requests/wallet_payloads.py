@@ -15,6 +15,7 @@ from cluster.messages.types import MAX_NODES, Bytes16, Bytes32, Code, Count, Not
 
 MAX_SATS = 21 * 10**14
 MAX_PAYEES = 4_000
+MAX_QUOTES = 4
 MAX_LISTED = 1_000
 """The most payments, and the most transactions, in one answer."""
 
@@ -103,6 +104,22 @@ class DraftCancel(Payload, frozen=True, tag="draft-cancel"):
     within: Blocks = 2
 
 
+class DraftBump(Payload, frozen=True, tag="draft-bump"):
+    """A request to draft a higher fee for the payment `name`. If `rate_kvb` is 0, it is at least enough to replace."""
+
+    name: ShortText
+    rate_kvb: Count = 0
+    within: Blocks = 2
+
+
+class QuoteFees(Payload, frozen=True, tag="quote-fees"):
+    """A request for the fee that a payment would have at each confirmation target. It uses no token."""
+
+    payees: Payees
+    everything: bool
+    targets: Annotated[tuple[Blocks, ...], Meta(max_length=MAX_QUOTES)]
+
+
 class ConfirmDraft(Payload, frozen=True, tag="confirm-draft"):
     """The owner's instruction to carry out the drafted payment or cancellation that came with this token."""
 
@@ -126,6 +143,18 @@ class TakeAddress(Payload, frozen=True, tag="take-address"):
 
     token: Bytes16
     label: ShortText = ""
+
+
+class LabelAddress(Payload, frozen=True, tag="label-address"):
+    """A request to label a receive address that this device was handed lately. The answer is `AddressTaken`."""
+
+    token: Bytes16
+    index: Count
+    label: ShortText
+
+
+class GetPrice(Payload, frozen=True, tag="get-price"):
+    """A request for the price of a bitcoin from the first device's price source."""
 
 
 class GetLane(Payload, frozen=True, tag="get-lane"):
@@ -292,6 +321,34 @@ class Drafted(Payload, frozen=True, tag="drafted"):
     paid_s: Seconds
     deadline_s: Seconds
     notices: Annotated[tuple[ShortText, ...], Meta(max_length=32)]
+
+
+class FeeQuote(Payload, frozen=True):
+    """The fee of a payment that should confirm `within` this many blocks."""
+
+    within: Blocks
+    fee_sats: Sats
+    rate_kvb: Sats
+
+
+class FeeQuotes(Payload, frozen=True, tag="fee-quotes"):
+    """A quote for each target at which the payment could be drafted."""
+
+    quotes: Annotated[tuple[FeeQuote, ...], Meta(max_length=MAX_QUOTES)]
+
+
+class PriceQuote(Payload, frozen=True):
+    """The price of one bitcoin as a decimal number, and when the first device fetched it."""
+
+    currency: Annotated[str, Meta(pattern=r"^[A-Z]{3}\Z")]
+    per_btc: Annotated[str, Meta(pattern=r"^[0-9]{1,20}(\.[0-9]{1,40})?\Z")]
+    at_s: Seconds
+
+
+class PriceShown(Payload, frozen=True, tag="price"):
+    """The latest price, or None without a source or an answer from it. It is only displayed."""
+
+    price: PriceQuote | None
 
 
 class Accepted(Payload, frozen=True, tag="accepted"):

@@ -40,7 +40,7 @@ class Homely(PolicedWorld):
     """A world where node0 and the client use keys from data directories. Its clock starts at the real time."""
 
     def __init__(
-        self, places: dict[str, DataDir], policy: str, coordinators: tuple[str, ...] = ("coord",)
+        self, places: dict[str, DataDir], policy: str, coordinators: tuple[str, ...] = ("coord",), people=None
     ) -> None:
         self.keys: dict[str, Keys] = {}
         self.entries: dict[str, NodeEntry | ClientEntry] = {}
@@ -50,7 +50,7 @@ class Homely(PolicedWorld):
                 entry = entry_of(party.part)
                 assert isinstance(entry, NodeEntry | ClientEntry)
                 self.entries[name] = entry
-        super().__init__(policy, coordinators=coordinators)
+        super().__init__(policy, coordinators=coordinators, people=people)
 
     def _secrets(self, name: str, index: int) -> Secrets:
         return self.keys[name].secrets(index) if name in self.keys else super()._secrets(name, index)
@@ -75,7 +75,15 @@ class Home:
     datadir: DataDir
 
     @classmethod
-    def make(cls, root: Path, policy: str, coordinators: tuple[str, ...] = ("coord",)) -> Home:
+    def make(
+        cls,
+        root: Path,
+        policy: str,
+        coordinators: tuple[str, ...] = ("coord",),
+        *,
+        people=None,
+        before_wallet=lambda world: None,
+    ) -> Home:
         """Create both data directories in `root`, which must be the current directory, and generate a wallet."""
         for name, text in {"pass": "correct horse\n", "bad": "wrong\n"}.items():
             (root / name).write_text(text)
@@ -84,7 +92,8 @@ class Home:
             made = ["init", "--role", role, "--name", name, "--datadir", name, "--kdf-memory", "19", *PASS]
             assert run(made) == 0
         places = {name: DataDir(root / name, "regtest") for name in ("node0", "client")}
-        world = Homely(places, policy, coordinators)
+        world = Homely(places, policy, coordinators, people)
+        before_wallet(world)
         return cls(world, world.make_wallet(), places["node0"])
 
     @contextmanager

@@ -175,7 +175,7 @@ class SeatedPhone:
         return self._step()
 
     def _gateway(self) -> bytes:
-        return self.world.key(self.host.where.partition(":")[0])
+        return self.world.seats[self.host.where.partition(":")[0]].identity.public
 
     def _step(self) -> Step:
         said, self.host.said = self.host.said, []

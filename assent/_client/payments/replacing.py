@@ -69,6 +69,7 @@ class ReplacementPlanner:
     """The `Planner` that bumps or cancels a payment, according to `role`.
 
     With `on_chain`, even an unsigned or stopped payment is cancelled by a transaction, which makes the result final.
+    With `raises_estimate`, a bump pays the least that replaces the payment if the estimate is lower.
     """
 
     wallet: SyncedWallet
@@ -76,6 +77,7 @@ class ReplacementPlanner:
     role: Role
     fee: Fee
     on_chain: bool = False
+    raises_estimate: bool = False
     _rate_kvb: int | None = None
 
     def __call__(self, earlier: Plan | None = None) -> Plan:
@@ -162,7 +164,7 @@ class ReplacementPlanner:
         terms = AttemptTerms(plan.role, self._rate_kvb, deadline_ms, record.leaf, record.offline)
         draft = self._draft(state, payment, original, terms)
         while (least_kvb := _least_rate_kvb(evicted, terms.rate_kvb, draft)) is not None:
-            if self.role is Role.BUMP or self.fee.rate_kvb is not None:
+            if (self.role is Role.BUMP and not self.raises_estimate) or self.fee.rate_kvb is not None:
                 raise UsageError(
                     f"the fee is too low for a replacement; pay {-(-least_kvb // 100) / 10:.1f}sat/vB or more",
                     code="replacement-fee-too-low",

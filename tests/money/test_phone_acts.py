@@ -1,0 +1,244 @@
+"""The page's acts for paying, against the real wallet service and against a compromised or older one."""
+
+import pytest
+from msgspec.structs import replace
+from worlds.btcd import MINER
+from worlds.paper_money import POLICY
+from worlds.phone_app import PhoneApp
+
+from assent._client.price import Price
+from cluster.errors import AuthenticationError
+from cluster.requests import wallet_payloads as payloads
+from cluster.requests.draft_checks import read_draft
+from cluster.requests.phone_requests import open_result, read_phone_request, write_result
+from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
+from taproot.uri import read_link
+
+FRIEND = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
+PAYEE, THIEF = (address_to_script(address, Network.REGTEST) for address in (MINER, FRIEND))
+RENT = {"wallet": "vault", "to": MINER, "amount": "40,000 sat", "within": 6}
+ALL = {**RENT, "amount": " sat", "everything": True}
+
+
+@pytest.fixture
+def make(tmp_path, monkeypatch, capsys):
+    return lambda **options: PhoneApp.make(tmp_path, monkeypatch, capsys, **options)
+
+
+@pytest.fixture
+def app(make):
+    app = make(policy=POLICY.replace("limits:", f"lists: {{friends: [{FRIEND}]}}\nlimits:"))
+    app.world.stop("node2")
+    with app.pocket.serving():
+        yield app
+
+
+def confirm(app, draft):
+    payment = app.act("pay", spend=draft["spend"], proven=True)["payment"]
+    app.serve()
+    return app.act("payment", wallet="vault", payment=payment)
+
+
+def redrafted(app, act, edit, **arguments):
+    """Run an act while the first device changes its draft. `edit` gets the coins, the payments and the fee."""
+    honest, wallet = app.answer, app.pocket.wallet
+
+    def answer(question):
+        client, drafted = open_result(honest(question), question, app.world.roster)
+        spend = read_draft(wallet, drafted.psbt, client).spend
+        coins = [Coin(coin.outpoint, coin.amount_sats, coin.path) for coin in spend.inputs]
+        paid = [Payment(out.script_pubkey, out.amount_sats) for out in spend.outputs_to_others]
+        coins, paid, fee = edit(coins, paid, spend.fee_sats)
+        left = sum(coin.amount_sats for coin in coins) - sum(out.amount_sats for out in paid) - fee
+        change = {"change": WalletPath(1, 1)} if left else {}
+        psbt = build_psbt(wallet.public, coins=coins, payments=paid, fee_sats=fee, **change)
+        return write_result(replace(drafted, psbt=psbt), question, app.world.keys["client"].identity())
+
+    app.answer = answer
+    try:
+        return app.act(act, **arguments)
+    finally:
+        app.answer = honest
+
+
+def other_coin(sats=100_000):
+    return Coin(OutPoint(b"x" * 32, 0), sats, WalletPath(0, 4))
+
+
+def test_a_payment_is_quoted_drafted_paid_remembered_and_sped_up(app):
+    app.pocket.node.paid = 8.0
+    link = app.act("read-payee", wallet="vault", to=f" bitcoin:{MINER}?amount=0.0004&label=Ann&message=May\n")
+    assert link == {
+        "to": MINER,
+        "sats": 40_000,
+        "name": "Ann",
+        "note": "May",
+        "is_invoice": False,
+        "is_first": True,
+    }
+    draft = app.act("draft", **RENT, name="Landlord")
+    speeds = app.act("fees", **RENT)["speeds"]
+    assert [speed["within"] for speed in speeds] == [2, 6, 144]
+    assert speeds[0]["fee_sats"] > speeds[1]["fee_sats"] == draft["fee_sats"] > speeds[2]["fee_sats"]
+    assert draft["payments"] == [{"to": MINER, "amount_sats": 40_000, "is_first": True}]
+    assert draft["needs"] == {
+        "nodes": 2, "others": ["node0", "node2"], "required": [], "people": [], "people_needed": 0, "own": "approve",
+        "own_codes": [],
+    }  # fmt: skip
+    paid = confirm(app, draft)
+    assert (paid["status"], paid["txid"], paid["outputs"][0]["name"]) == (
+        "broadcast",
+        draft["txid"],
+        "Landlord",
+    )
+    assert (paid["can_cancel"], paid["can_bump"], paid["nodes_needed"]) == (True, True, 2)
+    assert len(app.act("fees", **RENT)["speeds"]) == 3
+
+    app.pocket.node.paid = 1.0  # the estimate alone would not replace it
+    bump = app.act("draft-bump", wallet="vault", payment=paid["id"])
+    assert bump["fee_sats"] > bump["earlier_fee_sats"] == draft["fee_sats"]
+    assert confirm(app, bump)["txid"] == bump["txid"]
+    assert [tx.txid[::-1].hex() for tx in app.pocket.node.pool.values()] == [bump["txid"]]
+
+    app.pocket.node.confirm()
+    app.open()
+    app.act("holdings", wallet="vault", fresh=True)
+    done = app.act("payment", wallet="vault", payment=paid["id"])
+    assert (done["status"], done["can_cancel"], done["can_bump"]) == ("confirmed", False, False)
+    assert {one["node"] for one in done["approvals"] if one["decision"] == "approve"} == {"node0", "node1"}
+    payees = app.act("payees", wallet="vault")["payees"]
+    assert [(one["to"], one["name"]) for one in payees] == [(MINER, "Landlord"), (FRIEND, "")]
+    assert not app.act("read-payee", wallet="vault", to=MINER)["is_first"]
+
+
+def test_a_bump_only_raises_the_fee_of_what_this_phone_saw_signed(app):
+    paid = confirm(app, app.act("draft", **{**RENT, "amount": "140000 sat"}))
+    edits = {
+        "honest": lambda coins, paid, fee: (coins, paid, fee),
+        "another payee": lambda coins, paid, fee: (coins, [Payment(THIEF, 140_000)], fee),
+        "a second payee": lambda coins, paid, fee: (coins, [*paid, Payment(THIEF, 1_000)], fee),
+        "less": lambda coins, paid, fee: (coins, [Payment(PAYEE, 139_000)], fee),
+        "a dropped coin": lambda coins, paid, fee: ([coins[0], other_coin()], paid, fee),
+        "no higher fee": lambda coins, paid, fee: (coins, paid, 150),
+        "no conflict": lambda coins, paid, fee: ([other_coin(200_000)], paid, fee),
+    }
+    replies = {
+        name: redrafted(app, "draft-bump", edit, wallet="vault", payment=paid["id"])
+        for name, edit in edits.items()
+    }
+    assert {name: reply.get("code") for name, reply in replies.items()} == {
+        **dict.fromkeys(edits, "draft-mismatch"), "honest": None, "no conflict": "bump-unverified",
+    }  # fmt: skip
+    assert app.act("pay", spend=replies["honest"]["spend"], proven=True)["code"] == "stale-draft"
+
+
+def test_an_unsigned_payment_and_another_devices_cannot_be_bumped(app):
+    app.world.stop("node0")
+    unsigned = confirm(app, app.act("draft", **RENT))
+    assert (unsigned["can_cancel"], unsigned["can_bump"]) == (True, False)
+    assert app.act("draft-bump", wallet="vault", payment=unsigned["id"])["code"] == "not-bumpable"
+
+    honest = app.answer
+
+    def claims_it_is_signed(question):
+        cancel = app.counter(payloads.DraftTransfer((payloads.Payee(MINER, 40_000),)))
+        return write_result(cancel, question, app.world.keys["client"].identity())
+
+    app.answer = claims_it_is_signed
+    assert app.act("draft-bump", wallet="vault", payment=unsigned["id"])["code"] == "bump-unverified"
+    app.answer = honest
+    app.world.restart("node0")
+    app.serve(30)
+    with pytest.raises(Exception, match="was started on node1"):
+        app.counter(payloads.DraftBump(unsigned["id"]), "node0")
+
+
+def test_max_has_one_payee_and_no_change_and_its_bump_takes_no_further_coin(app):
+    for edit in (
+        lambda coins, paid, fee: (coins, [Payment(PAYEE, 5_000)], fee),
+        lambda coins, paid, fee: (coins, [Payment(THIEF, paid[0].amount_sats)], fee),
+        lambda coins, paid, fee: (
+            coins,
+            [Payment(PAYEE, paid[0].amount_sats - 999), Payment(THIEF, 999)],
+            fee,
+        ),
+    ):
+        assert redrafted(app, "draft", edit, **ALL)["code"] == "draft-mismatch"
+    draft = app.act("draft", **ALL)
+    assert (draft["sent_sats"] + draft["fee_sats"], draft["change_sats"]) == (300_000, 0)
+    paid = {"wallet": "vault", "payment": confirm(app, draft)["id"]}
+
+    def with_a_coin(coins, paid, fee):
+        return [*coins, other_coin()], [Payment(PAYEE, paid[0].amount_sats + 100_000)], fee
+
+    assert redrafted(app, "draft-bump", with_a_coin, **paid)["code"] == "draft-mismatch"
+    for _ in range(2):
+        bump = app.act("draft-bump", **paid)
+        assert bump["sent_sats"] == 300_000 - bump["fee_sats"] < draft["sent_sats"]
+        assert confirm(app, bump)["txid"] == bump["txid"]
+
+
+def test_errors_stand_at_their_field(app):
+    app.act("holdings", wallet="vault", fresh=True)
+
+    def error(**changes):
+        reply = app.act("draft", **{**RENT, **changes})
+        return reply["code"], reply["field"], reply.get("problem") or reply.get("limit_sats")
+
+    assert error(amount="500.000 sat") == ("invalid-amount", "amount", "ambiguous")
+    assert error(amount="1 BTC") == ("insufficient-funds", "amount", 300_000)
+    assert error(to=FRIEND, amount="9 sat") == ("dust-output", "amount", 294)
+    assert error(to="x") == ("invalid-address", "to", None)
+    assert error(note="\x07") == ("invalid-note", "note", None)
+    assert error(name="x" * 256) == ("invalid-field", "name", None)
+    assert app.act("state")["may"] == {"send": True, "receive": True}
+    app.counter.wallet_service.payers = ()
+    assert app.act("draft", **RENT)["code"] == "not-a-payer"
+    assert app.act("state")["may"] == {"send": False, "receive": True}
+
+
+def test_a_link_has_its_amount_and_the_history_its_label(app):
+    index = app.act("new-address", wallet="vault")["index"]
+    link = app.act("payment-link", wallet="vault", index=index, amount="0,0005 BTC", label="Zoë & co #1")
+    read = read_link(link["uri"])
+    assert (read.addresses, read.sats, read.label) == ((link["address"],), 50_000, "Zoë & co #1")
+    assert link["is_label_stored"]
+    app.pocket.node.confirm(app.pocket.node.tx([], [(app.pocket.own(index), 50_000)]))
+    assert "Zoë & co #1" in app.act("holdings", wallet="vault", fresh=True)["history"][0]["label"]
+    assert not app.act("payment-link", wallet="vault", index=0, amount="", label="mine")["is_label_stored"]
+    assert (
+        app.act("payment-link", wallet="vault", index=index, amount="500.000 sat", label="")["problem"]
+        == "ambiguous"
+    )
+
+
+def test_the_price_is_cached_and_a_malformed_one_is_refused(app, monkeypatch):
+    assert app.act("price", fresh=True) == {}
+    monkeypatch.setattr("assent.phone.reports.current_price", lambda _: Price("EUR", "61234.5", 7))
+    assert app.act("price", fresh=False) == {}
+    assert app.act("price", fresh=True) == {"currency": "EUR", "per_btc": "61234.5", "at_ms": 7_000}
+    monkeypatch.setattr("assent.phone.reports.current_price", lambda _: Price("EUR", "1e999", 7))
+    assert app.act("price", fresh=True)["code"] == "malformed-reply"
+    assert app.act("price", fresh=False)["per_btc"] == "61234.5"
+
+
+def test_an_older_first_device_still_pays_and_asks_for_an_upgrade_for_the_rest(app):
+    honest, newer = (
+        app.answer,
+        (payloads.QuoteFees, payloads.DraftBump, payloads.LabelAddress, payloads.GetPrice),
+    )
+
+    def release_4(question):
+        if isinstance(read_phone_request(question, app.world.roster)[1].wish, newer):
+            raise AuthenticationError("the request is not signed by a device of this cluster")
+        return honest(question)
+
+    app.answer = release_4
+    paid = confirm(app, app.act("draft", **RENT, name="Landlord"))
+    assert paid["status"] == "broadcast"
+    assert app.act("fees", **RENT)["code"] == "upgrade-needed"
+    assert app.act("draft-bump", wallet="vault", payment=paid["id"])["code"] == "upgrade-needed"
+    assert app.act("price", fresh=True) == {}
+    assert not app.act("payment-link", wallet="vault", index=3, amount="", label="x")["is_label_stored"]
+    newer = (payloads.DraftTransfer,)
+    assert app.act("draft", **ALL)["code"] == "upgrade-needed"
