@@ -105,6 +105,10 @@ class NodeHandler:
         """Authenticate, parse and run one request."""
         if request.get("do") == "refusals":  # its types are loaded only on demand
             return self._view.refusals(now), None
+        if request.get("do") in ("limits", "edit-limits", "review-policy"):
+            from cluster.admin.limit_verbs import answer_request  # imported late: only the page asks these
+
+            return answer_request(self._node, self._judge, request, now), None
         request_type = self.verbs.get(str(request.get("do")))
         if request_type is None:
             raise UsageError(

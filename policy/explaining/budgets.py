@@ -126,7 +126,7 @@ def budgets(
     layer: Profile | None = profile
     while layer is not None:
         for rule, name in _rules(layer):
-            scopes = _scopes(rule, layer, book, askers)
+            scopes = scopes_of(rule, layer, book, askers)
             for measure in MEASURES:
                 if measure.limit(rule) is not None:
                     states += [
@@ -146,9 +146,10 @@ def _rules(profile: Profile) -> Iterator[tuple[Velocity, str]]:
                 yield clause.value, tier.name
 
 
-def _scopes(
+def scopes_of(
     rule: Velocity, profile: Profile, book: Book, askers: tuple[str, ...]
 ) -> tuple[tuple[Scope, str], ...]:
+    """Return what a limit counts separately, each with its description: the wallet, or each requester or payee."""
     match rule.per:
         case None:
             return ((WALLET, ""),)

@@ -1,0 +1,201 @@
+"""The read-only requests behind the limits form. A node imports this module only when its owner opens that form."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Annotated
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.admin.facts import called, no_policy
+from cluster.admin.limit_replies import (
+    EditedPolicy,
+    FieldFault,
+    LimitChange,
+    LimitShown,
+    LimitsShown,
+    PolicyReview,
+)
+from cluster.admin.limit_views import Counting, limit_shown, limits_shown, names_with_roles
+from cluster.admin.pending import Difference
+from cluster.admin.policies import change_texts, wallet_named, weighed
+from cluster.admin.request_fields import Json, OptionalHex, Text
+from cluster.admin.requests import Request, by_verb
+from cluster.errors import StateError, UsageError
+from cluster.inputs.forms import amount_error, form_sats
+from cluster.judge.judgement import Judge
+from cluster.judge.policy_judge import PolicyJudge
+from cluster.judge.profiles import Texts, texts_of
+from cluster.machine.step import Now
+from cluster.node.node import Node
+from cluster.records.log import NO_WALLET
+from cluster.requests.policy_changes import rule_of
+from cluster.settings.limit_fields import Limit, limits_of, with_limits
+from cluster.wallets.wallet import Wallet
+from policy.comparing.diff import compare
+from policy.judging.velocity import node_part
+from policy.profile.profile import Profile
+
+__all__ = ["EditLimits", "GetLimits", "ReviewPolicy", "answer_request"]
+
+
+def _texts_by_name(request: Json, key: str) -> dict[str, str]:
+    value = request.get(key, {})
+    if not isinstance(value, dict) or not all(isinstance(text, str) for text in value.values()):
+        raise UsageError(f"{key} must map the names of fields to strings", code="invalid-field")
+    return value
+
+
+class GetLimits(Request[LimitsShown], frozen=True, tag="limits"):
+    """Get a wallet's limits at this node, by tier."""
+
+    wallet: Text
+
+
+class EditLimits(Request[EditedPolicy], frozen=True, tag="edit-limits"):
+    """Get the text of the active policy, which must have `digest`, with the typed `amounts` in these fields."""
+
+    wallet: Text
+    digest: Text
+    unit: Text
+    amounts: Annotated[dict[str, str], _texts_by_name]
+
+
+class ReviewPolicy(Request[PolicyReview], frozen=True, tag="review-policy"):
+    """Review the pending change `id` of any node, or else the policy `text` against the active one."""
+
+    text: Text
+    base: Text
+    wallet: Text
+    id: OptionalHex = None
+
+
+_VERBS = by_verb(GetLimits, EditLimits, ReviewPolicy)
+
+
+def answer_request(node: Node, judge: Judge, json: Json, now: Now) -> Struct:
+    """Parse and answer one of the requests above. Raise StateError if the node has no policy for it."""
+    if not isinstance(judge, PolicyJudge):
+        raise no_policy()
+    request = _VERBS[str(json["do"])].from_json(json)
+    if isinstance(request, ReviewPolicy):
+        return (
+            _review_draft(node, judge, request)
+            if request.id is None
+            else _review_change(node, judge, request.id)
+        )
+    assert isinstance(request, GetLimits | EditLimits)
+    wallet = called(request.wallet, node.keygen.wallets.values())
+    profile = judge.profiles.profile_for(wallet.wallet_id)
+    if profile is None:
+        raise no_policy()
+    if isinstance(request, EditLimits):
+        return _edited(judge, wallet, profile, request)
+    book = judge.book_of(wallet.wallet_id)
+    return limits_shown(profile, Counting(node.roster, judge.wallet_facts(wallet), judge.reading(now), book))
+
+
+# Editing.
+
+
+def _edited(judge: PolicyJudge, wallet: Wallet, profile: Profile, request: EditLimits) -> EditedPolicy:
+    if request.digest != profile.digest.hex():
+        raise StateError("the policy has changed meanwhile; open its limits again", code="stale-policy")
+    limits = {limit.path: limit for limit in limits_of(profile) if limit.is_editable}
+    if not request.amounts.keys() <= limits.keys():
+        raise UsageError("amounts names a field that this policy does not have", code="invalid-field")
+    changed, faults = dict[str, int | None](), list[FieldFault]()
+    for path, typed in request.amounts.items():
+        try:
+            if (amount := _amount(typed, request.unit, limits[path])) != limits[path].sats:
+                changed[path] = amount
+        except UsageError as error:
+            faults.append(FieldFault(path, str(error), error.code, str(error.facts.get("problem", ""))))
+    if faults:
+        return EditedPolicy("", "", "", tuple(faults))
+    place = judge.profiles.place(wallet.wallet_id) or NO_WALLET
+    record, name = judge.profiles.kept[place], "" if place == NO_WALLET else wallet.charter.name
+    return EditedPolicy(with_limits(record.text, changed), record.base, name)
+
+
+def _amount(typed: str, unit: str, limit: Limit) -> int | None:
+    amount = form_sats(f"{typed} {unit}")
+    if amount is None and not limit.may_be_unlimited:
+        raise amount_error("empty")
+    return amount
+
+
+# Reviewing.
+
+
+def _review_draft(node: Node, judge: PolicyJudge, request: ReviewPolicy) -> PolicyReview:
+    new, place = Texts(request.text, request.base), wallet_named(node, request.wallet)
+    weighed(node, new, place)  # raises if this node cannot use it
+    record = judge.profiles.in_force(place)
+    if record is None:
+        return PolicyReview("first")
+    review = _review(node, judge, texts_of(record), new, node.me, place)
+    return replace(review, replaces=place in node.policies.own.pending)
+
+
+def _review_change(node: Node, judge: PolicyJudge, change_id: bytes) -> PolicyReview:
+    texts, own = change_texts(node, change_id), node.policies.own
+    old, new = Texts(texts.old_text, texts.old_base), Texts(texts.text, texts.base)
+    pending = own.find(change_id)
+    try:
+        if pending is None:
+            return _review(node, judge, old, new, node.policies.heard.heard[change_id].terms.node, None)
+        review = _review(node, judge, old, pending.texts, node.me, pending.terms.wallet_id)
+    except ValueError as error:
+        raise StateError(str(error), code="invalid-policy") from None
+    witnesses = own.ages[change_id].witnesses if change_id in own.ages else ()
+    return replace(review, timed_by=tuple(sorted(map(node.roster.name_of, witnesses))))
+
+
+def _review(
+    node: Node, judge: PolicyJudge, old: Texts, new: Texts, proposer: bytes, place: bytes | None
+) -> PolicyReview:
+    """Compare two policies. `place` is where this node would store the new one, or None if it is a peer's."""
+    before, after = judge.profiles.read(old), judge.profiles.read(new)
+    pairs = list(_changed_limits(before, after))
+    diff = rest = compare(before, after)
+    if pairs:  # what is left once the old policy has the new limits
+        text = with_limits(old.text, {was.path: now.sats for was, now in pairs})
+        rest = compare(judge.profiles.read(Texts(text, old.base, old.payees)), after)
+    wallets = [
+        wallet
+        for wallet_id, wallet in node.keygen.wallets.items()
+        if place is not None and place in {wallet_id, judge.profiles.place(wallet_id)}
+    ]
+
+    def shown(limit: Limit, profile: Profile) -> LimitShown:
+        if limit.rule is None or limit.sats is None or len(wallets) != 1:
+            return limit_shown(limit)
+        return replace(
+            limit_shown(limit), part=node_part(limit.sats, profile, judge.wallet_facts(wallets[0]))
+        )
+
+    rule, own_roles = (
+        rule_of(before),
+        {entry.role for entry in node.roster.nodes if entry.identity == proposer},
+    )
+    return PolicyReview(
+        diff.direction.value,
+        tuple(LimitChange(was.tier, shown(was, before), shown(now, after)) for was, now in pairs),
+        tuple(Difference.all_of(rest)),
+        rule.cooldown_ms,
+        names_with_roles(node.roster, [role for role in rule.nodes if role not in own_roles]),
+        dict(rule.people.groups),
+        asks_again=place is not None and node.policies.own.asks_again,
+        wallets=tuple(wallet.charter.name for wallet in wallets),
+    )
+
+
+def _changed_limits(before: Profile, after: Profile) -> Iterator[tuple[Limit, Limit]]:
+    old, new = _by_identity(before), _by_identity(after)
+    return ((was, new[key]) for key, was in old.items() if key in new and new[key].sats != was.sats)
+
+
+def _by_identity(profile: Profile) -> Mapping[tuple[object, ...], Limit]:
+    return {limit.identity: limit for limit in limits_of(profile) if limit.is_editable}
