@@ -6,6 +6,7 @@ from functools import lru_cache
 
 from msgspec import Struct
 
+from cluster.admin.member_edits import EditShown, edits_shown
 from cluster.admin.member_effects import KnownPolicies, WalletEffect, check_effects, effects
 from cluster.admin.node_changes import node_change
 from cluster.admin.resharing_replies import NodeChange
@@ -40,6 +41,8 @@ class ChangeReview(Struct, frozen=True):
     wallets: tuple[WalletEffect, ...]
     harm: str
     nodes: NodeChange | None = None
+    harm_code: str = ""
+    edits: tuple[EditShown, ...] = ()
 
 
 def own_policies(board: Board, judge: Judge) -> KnownPolicies:
@@ -53,11 +56,11 @@ def review_of(
     change: Change, board: Board, known: KnownPolicies, ages_ms: dict[bytes, int], *, now_ms: int
 ) -> ChangeReview:
     """Review a change. `ages_ms` has the ages that this device believes, by the reporting node's identity key."""
-    edits, harm = change.body.edits, ""
+    edits, harm, harm_code = change.body.edits, "", ""
     try:
         check_effects(board, edits, known, now_ms=now_ms)
     except Refused as error:
-        harm = str(error)
+        harm, harm_code = str(error), error.code
     ages = (ReportedAge(board.roster.name_of(node), age_ms) for node, age_ms in ages_ms.items())
     return ChangeReview(
         _fingerprint(change.id, digest(encode(board.history.first))) if edits.added or edits.nodes else (),
@@ -65,4 +68,6 @@ def review_of(
         effects(board, edits, known, now_ms=now_ms),
         harm,
         node_change(board, edits, known),
+        harm_code,
+        tuple(edits_shown(edits, board)),
     )

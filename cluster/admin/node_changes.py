@@ -6,7 +6,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from cluster.admin.resharing_advice import for_distrusted, too_few_dealers
-from cluster.admin.resharing_replies import NewcomerShown, NodeChange, WalletLeftOut
+from cluster.admin.resharing_replies import NewcomerShown, NodeChange, Risk, WalletLeftOut
 from cluster.errors import Refused
 from cluster.members.board import Board
 from cluster.members.effective import current_charter
@@ -60,13 +60,15 @@ def node_change(
         for profiles in (known or {}).values()
         for node, profile in profiles.items()
     } | dict(named or {})
+    warnings = list(_warnings(board, edits, suspended)) if board.knows_holders else []
     return NodeChange(
         key_holders(board, edits),
         tuple(_newcomer(new, policies) for new in edits.nodes),
         tuple(_left_out(board, edits)),
-        tuple(_warnings(board, edits, suspended)) if board.knows_holders else (),
+        tuple(text for _, text in warnings),
         LIMIT,
         UNREVIEWED if needs_acknowledgement(board, edits) else "",
+        tuple(risk for risk, _ in warnings),
     )
 
 
@@ -115,30 +117,35 @@ def _left_out(board: Board, edits: Edits) -> Iterator[WalletLeftOut]:
         yield WalletLeftOut(first.name, why, do)
 
 
-def _warnings(board: Board, edits: Edits, suspended: Collection[bytes]) -> Iterator[str]:
+def _warnings(board: Board, edits: Edits, suspended: Collection[bytes]) -> Iterator[tuple[Risk, str]]:
     departed = board.history.current.nodes.departed
     stolen = {*edits.stolen, *(key for key in departed if departed[key].exit is Exit.STOLEN)}
     for before, after in targets_of(board, edits):
         name, lowest = after.origin.name, _lowest_threshold(board, after.key_id, before.t)
         left, needed = dealers_left(board, after.origin, (*edits.lost, *edits.stolen))
         if left < needed:
-            yield too_few_dealers(name, left, needed)
+            yield Risk("too-few-dealers", name), too_few_dealers(name, left, needed)
         for node in after.nodes:
             if node.identity in suspended:
-                yield f"wallet {name} gets no new shares for now: {for_distrusted(node.name)}"
+                text = f"wallet {name} gets no new shares for now: {for_distrusted(node.name)}"
+                yield Risk("suspended", name, name=node.name), text
         if after.t > lowest:
-            yield (
-                f"the threshold of {after.t} does not bind old shares: {lowest} old seed phrases still spend "
-                f"wallet {name}"
+            text = (
+                f"the threshold of {after.t} does not bind old shares: {lowest} old seed phrases still spend"
             )
+            yield Risk("old-threshold", name, lowest), f"{text} wallet {name}"
         if after.t < before.t:
-            yield f"the threshold of wallet {name} FALLS from {before.t} to {after.t}"
+            text = f"the threshold of wallet {name} FALLS from {before.t} to {after.t}"
+            yield Risk("threshold-falls", name, after.t), text
         if (newcomers := len(set(after.holders) - set(before.holders))) >= after.t:
-            yield f"the {newcomers} new nodes ALONE will be able to spend wallet {name}"
+            text = f"the {newcomers} new nodes ALONE will be able to spend wallet {name}"
+            yield Risk("newcomers-alone", name, newcomers), text
         if after.t == len(after.holders):
-            yield f"wallet {name} will need all {after.t} nodes: if one is lost with its seed phrase, so are the coins"
+            text = f"wallet {name} will need all {after.t} nodes: if one is lost with its seed phrase, so are the coins"
+            yield Risk("needs-all", name, after.t), text
         if stolen.intersection(before.holders):
-            yield f"the thief's share of wallet {name} stays valid; move the coins with `assent wallet move`"
+            text = f"the thief's share of wallet {name} stays valid; move the coins with `assent wallet move`"
+            yield Risk("stolen", name), text
 
 
 def _lowest_threshold(board: Board, key_id: bytes, t: int) -> int:

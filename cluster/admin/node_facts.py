@@ -73,7 +73,9 @@ def _everywhere(node: Node, issued: Issued, policy_ms: int) -> FrozenEverywhere:
         name_of(peer): Receipt(receipt.code, receipt.left_ms) for peer, receipt in issued.receipts.items()
     }
     missing = () if issued.is_over(policy_ms) else node.freezes.missing(issued)
-    return FrozenEverywhere(issued.wanted_ms, taken, tuple(map(name_of, missing)))
+    return FrozenEverywhere(
+        issued.wanted_ms, taken, tuple(map(name_of, missing)), policy_ms - issued.policy_ms
+    )
 
 
 def replaced_here(judge: Judge, subject: Subject) -> tuple[Earlier, ...]:

@@ -82,6 +82,7 @@ class FrozenEverywhere(Struct, frozen=True):
     wanted_ms: int
     taken: dict[str, Receipt]
     not_heard_of: tuple[str, ...]
+    age_ms: int = 0  # since it was issued; the receipts' times do not count down
 
 
 class NodeWallet(WalletShown, frozen=True, kw_only=True):

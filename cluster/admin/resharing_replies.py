@@ -39,6 +39,15 @@ class WalletLeftOut(Struct, frozen=True):
         return f"wallet {self.wallet} gets no new shares, because {self.why}; {self.do}"
 
 
+class Risk(Struct, frozen=True):
+    """A warning about a change of nodes as a code, with the node's `name` or the `count` that it is about."""
+
+    code: str
+    wallet: str
+    count: int = 0
+    name: str = ""
+
+
 class NodeChange(Struct, frozen=True):
     """What an owner must see before proposing or approving a change of nodes.
 
@@ -46,6 +55,7 @@ class NodeChange(Struct, frozen=True):
         keys: who will hold each key, and how many together. The lines of the change say the same.
         limit: the statement that old shares keep their worth.
         unreviewed: what the owner must explicitly acknowledge (`accept_unreviewed`), or "" if this is not mainnet.
+        risks: the `warnings` as codes, in the same order.
     """
 
     keys: tuple[KeyHolders, ...]
@@ -54,6 +64,7 @@ class NodeChange(Struct, frozen=True):
     warnings: tuple[str, ...]
     limit: str
     unreviewed: str
+    risks: tuple[Risk, ...] = ()
 
     def notes(self) -> Iterator[str]:
         """Yield all that the lines of the change do not say, except `unreviewed`. The limit comes last."""
@@ -87,6 +98,7 @@ class ResharingShown(Struct, frozen=True):
             `declined` and `liars`, it is empty on a client, which does not learn these steps.
         hold: why this node has not done its own part (a `cluster.node.dealing.Hold`), or "".
         next_steps: what to do, most urgent first.
+        was_stolen: True if a share of this key was stolen, once the new shares count.
     """
 
     holders: KeyHolders
@@ -103,3 +115,4 @@ class ResharingShown(Struct, frozen=True):
     declined: tuple[DeclineShown, ...] = ()
     liars: tuple[LieShown, ...] = ()
     next_steps: tuple[str, ...] = ()
+    was_stolen: bool = False

@@ -14,6 +14,7 @@ from cluster.members.attempt import Attempt
 from cluster.members.board import Board
 from cluster.members.dealing_statements import Declined
 from cluster.members.holders import holder_names, holders_between
+from cluster.members.nodes import Exit
 from cluster.members.share_chain import ShareChain
 
 if TYPE_CHECKING:
@@ -78,6 +79,7 @@ def _counting(chain: ShareChain, board: Board, own: OwnPart, older: Collection[b
         unacknowledged=waiting,
         hold=hold,
         next_steps=steps,
+        was_stolen=bool(epoch.target.gone(Exit.STOLEN)),
     )
 
 

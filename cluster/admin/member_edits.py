@@ -1,0 +1,54 @@
+"""The edits of a change of members as data. `cluster.members.describing` has the same as sentences."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from msgspec import Struct
+
+from cluster.members.board import Board
+from cluster.members.nodes import Exit
+from cluster.members.statements import Edits
+
+__all__ = ["EditShown", "edits_shown"]
+
+
+class EditShown(Struct, frozen=True):
+    """One edit of a change of members, for a screen that has its own words.
+
+    Attributes:
+        does: `add`, `remove`, `resume`, `spare`, or `refresh` if the present nodes get new shares.
+        kind: as in `MemberShown`, like `roles`, `person` and `endpoint`.
+        replaces: the name of the party whose place a newcomer takes.
+        left: why a removed or replaced node leaves: retired, renewed, lost or stolen.
+    """
+
+    does: str
+    name: str = ""
+    kind: str = ""
+    roles: tuple[str, ...] = ()
+    person: str = ""
+    endpoint: str = ""
+    replaces: str = ""
+    left: str = ""
+
+
+def edits_shown(edits: Edits, board: Board) -> Iterator[EditShown]:
+    """Yield every edit except who will hold each key, which `NodeChange` has."""
+    name_of, nodes = board.roster.name_of, board.history.nodes
+    exits = {key: Exit.in_edits(edits, key).name.lower() for key in edits.removed if key in nodes}
+    if edits.wallets and not exits and not edits.nodes:
+        yield EditShown("refresh")
+    for new in edits.nodes:
+        name, role = new.entry.name, new.entry.role
+        old, left = (name_of(new.replaces), exits[new.replaces]) if new.replaces in exits else ("", "")
+        yield EditShown("add", name, "node", () if role == name else (role,), replaces=old, left=left)
+    for member in edits.added:
+        old = "" if member.replaces is None else name_of(member.replaces)
+        yield EditShown("add", member.name, member.kind, member.roles, member.person, member.endpoint, old)
+    replaced = {new.replaces for new in edits.nodes} | {member.replaces for member in edits.added}
+    for key in edits.removed:
+        if key not in replaced:
+            yield EditShown("remove", name_of(key), left=exits.get(key, ""))
+    yield from (EditShown("resume", name_of(key)) for key in edits.resumed)
+    yield from (EditShown("spare", name_of(key)) for key in edits.spares)
