@@ -130,7 +130,7 @@ def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_p
         _line(worker, phone, up=True)
         phone.press("Under way")
         phone.press("Carry to the air-gapped signer")
-        phone.reads("nonces are erased when its share locks")
+        phone.reads("only for five minutes after your approval")
         _line(worker, phone, up=False)
         collector = Collector()
         for _ in range(30):
@@ -144,10 +144,10 @@ def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_p
         phone.press("Take its answer")
         phone.type("Or its text", armour.write(pocket.world.visit(collector.bundle())))
         phone.press("Take the file or text")
-        phone.sees("The answer is held")
+        phone.sees("The answer is on this phone")
         assert pocket.view.final is None
         _line(worker, phone, up=True)
-        phone.sees("It is signed")
+        phone.sees("The payment is signed")
         phone.press("Done")
         phone.sees("Nothing waits for you")
         assert not any(pocket.things.values())

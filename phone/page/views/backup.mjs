@@ -1,5 +1,6 @@
 // The wallet's backup: public data, the same on every device, that restores a share together with a seed.
 import { button, el, notice } from "../dom.mjs";
+import { t } from "../text.mjs";
 
 export function save(file, name) {
   const made = new File([file], `${name}.assent.json`, { type: "application/json" });
@@ -18,12 +19,10 @@ export async function keep(app, wallet) {
   await save(file, wallet);
 }
 
-export async function backup(app, { wallet }) {
-  return {
-    title: `The backup of “${wallet}”`,
-    lead: "With the seed phrase it brings the share back, even if the first device is gone too.",
-    back: app.back,
-    body: [notice("wait", "Keep it outside of all devices. It is not secret, but anyone who has it sees every payment.")],
-    acts: [button("Save a copy", async () => { await keep(app, wallet); })],
-  };
-}
+export const backup = (app, { wallet }) => ({
+  title: t("backup.title", { wallet }),
+  lead: t("backup.lead"),
+  back: app.back,
+  body: [notice("info", t("backup.private"))],
+  acts: [button(t("backup.save"), () => keep(app, wallet))],
+});

@@ -1,57 +1,133 @@
-// This device's remaining budgets and its grants.
-import { address, button, card, el, facts, notice } from "../dom.mjs";
-import { day, grouped, length, moment, plain, sats } from "../words.mjs";
+// The limits of each kind of payment with this device's part of them, the form that edits them, and the grants.
+import { money, unit } from "../amounts.mjs";
+import { address, button, card, el, facts, field, folded, notice, row, rows, showFailure, typed } from "../dom.mjs";
+import { failure } from "../errors.mjs";
+import { t } from "../text.mjs";
+import { asker, day, grouped, inBtc, length } from "../words.mjs";
 import { clock } from "./clock.mjs";
+import { actionWords, labelOf, quantity, tierTitle } from "./limit-words.mjs";
+import { ownChanges } from "./proposal.mjs";
+import { bullets, technical } from "./technical.mjs";
 
-const WHAT = { sum: "Leaves", count: "Payments", fees: "Fees", recipients: "Payees" };
-const shown = (one, number) => (["sum", "fees"].includes(one.measure) ? sats(number) : grouped(number));
-
-function bar(one) {
-  const label = `${WHAT[one.measure]} in ${plain(one.window)}${one.whose ? `, ${plain(one.whose)}` : ""}`;
-  const back = one.more_in_ms !== null && (one.used || one.exhausted) && `More in ${length(one.more_in_ms)}`;
-  return el("li", {},
-    el("p", { class: "line" }, el("b", {}, label), one.tier && el("span", { class: "soft" }, one.tier)),
-    el("meter", { min: 0, max: one.part, value: one.left, low: one.part / 5, "aria-label": `${label}: left` }),
-    el("p", { class: "line soft" }, `${shown(one, one.left)} of ${shown(one, one.part)} left`, el("span", {}, back || "")));
+function usage(limit, { whose, left, exhausted, more_in_ms: more }) {
+  const text = t("limits.left", { left: quantity(limit, left) });
+  return el("div", { class: "usage" },
+    whose && el("bdi", {}, asker(whose)),
+    el("meter", { min: 0, max: limit.part, value: left, low: limit.part / 5, "aria-label": text }),
+    el("p", { class: "line soft" }, el("span", {}, text), more !== null && el("span", {}, t("limits.more", { length: length(more) }))),
+    exhausted && el("p", { class: "soft" }, t("limits.exhausted")));
 }
+
+const shown = (limit) => el("div", { class: "limit" },
+  facts([
+    [labelOf(limit), el("b", {}, quantity(limit, limit.limit))],
+    limit.part !== null && [t("limits.part"), quantity(limit, limit.part)],
+  ]),
+  limit.usage.map((one) => usage(limit, one)));
+
+const heading = (tier) => [
+  el("h2", {}, tierTitle(tier.name)),
+  tier.payees && el("p", { class: "soft under" }, t(`limits.to.${tier.payees}`)),
+];
+
+function tierCard(app, tier) {
+  const isMinor = (limit) => limit.measure === "fees" && limit.usage.every(({ left }) => left > limit.part / 5);
+  const minor = tier.limits.filter(isMinor), set = tier.limits.filter((limit) => limit.limit !== null);
+  const refusing = set.filter((limit) => limit.refuses), isMixed = refusing.length > 0 && refusing.length < set.length;
+  const says = (label, ...text) => el("p", {}, el("b", {}, label), " ", ...text);
+  return card(
+    heading(tier),
+    tier.limits.filter((limit) => !isMinor(limit)).map(shown),
+    tier.action && says(t(set.length ? "limits.within" : "limits.any"), actionWords(app, tier.action)),
+    refusing.length < set.length && says(t("limits.above"), actionWords(app, tier.above), !tier.is_above_certain && [" ", t("limits.above.unless")]),
+    isMixed ? refusing.map((limit) => el("p", {}, t("limits.above.one", { limit: quantity(limit, limit.limit) })))
+      : refusing.length > 0 && says(t("limits.above"), t("limits.does.refuse")),
+    tier.has_more && el("p", { class: "soft" }, t("limits.has-more")),
+    tier.base && el("p", { class: "soft" }, t("limits.base", { name: tier.base })),
+    minor.length > 0 && folded(t("limits.fees"), minor.map(shown)));
+}
+
+const isSet = (tier) => tier.name || tier.limits.some((limit) => limit.limit !== null);
 
 function grant(app, one) {
   return card(
-    el("p", { class: "line" }, el("b", {}, sats(one.here?.left_sats ?? one.sum_sats)), el("span", { class: "soft" }, "left")),
+    el("p", { class: "line" }, el("b", {}, t("limits.left", { left: money(one.here?.left_sats ?? one.sum_sats) }))),
     address(one.to ?? `script:${one.script}`),
-    facts([["Granted", sats(one.sum_sats)], ["Until", one.expired ? "it is over" : day(one.until_ms)], ["Payments left", one.here && grouped(one.here.left_payments)]]),
-    button("End this grant", async () => { await app.ask({ do: "end-grant", id: one.id }); await app.again(); }, "no"));
+    facts([
+      [t("limits.grant.sum"), money(one.sum_sats)],
+      [t("limits.grant.until"), one.expired ? t("limits.grant.over") : day(one.until_ms)],
+      [t("limits.grant.payments"), one.here && grouped(one.here.left_payments)],
+    ]),
+    button(t("limits.grant.end"), async () => { await app.ask({ do: "end-grant", id: one.id }); await app.again(); }, "no"));
 }
 
 // There are several if this device's policy does not tell the set-up or the spare.
 function upgrade(app, wallet, upgrades) {
   const hasSpares = (one) => upgrades.some((other) => other !== one && other.set_up === one.set_up);
-  const label = (one) => (upgrades.length === 1 ? "Review the upgrade" : `Review it for a ${one.set_up} set-up${hasSpares(one) ? ` whose spare is ${one.spare}` : ""}`);
+  const label = (one) => t(upgrades.length === 1 ? "limits.upgrade.review" : `limits.upgrade.${hasSpares(one) ? "spare" : "set-up"}`, { kind: one.set_up, name: one.spare });
   const dropped = [...new Set(upgrades.flatMap((one) => one.dropped))];
   return card(
-    el("h2", {}, "A newer policy is available"),
-    el("p", {}, "It has smaller fee budgets, and asks you in a fee spike instead of refusing. Your payees are kept."),
-    dropped.length > 0 && notice("wait", `It would drop these rules of yours: ${dropped.join("; ")}`),
+    el("h2", {}, t("limits.upgrade")),
+    el("p", {}, t("limits.upgrade.text")),
+    dropped.length > 0 && notice("wait", el("p", {}, t("limits.upgrade.drops")), bullets(dropped.map(technical))),
     upgrades.map((one) => button(label(one), () => app.go("change", { wallet, text: one.text }), "quiet")));
 }
 
 export async function limits(app, { wallet }) {
-  const [{ wallets }, { grants }] = await Promise.all([app.ask({ do: "budgets", wallet }), app.ask({ do: "grants" })]);
-  const [found] = wallets;
-  const { upgrades } = await app.phone.act("upgrades", { wallet });
-
-  const own = grants.filter((one) => one.wallet === wallet);
+  const [status, { grants }] = await Promise.all([app.ask({ do: "status" }), app.ask({ do: "grants" })]);
+  if (!status.policies.some((one) => [wallet, null].includes(one.wallet))) {
+    return { title: t("devices.no-rules"), lead: t("devices.no-rules.text"), back: app.back, acts: [button(t("devices.give-rules"), () => app.go("change", { wallet }))] };
+  }
+  const found = await app.ask({ do: "limits", wallet }), all = found.tiers.flatMap((tier) => tier.limits);
+  const { upgrades } = app.state.desk ? { upgrades: [] } : await app.phone.act("upgrades", { wallet });
+  const own = grants.filter((one) => one.wallet === wallet), tiers = found.tiers.filter(isSet);
   return {
-    title: "Limits and grants",
-    lead: found.budgets.length ? `This device's part of what may leave “${wallet}”, in its own count.` : "The policy here has no limit over time.",
+    title: t("limits.title"),
+    lead: t(found.receive_only ? "limits.receive-only" : app.state.desk ? "limits.lead" : "limits.lead.phone", { wallet }),
     back: app.back,
     body: [
-      await clock(app, "Limits refill once the time on this device is confirmed."),
+      await clock(app, t("limits.clock")),
+      ownChanges(app, status.policy_changes, wallet),
       upgrades.length > 0 && upgrade(app, wallet, upgrades),
-      found.budgets.length > 0 && card(el("ul", { class: "bars" }, found.budgets.map(bar))),
-      el("h2", {}, own.length ? "Grants" : "Nothing is granted to anybody"),
-      own.map((one) => grant(app, one)),
+      !found.receive_only && all.some((limit) => limit.field) && button(t("limits.edit"), () => app.go("edit-limits", { wallet }), "no"),
+      tiers.length > 1 && el("p", { class: "soft" }, t("limits.order")),
+      !found.receive_only && tiers.map((tier) => tierCard(app, tier)),
+      found.has_deny_rules && notice("info", t("limits.deny")),
+      all.some((limit) => limit.part !== null && limit.part < limit.limit) && notice("info",
+        el("b", {}, t("limits.why")), el("p", {}, t(found.evil ? "limits.why.stolen" : "limits.why.shared", { t: found.t, n: found.n, count: found.evil })), el("p", {}, t("limits.why.counts"))),
+      own.length > 0 && [el("h2", {}, t("limits.grants")), own.map((one) => grant(app, one))],
+      rows(app.has("policy") && row(t("limits.advanced"), t("limits.advanced.value"), () => app.go("policy", { wallet }))),
     ],
   };
 }
 limits.live = true;
+
+const inUnit = (number) => (number === null ? "" : unit() === "btc" ? inBtc(number) : grouped(number));
+
+// What was typed for the policy with this digest, kept for the way back from the review.
+let draft = {};
+
+export async function editLimits(app, { wallet }) {
+  const { tiers, digest } = await app.ask({ do: "limits", wallet });
+  const editable = (tier) => tier.limits.filter((limit) => limit.field);
+  const earlier = draft.digest === digest && draft.unit === unit() ? draft.amounts : {};
+  draft = {};
+  const input = (limit) => field(limit.field, labelOf(limit), limit.may_be_unlimited && t("limits.form.unlimited"),
+    { inputmode: "decimal", value: earlier[limit.field] ?? inUnit(limit.limit) }, el("span", { class: "unit" }, t(`unit.${unit()}`)));
+  const review = async () => {
+    const amounts = Object.fromEntries(tiers.flatMap(editable).map(({ field: id }) => [id, typed(id)]));
+    const request = { wallet, digest, unit: unit(), amounts };
+    const { faults, ...edited } = await app.ask({ do: "edit-limits", ...request });
+    for (const fault of faults.toReversed()) showFailure(failure(fault));
+    if (faults.length) return;
+    draft = request;
+    await app.go("review-rules", { ...edited, steps: 2 });
+  };
+  return {
+    title: t("limits.edit"),
+    lead: t("limits.form.lead"),
+    back: app.back,
+    body: tiers.filter((tier) => editable(tier).length).map((tier) => card(heading(tier), editable(tier).map(input))),
+    acts: [button(t("limits.form.review"), review)],
+  };
+}

@@ -1,163 +1,123 @@
-// The members of the cluster, and the changes to them that wait for an answer.
-import { button, card, el, facts, icon, notice } from "../dom.mjs";
-import { length, names, plain, sentence, short } from "../words.mjs";
+// The members of the cluster, grouped by device or person, and their suspension.
+import { banner, button, card, details, el, facts, folded, notice, row, rows } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { names, oneOf } from "../words.mjs";
 import { save } from "./backup.mjs";
-import { accepted, edits, newWords, shareNews, shares, stillHolds, terms, unfinished, unreviewed } from "./shares.mjs";
+import { newWords, shareNews, stillHolds, unfinished } from "./shares.mjs";
+import { onComputer } from "./technical.mjs";
 
-const KINDS = { node: "holds a share", person: "approves", client: "asks to pay", viewer: "only looks", coordinator: "passes messages on" };
-
-const age = (ms) => (ms < 60_000 ? "under a minute" : length(ms - (ms % 60_000)));
-
-const banner = (app, one) =>
-  el("button", { type: "button", class: "ask", onclick: () => app.go("membership", { id: one.id }) },
-    el("b", {}, `${one.proposer} wants to change ${one.nodes ? "who holds the key" : "the members"}`), el("span", {}, sentence(one.lines[0])),
-    el("span", { class: "soft" }, !one.needs_answer ? "Under way" : one.answer ? "Approve it once more" : "Waits for you"), icon("next"));
+function changeBanner(app, change) {
+  const state = !change.needs_answer ? "waits" : change.answer ? "again" : "asks";
+  return banner(change.needs_answer ? "asks" : "wait", t(change.nodes ? "members.banner.nodes" : "members.banner", { name: change.proposer }),
+    t(`members.banner.${state}`), () => app.go("membership", { id: change.id }));
+}
 
 // What the home view says about the members.
 export function memberNews(app, shown) {
   const coordinators = shown.members.filter((one) => one.kind === "coordinator").map((one) => one.name);
   const dealing = unfinished(shown).flatMap((one) => one.changes);
-  if (shown.removed && !dealing.length && !stillHolds(shown)) return notice("bad", "This phone has been removed from the members, and has no say any more.");
-  const asks = [shareNews(app, shown), ...shown.changes.filter((one) => one.needs_answer || !dealing.includes(one.id)).map((one) => banner(app, one))];
+  if (shown.removed && !dealing.length && !stillHolds(shown)) return [notice("bad", t("members.removed"))];
   return [
-    stillHolds(shown) || (shown.removed && notice("wait", "This phone has been removed, but the change may still need it. Keep it until “assent member list” on another device says that the change is done.")),
-    shown.cut_off && notice("bad",
-      el("p", {}, `The first device was replaced, so this phone hears nothing. Run “assent phone link” on ${coordinators.join(" or ")}, and use its link here.`),
-      button("Enter the link", () => app.go("moved"), "no")),
-    asks.some(Boolean) && el("div", { class: "asks" }, asks),
-  ];
+    stillHolds(shown) || (shown.removed && notice("wait", el("p", {}, t("members.removed.needed")), onComputer([t("members.removed.command")]))),
+    shown.cut_off && notice("bad", el("p", {}, t("members.cut-off")), onComputer([t("members.cut-off.command", { names: oneOf(coordinators) })]),
+      app.has("moved") && button(t("members.cut-off.link"), () => app.go("moved"), "no")),
+    shareNews(app, shown),
+    ...shown.changes.filter((one) => one.needs_answer || !dealing.includes(one.id)).map((one) => changeBanner(app, one)),
+  ].filter(Boolean);
 }
 
-function member(app, shown, one) {
-  const may = shown.suspended !== null && !one.suspended && one.name !== shown.me;
-  return card(
-    el("h2", {}, one.name, el("small", {}, one.name === shown.me ? "this phone" : KINDS[one.kind]), one.suspended && el("span", { class: "badge bad" }, "suspended here")),
-    facts([
-      ["Roles", one.kind === "person" && names(one.roles)],
-      ["Belongs to", one.person],
-      ["Does not count yet in", names(one.not_counted_in)],
-      ["Removed, but still counts in", names(one.kept_in)],
-    ]),
-    may && button(`Suspend ${one.name}`, () => app.go("suspend", { name: one.name, identity: one.identity }), "quiet"),
-  );
+// What a member may do, as a sentence.
+export function roleOf({ kind, roles = [] }) {
+  if (kind !== "person") return t(`members.role.${kind}`);
+  return roles.join() === "treasurer" ? t("members.role.treasurer") : t(roles.length ? "members.role.roles" : "members.role.person", { roles: names(roles) });
+}
+
+// Return lists of members, each led by a device or person. `assent start` names a device's services after it.
+function groups(shown) {
+  const all = [...shown.members, ...shown.former.filter((one) => one.kept_in.length)];
+  const hostOf = (one) => {
+    const [kind, name] = one.person ? ["person", one.person] : ["node", one.name.endsWith(`-${one.kind}`) && one.name.slice(0, -one.kind.length - 1)];
+    return ["client", "coordinator"].includes(one.kind) && shown.members.find((host) => host.kind === kind && host.name === name);
+  };
+  return all.filter((one) => !hostOf(one)).map((host) => [host, ...all.filter((one) => hostOf(one) === host)]);
+}
+
+const maySuspend = (shown, one) => shown.suspended !== null && !one.suspended && one.name !== shown.me;
+
+const part = (one) => el("li", {},
+  roleOf(one), one.suspended && [" ", el("span", { class: "badge" }, t("members.suspended"))],
+  one.not_counted_in.length > 0 && el("p", { class: "soft" }, t("members.not-counted", { wallets: names(one.not_counted_in) })),
+  one.kept_in.length > 0 && el("p", { class: "soft" }, t("members.kept", { wallets: names(one.kept_in) })));
+
+function group(app, shown, parts) {
+  const [{ name, identity }] = parts;
+  return el("li", {},
+    el("div", { class: "who" }, el("h3", {}, name), name === shown.me ? el("span", { class: "soft" }, t("safety.this"))
+      : parts.some((one) => maySuspend(shown, one)) && Object.assign(button(t("members.suspend"), () => app.go("suspend", { identity }), "link"), { ariaLabel: t("members.suspend.name", { name }) })),
+    el("ul", { class: "roles" }, parts.map(part)));
 }
 
 function files(app) {
   const file = el("input", { type: "file", id: "members-file", accept: ".json,application/json" });
   const load = async () => {
-    if (!file.files.length) throw new Error("Choose the file that “assent member export” wrote.");
+    if (!file.files.length) throw new Error(t("members.file.missing"));
     await app.ask({ do: "import-members", file: await file.files[0].text() });
     await app.again();
   };
-  return card(
-    el("h2", {}, "Without the first device"),
-    el("p", { class: "soft" }, "A members file carries changes and answers between this phone and “assent member export” or “import”."),
-    el("div", { class: "field" }, el("label", { for: file.id }, "A members file"), file),
-    button("Load it", load, "quiet"),
-    button("Save this phone's file", async () => save((await app.ask({ do: "export-members" })).file, `members-${app.state.name}`), "quiet"));
+  return folded(t("members.files"),
+    el("p", {}, t("members.files.text")),
+    onComputer([t("members.files.command")]),
+    el("div", { class: "field" }, el("label", { for: file.id }, t("members.file")), file),
+    button(t("members.file.load"), load, "quiet"),
+    button(t("members.file.save"), async () => save((await app.ask({ do: "export-members" })).file, `members-${app.state.name}`), "quiet"));
 }
 
+const SECTIONS = { devices: ["node"], people: ["person", "viewer"], services: ["client", "coordinator"] };
+
 export async function members(app) {
-  const shown = await app.ask({ do: "members" });
+  const shown = await app.ask({ do: "members" }), all = groups(shown);
   const gone = shown.former.filter((one) => !one.kept_in.length).map((one) => one.name);
+  const section = ([key, kinds]) => {
+    const listed = all.filter(([host]) => kinds.includes(host.kind));
+    return listed.length > 0 && [el("h2", {}, t(`members.${key}`)), el("ul", { class: "card members" }, listed.map((parts) => group(app, shown, parts)))];
+  };
   return {
-    title: "Members",
-    lead: `Epoch ${shown.epoch}. A change needs the owners of ${shown.quorum} devices that hold a share.`,
-    back: app.home,
+    title: t("members.title"),
+    lead: t("members.lead", { count: shown.quorum }),
+    back: app.back,
     body: [
       memberNews(app, shown),
       shown.needs_new_words && notice("wait", newWords(shown.me)),
-      !unfinished(shown).length && shown.resharings.some((one) => one.stage === "done") && button("See the last change of nodes", () => app.go("shares"), "quiet"),
-      shown.unacknowledged.length > 0 && notice("wait", `Not yet confirmed by ${names(shown.unacknowledged)}, which may still obey removed members.`),
-      [...shown.members, ...shown.former.filter((one) => one.kept_in.length)].map((one) => member(app, shown, one)),
-      gone.length > 0 && card(facts([["Removed", names(gone)]])),
-      files(app),
+      shown.unacknowledged.length > 0 && notice("wait", t("members.unconfirmed", { names: names(shown.unacknowledged) })),
+      Object.entries(SECTIONS).map(section),
+      rows(!unfinished(shown).length && shown.resharings.some((one) => one.stage === "done") && row(t("members.last-change"), "", () => app.go("shares"))),
+      el("div", {}, app.state.role !== "viewer" && files(app), details(facts([[t("members.version"), String(shown.epoch)], [t("members.former"), names(gone)]]))),
     ],
   };
 }
 members.live = true;
 
-export async function suspend(app, { name, identity }) {
+export async function suspend(app, { identity }) {
+  const shown = await app.ask({ do: "members" }), all = groups(shown).find(([host]) => host.identity === identity) ?? [];
+  const parts = all.filter((one) => maySuspend(shown, one)), name = all[0]?.name;
+  if (!parts.length) return { title: t("members.suspend.none"), back: app.back };
+  const box = (one, at) => el("label", { class: "choice" }, el("input", { type: "checkbox", id: `part-${at}`, checked: at === 0 }), el("span", {}, roleOf(one)));
   const go = async () => {
-    await app.proven({ do: "suspend-member", member: identity });
+    const chosen = parts.filter((_, at) => parts.length === 1 || document.getElementById(`part-${at}`).checked);
+    if (!chosen.length) throw new Error(t("members.suspend.choose"));
+    const secret = await app.passkey();
+    for (const one of chosen) await app.phone.ask({ do: "suspend-member", member: one.identity }, secret.slice());
     app.back();
   };
   return {
-    title: `Suspend ${name}?`,
-    lead: `This phone then signs nothing with ${name} or for it. The other devices decide for themselves.`,
+    title: t("members.suspend.title", { name }),
+    lead: t("members.suspend.lead", { name }),
     back: app.back,
-    body: [notice("wait", "It takes effect at once. Ending it takes as long as loosening the policy."),
-      el("p", { class: "soft" }, "If a whole device is gone, also suspend the client and the coordinator that ran on it.")],
-    acts: [button("Suspend it", go, "no")],
-  };
-}
-
-// The phone cannot count a delay safely, so it says where each age comes from.
-function timing({ delay }, { ages }) {
-  const reported = ages.map((one) => [`Its age, says ${one.node}`, age(one.age_ms)]);
-  if (!delay) return ages.length > 0 && card(facts(reported));
-  if (!delay.long_ms) return false;
-  return card(
-    facts([
-      ...reported,
-      ["Its age, by this phone's clock", ages.every((one) => one.age_ms !== delay.age_ms) && age(delay.age_ms)],
-      ["Delay", length(delay.reasons.length ? delay.long_ms : delay.short_ms)],
-      ["Still to wait", delay.wait_ms ? length(delay.wait_ms) : "nothing, if that age is true"],
-    ]),
-    delay.reasons.length > 0 && delay.long_ms > delay.short_ms && el("p", { class: "soft" }, `It is longer than ${length(delay.short_ms)} because ${delay.reasons.join("; ")}.`));
-}
-
-function effect({ wallet, before, after, warnings }) {
-  const changed = before.flatMap((line, at) => (line === after[at] ? [] : [["Now", plain(line)], ["After", plain(after[at])]]));
-  return [changed.length > 0 && card(el("h2", {}, wallet), facts(changed)), warnings.map((line) => notice("wait", sentence(line)))];
-}
-
-function advice(one, isSigned) {
-  if (isSigned) return "This phone has signed it.";
-  if (!one.delay) return one.answer ? `You ${one.answer} it.` : "The devices that hold a share count your answer.";
-  if (!one.delay.wait_ms && one.nodes) return "Approving signs it and lets this phone deal its share, which cannot be taken back.";
-  if (!one.delay.wait_ms) return "Approving signs it, which cannot be taken back.";
-  return one.answer === "approved" ? "You approved it. Approve it once more when the delay is over." : "This phone signs it only if you approve it again when the delay is over.";
-}
-
-export async function membership(app, { id }) {
-  const shown = await app.ask({ do: "members" });
-  const one = shown.changes.find((known) => known.id === id);
-  const isDealt = shown.resharings.some((known) => known.changes.includes(id) && known.stage !== "approving");
-  if (isDealt && (!one || (one.answer === "approved" && !one.needs_answer))) return shares(app);
-  if (!one) return { title: "This has ended", lead: "The change was made or withdrawn.", acts: [button("See the members", () => app.go("members", {}, { replace: true }))] };
-  const review = await app.ask({ do: "review-members", id });
-  const isSigned = one.signed.includes(shown.me);
-  const answer = (yes) => async () => {
-    const said = { do: "answer-members", id, yes, ...(yes && accepted()) };
-    await (yes ? app.proven(said) : app.ask(said));
-    await app.again();
-  };
-  const mayApprove = !one.void && !review.harm && (one.needs_answer || one.answer === "refused");
-  return {
-    title: one.nodes ? "Change who holds the key?" : "Change the members?",
-    lead: `${one.proposer} proposes it. ${advice(one, isSigned)}`,
-    back: app.home,
     body: [
-      card(el("ul", { class: "prose" }, edits(one.lines, one.nodes).map((line) => el("li", {}, sentence(line)))),
-        facts([["Id", el("code", {}, short(id))], ["Approved by", names(one.approved) || "nobody"], ["Signed by", names(one.signed)], ["No receipt from", names(one.no_receipt)]])),
-      one.refused.length > 0 && notice("bad", `Refused by ${names(one.refused)}. Ask why before you approve.`),
-      one.void && notice("bad", `This phone will not sign it, because ${one.void}.`),
-      review.harm && notice("bad", sentence(review.harm)),
-      review.nodes && shown.needs_new_words && !one.removes.includes(shown.me) && notice("bad", newWords(shown.me)),
-      review.nodes && terms(review.nodes),
-      review.words.length > 0 && card(el("h2", {}, "The fingerprint"), el("p", { class: "words" }, review.words.join(" ")),
-        el("p", { class: "soft" }, "Approve only if the newcomer's own screen shows the same words.")),
-      timing(one, review),
-      review.wallets.map(effect),
-      mayApprove && one.delay && !one.answer && review.suspends.length > 0 && el("p", { class: "soft" }, `Approving suspends ${names(review.suspends)} on this phone at once.`),
-      mayApprove && unreviewed(review.nodes),
+      card(parts.length > 1 ? [el("p", {}, t("members.suspend.parts", { name })), parts.map(box)] : el("p", {}, roleOf(parts[0]))),
+      notice("wait", t("members.suspend.effect")),
+      all.length === 1 && all[0].kind === "node" && el("p", { class: "soft" }, t("members.suspend.services")),
     ],
-    acts: [
-      mayApprove && button("Approve with face or finger", answer(true), "yes"),
-      !isSigned && one.answer !== "refused" && button("Refuse", answer(false), "no"),
-    ],
+    acts: [button(t("members.suspend.name", { name }), go, "wrong key")],
   };
 }
-membership.live = true;
-membership.dated = true;

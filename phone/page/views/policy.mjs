@@ -1,68 +1,116 @@
-// Explains this device's active policy, and lets the owner change it.
-import { button, card, el, facts, notice } from "../dom.mjs";
-import { day, plain } from "../words.mjs";
+// All rules of this device, their text editor, and the review that precedes every change.
+import { button, card, details, el, facts, folded, notice } from "../dom.mjs";
+import { has, t } from "../text.mjs";
+import { day, length, names, short } from "../words.mjs";
+import { approvers, labelOf, quantity, tierTitle } from "./limit-words.mjs";
+import { ownChanges } from "./proposal.mjs";
+import { bullets, technical } from "./technical.mjs";
 
-const WAY = { looser: "looser", tighter: "tighter", same: "the same", both: "looser and tighter", unreadable: "cannot be read here" };
+function limitChange({ tier, before, after }) {
+  const fromTo = (key) => ({ from: quantity(before, before[key]), to: quantity(after, after[key]) });
+  return el("li", {},
+    el("h2", {}, tierTitle(tier)), el("p", { class: "soft" }, labelOf(after)), el("p", { class: "from-to" }, t("rules.from-to", fromTo("limit"))),
+    after.part !== null && el("p", { class: "soft" }, t("rules.part", fromTo("part"))));
+}
 
-// List loosening changes first, so that tightening ones cannot hide them.
-export function differences(found) {
-  const sorted = [...found.changes].sort((one, other) => (other.direction === "looser") - (one.direction === "looser"));
-  if (!sorted.length) return [el("p", {}, "Nothing would change.")];
-  return [el("ul", { class: "changes" }, sorted.map((one) => el("li", { class: one.direction }, el("b", {}, WAY[one.direction] ?? one.direction), plain(one.text))))];
+// Show a reply of `review-policy`. Loosening differences come first, so that tightening ones cannot hide them.
+export function differences({ limits, others }) {
+  const sorted = others.toSorted((one, other) => (other.direction === "looser") - (one.direction === "looser"));
+  return [
+    limits.length > 0 && card(el("ul", { class: "list" }, limits.map(limitChange))),
+    others.length > 0 && card(el("ul", { class: "changes" }, sorted.map((one) =>
+      el("li", { class: one.direction }, el("b", {}, t(`rules.way.${one.direction}`)), technical(one.text))))),
+  ];
+}
+
+export const consenters = ({ owners, people }) => [...owners.map((name) => t("rules.owner-of", { name })), ...approvers(people)];
+
+const waits = ({ direction }) => ["looser", "both"].includes(direction);
+
+function effect(review) {
+  if (!waits(review)) return notice("good", t(`rules.effect.${review.direction}`));
+  const asked = consenters(review);
+  return notice("wait",
+    el("b", {}, t(review.cooldown_ms ? "rules.effect.looser" : "rules.effect.looser.no-delay", { length: length(review.cooldown_ms) })),
+    el("p", {}, t("rules.effect.stop")),
+    asked.length > 0 && el("p", {}, t("rules.needs", { names: names(asked) })),
+    review.asks_again && el("p", {}, t("rules.effect.again")));
+}
+
+// `steps` is the number of views to go back once the change is made.
+export async function reviewRules(app, { text, base, wallet, steps }) {
+  const review = await app.ask({ do: "review-policy", text, base, wallet });
+  if (review.direction === "same" && !review.limits.length && !review.others.length) {
+    return { title: t("rules.same"), lead: t("rules.same.lead"), back: app.back, acts: [button(t("do.back"), app.back)] };
+  }
+  const set = async () => {
+    await app.proven({ do: "set-policy", text, base, wallet });
+    history.go(-steps);
+  };
+  return {
+    title: t("rules.review"),
+    lead: t("rules.review.lead"),
+    back: app.back,
+    body: [
+      differences(review),
+      effect(review),
+      review.wallets.length > 1 && notice("info", t("rules.wallets", { wallets: names(review.wallets) })),
+      review.replaces && notice("info", t("rules.replaces")),
+    ],
+    acts: [button(t(waits(review) ? "rules.request" : "rules.apply"), set, "yes key")],
+  };
 }
 
 const DEFAULT = " (by default)";
-const prose = (all) => el("ul", { class: "prose" }, all.map((text) => el("li", {}, plain(text))));
+
+function partTitle(part) {
+  const [, name, base] = part.match(/^(.*?)(?: \(`(.*)`\))?$/), key = `rules.part.${name.toLowerCase().replaceAll(" ", "-")}`;
+  const title = has(key) ? t(key) : technical(name);
+  return base ? t("rules.part.base", { title, name: base }) : title;
+}
 
 export async function policy(app, { wallet }) {
   const found = await app.ask({ do: "policy-words", wallet });
-  const parts = new Map(), defaults = [];
+  const { changes } = await app.ask({ do: "changes" }), parts = new Map(), defaults = [];
   for (const { part, text } of found.sentences) {
-    if (text.endsWith(DEFAULT)) defaults.push(text.slice(0, -DEFAULT.length));
-    else parts.set(part, [...(parts.get(part) ?? []), text]);
+    if (text.endsWith(DEFAULT)) defaults.push(technical(text.slice(0, -DEFAULT.length)));
+    else parts.set(part, [...(parts.get(part) ?? []), technical(text)]);
   }
   return {
-    title: "What this device agrees to",
+    title: t("rules.title"),
+    lead: t("rules.lead"),
     back: app.back,
     body: [
-      [...parts].map(([part, all]) => card(el("h2", {}, plain(part)), prose(all))),
-      defaults.length > 0 && card(el("details", {}, el("summary", {}, "What holds because the policy does not say otherwise"), prose(defaults))),
-      facts([["Version", `${found.version}, since ${day(found.since_ms)}`], ["Fingerprint", el("code", {}, found.digest.slice(0, 16).match(/.{4}/g).join(" "))]]),
+      ownChanges(app, changes, wallet),
+      card([...parts].map(([part, all]) => folded(partTitle(part), bullets(all))), defaults.length > 0 && folded(t("rules.defaults"), bullets(defaults))),
+      details(facts([
+        [t("rules.version"), t("rules.version.since", { version: found.version, day: day(found.since_ms) })],
+        [t("rules.fingerprint"), el("code", {}, short(found.digest))],
+      ])),
     ],
-    acts: [button("Change it", () => app.go("change", { wallet }), "quiet")],
+    acts: [button(t("rules.edit"), () => app.go("change", { wallet }), "quiet")],
   };
 }
 
-// `text` is a policy to begin with, instead of the active one.
-export async function change(app, { wallet, text }) {
+// The text editor. With `text`, such as an upgrade, that is reviewed at once.
+export async function change(app, { wallet, text, typed }) {
   const { policies } = await app.ask({ do: "policy" });
   const now = policies.find((one) => one.wallet === wallet) ?? policies.find((one) => one.wallet === null);
-  const typed = el("textarea", { id: "text", rows: 14, spellcheck: "false", autocapitalize: "off", autocomplete: "off" }, text ?? now?.text ?? "");
-  const shown = el("div", { role: "status" });
-  const request = () => ({ text: typed.value, base: now?.base ?? "", wallet: now?.wallet ?? "" });
-  const look = async () => {
-    const found = await app.ask({ do: "weigh-policy", ...request() });
-    const put = button("Activate it with face or finger", set, "yes");
-    shown.replaceChildren(card(differences(found),
-      found.changes.length > 0 && el("p", { class: "soft" }, found.waits
-        ? "This is looser, so it waits: the other devices hear of it, and can stop it."
-        : now ? "This is only tighter, so it holds at once." : "A first policy holds at once."),
-      found.changes.length > 0 && put));
-    shown.scrollIntoView({ block: "nearest" });
+  const place = { base: now?.base ?? "", wallet: now?.wallet ?? "" };
+  if (text) return app.go("review-rules", { text, ...place, steps: 1 }, { replace: true });
+  const editor = el("textarea", { id: "text", rows: 14, spellcheck: "false", autocapitalize: "off", autocomplete: "off" }, typed ?? now?.text ?? "");
+  const review = async () => {
+    await app.ask({ do: "weigh-policy", text: editor.value, ...place }); // a mistake in the text is reported here
+    history.replaceState({ name: "change", args: { wallet, typed: editor.value } }, "");
+    await app.go("review-rules", { text: editor.value, ...place, steps: 2 });
   };
-  const set = async () => {
-    const { in_force: holds } = await app.proven({ do: "set-policy", ...request() });
-    await app.go(holds && wallet ? "policy" : "home", { wallet }, { replace: true });
-  };
-  const ready = Object.entries(now ? {} : await app.phone.act("ready"))
-    .map(([name, first]) => button(`Begin with “${name}”`, () => { typed.value = first; shown.replaceChildren(); }, "quiet"));
-  if (text) await look();
-  typed.addEventListener("input", () => shown.replaceChildren());
+  const ready = Object.entries(now || app.state.desk ? {} : await app.phone.act("ready"))
+    .map(([name, first]) => button(t("rules.begin", { name }), () => { editor.value = first; }, "quiet"));
   return {
-    title: "Change the policy",
-    lead: "Edit the text, and see what that changes before anything holds.",
+    title: t("rules.edit"),
+    lead: t("rules.edit.lead"),
     back: app.back,
-    body: [ready, text && shown, el("label", { for: "text" }, "The policy"), typed, notice("wait", "What is tighter holds at once. What is looser waits, and others may stop it."), !text && shown],
-    acts: [button("Show what changes", look)],
+    body: [ready, el("div", { class: "field" }, el("label", { for: "text" }, t("rules.text")), editor)],
+    acts: [button(t("limits.form.review"), review)],
   };
 }

@@ -1,13 +1,10 @@
-// A node's other questions: a new wallet, a backup to save, or a looser policy.
-import { banner, button, card, el, notice } from "../dom.mjs";
+// A node's other questions: a new wallet, a backup to save, or looser rules.
+import { banner, button, card, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { plain } from "../words.mjs";
+import { length, names } from "../words.mjs";
 import { keep } from "./backup.mjs";
-import { differences } from "./policy.mjs";
-
-const text = (lines) => lines.map((line) => el("p", {}, plain(line)));
-
-const gone = (app) => ({ title: "This has ended", lead: "Nobody waits for your answer any more.", acts: [button("Done", app.home)] });
+import { consenters, differences } from "./policy.mjs";
+import { bullets, onComputer, technical } from "./technical.mjs";
 
 // The home view's banner for a new wallet, a backup to save, or a change of rules.
 export function proposalBanner(app, matter) {
@@ -17,48 +14,85 @@ export function proposalBanner(app, matter) {
   return banner(isAsked ? "asks" : "wait", t(key, { name: matter.node ?? "" }), text, () => app.go("proposal", { id: matter.id }));
 }
 
-export async function proposal(app, { id }) {
-  const { pending } = await app.ask({ do: "pending" });
-  const one = pending.find((known) => known.id === id) ?? (await app.ask({ do: "find", prefix: id })).found[0];
-  if (!one || ["declined", "failed", "cancelled", "closed"].includes(one.state)) return gone(app);
-  const answer = (yes) => async () => {
-    const said = { do: "answer", id, yes };
-    await (yes ? app.proven(said) : app.ask(said));
-    await app.home();
-  };
-  if (one.kind === "copy") {
-    return {
-      title: `Keep a copy of “${one.wallet}”`,
-      lead: "With this device's seed it brings the share back after a loss. It is private, not secret.",
-      back: app.home,
-      body: [notice("wait", "Save it again once the wallet is ready: only that copy shows that every device has confirmed.")],
-      acts: [button("Save the copy", () => keep(app, one.wallet), "no"),
-        button("I have it: confirm with face or finger", async () => { await app.proven({ do: "copy", wallet: one.wallet }); await app.home(); })],
-    };
-  }
-  if (one.kind === "wallet") {
-    return {
-      title: `Make the wallet “${one.wallet}”?`,
-      back: app.home,
-      body: [card(text(one.lines), el("code", {}, one.id.match(/.{8}/g).join(" "))),
-        notice("wait", "Approve only a wallet that you and the other owners have agreed on. “assent pending” on their devices shows the same id.")],
-      acts: [button("Approve with face or finger", answer(true), "yes"), button("Reject", answer(false), "no")],
-    };
-  }
-  const may = one.can ?? [];
+// The banners for this device's own waiting change to a wallet's rules.
+export const ownChanges = (app, changes, wallet) =>
+  changes.filter((one) => one.own && [wallet, null].includes(one.wallet)).map((one) => proposalBanner(app, one));
+
+const copy = (app, { wallet }) => ({
+  title: t("backup.title", { wallet }),
+  lead: t("backup.lead"),
+  body: [notice("info", t("backup.private")), notice("wait", t("proposal.copy.again")), app.state.desk && onComputer([t("proposal.copy.desk")])],
+  acts: [
+    button(t("backup.save"), () => keep(app, wallet), "no"),
+    !app.state.desk && button(t("proposal.copy.have"), async () => { await app.proven({ do: "copy", wallet }); await app.home(); }, "key"),
+  ],
+});
+
+function newWallet({ wallet, lines, id }, answer) {
+  const isWarning = (line) => line.startsWith("WARNING: ");
   return {
-    title: one.own ? "Your looser policy waits" : `${one.node} wants a looser policy`,
-    lead: one.own ? "It takes effect once nothing is missing." : "It would let that device sign more than today.",
-    back: app.home,
+    title: t("proposal.wallet", { wallet }),
+    lead: t("proposal.wallet.lead"),
     body: [
-      card(differences(one)),
-      one.own && one.missing.length > 0 && card(el("h2", {}, "Still missing"), text(one.missing)),
+      lines.filter(isWarning).map((line) => notice("bad", technical(line.replace("WARNING: ", "")))),
+      card(bullets(lines.filter((line) => !isWarning(line)).map(technical))),
+      card(el("h2", {}, t("proposal.wallet.id")), el("code", {}, id.match(/.{8}/g).join(" ")), onComputer([t("proposal.wallet.command")])),
+    ],
+    acts: [button(t("do.approve"), answer(true), "yes key"), button(t("do.refuse"), answer(false), "no")],
+  };
+}
+
+// Comparing two policies is slow, so a redraw reuses the last result.
+let last = {};
+
+async function reviewOf(app, { id, can, direction }) {
+  if (direction === "unreadable") return undefined;
+  const key = `${id} ${can}`;
+  if (last.key !== key) last = { key, review: await app.ask({ do: "review-policy", id }) };
+  return last.review;
+}
+
+function ownProgress(matter, review) {
+  const asked = review ? consenters(review) : [], isDue = matter.can.includes("consent");
+  return [
+    isDue && notice("warn", t(review?.timed_by.length ? "proposal.own.due" : "proposal.own.due.alone",
+      { names: names(review?.timed_by ?? []), length: length(review?.cooldown_ms ?? 0) })),
+    !isDue && card(facts([
+      [t("proposal.own.wait"), matter.wait_ms > 0 && length(matter.wait_ms)],
+      [t("proposal.own.needs"), matter.missing_consents.length > 0 && names(asked)],
+      [t("proposal.own.approved"), names(matter.consents)],
+    ]), review?.asks_again && el("p", { class: "soft" }, t("rules.effect.again"))),
+  ];
+}
+
+async function looserRules(app, matter, answer) {
+  const { own, node: name, can = [] } = matter, review = await reviewOf(app, matter);
+  return {
+    title: t(own ? "proposal.banner.own" : "proposal.banner.other", { name }),
+    lead: t(own ? "proposal.own.lead" : "proposal.other.lead", { name }),
+    body: [
+      matter.wallet && el("p", {}, t("proposal.for", { wallet: matter.wallet })),
+      review ? differences(review) : notice("bad", t("proposal.unreadable")),
+      own && ownProgress(matter, review),
     ],
     acts: [
-      may.includes("consent") && button("Approve with face or finger", answer(true), "yes"),
-      may.includes("cancel") && button(one.own ? "Take it back" : "Stop this change", answer(false), "no"),
+      can.includes("consent") && button(t("do.approve"), answer(true), "yes key"),
+      can.includes("cancel") && button(t("proposal.stop"), answer(false), "no"),
     ],
   };
+}
+
+export async function proposal(app, { id }) {
+  const { pending } = await app.ask({ do: "pending" });
+  const matter = pending.find((known) => known.id === id) ?? (await app.ask({ do: "find", prefix: id })).found[0];
+  const isOver = !matter || ["declined", "failed", "cancelled", "closed"].includes(matter.state) || (matter.kind === "policy-change" && !matter.direction);
+  if (isOver) return { title: t("proposal.ended"), lead: t("proposal.ended.lead"), acts: [button(t("do.done"), app.home)] };
+  const answer = (yes) => async () => {
+    await (yes ? app.proven : app.ask)({ do: "answer", id, yes });
+    await app.home();
+  };
+  const view = matter.kind === "copy" ? copy(app, matter) : matter.kind === "wallet" ? newWallet(matter, answer) : await looserRules(app, matter, answer);
+  return { back: app.back, ...view };
 }
 proposal.live = true;
 proposal.dated = true;

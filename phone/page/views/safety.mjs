@@ -1,86 +1,121 @@
-// Freezes a wallet on this device or on all devices, and thaws it.
-import { button, card, el, facts, notice } from "../dom.mjs";
-import { day, length, names } from "../words.mjs";
+// Freezes a wallet on this device or on all devices, says who can still sign, and explains recovery.
+import { button, card, command, el, facts, folded, notice, row, rows } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { day, firstDevice, length } from "../words.mjs";
 
-const THREE_DAYS_MS = 3 * 24 * 3_600_000;
+const DAY_MS = 24 * 3_600_000, FREEZE_MS = 3 * DAY_MS, ONCE_IN_MS = 30 * DAY_MS;
 
-function everywhere(found) {
-  const { taken, not_heard_of: missing } = found;
-  const held = Object.entries(taken).map(([name, one]) => [name, one.left_ms ? `frozen for ${length(one.left_ms)}` : "NOT frozen"]);
-  return facts([...held, ...missing.map((name) => [name, "no answer yet"])]);
+// This device's freeze of all devices, while it lasts.
+const issued = ({ frozen_everywhere: last }) => last && (last.age_ms ?? 0) < last.wanted_ms && last;
+
+// Return [name, is it known to be frozen, text] for each other device, from its receipt or else its heartbeat.
+function others(status, wallet) {
+  const { taken = {}, not_heard_of: silent = [], age_ms: age = 0 } = issued(wallet) || {};
+  const peers = (status.heads?.peers ?? []).filter((peer) => !peer.policies || wallet.name in peer.policies);
+  return [...new Set([...peers.map((peer) => peer.name), ...Object.keys(taken), ...silent])].sort().map((name) => {
+    const peer = peers.find((one) => one.name === name), isHeard = peer && !peer.hidden && peer.heard_s !== null;
+    const receipt = Object.hasOwn(taken, name) && taken[name], left = receipt ? receipt.left_ms - age : 0;
+    if (left > 0) return [name, true, t("safety.device.until", { length: length(left) })];
+    if (isHeard && peer.frozen?.includes(wallet.name)) return [name, true, t("safety.device.frozen")];
+    return [name, false, t(receipt || (isHeard && !silent.includes(name)) ? "safety.device.open" : "safety.device.silent")];
+  });
 }
 
-function acts(app, one) {
-  const freeze = (everywhere_ms) => async () => {
-    await app.ask({ do: "freeze", wallet: one.name, everywhere_ms });
-    await app.again();
-  };
-  return [
-    !one.frozen_by_owner && button("Freeze on this device", freeze(0), "no"),
-    !one.frozen_everywhere && button("Freeze on all devices for 3 days", freeze(THREE_DAYS_MS), "wrong"),
-    one.frozen_by_owner && button("Thaw with face or finger", async () => { await app.proven({ do: "thaw", wallet: one.name }); await app.again(); }, "quiet"),
-  ];
+// A treasurer's device holds no share, so it has no freeze of its own.
+function freezeOf(status, wallet) {
+  const devices = others(status, wallet);
+  if (status.heads) devices.unshift([t("safety.this"), Boolean(wallet.frozen), t(wallet.frozen ? "safety.device.frozen" : "safety.device.open")]);
+  const count = devices.filter(([, isFrozen]) => isFrozen).length;
+  return { devices, count, isBegun: count > 0 || Boolean(issued(wallet)), isBlocked: count > 0 && (wallet.blocks_signing ?? wallet.n - count < wallet.t) };
 }
 
-function wallet(app, one) {
+const reasons = (wallet) => [
+  wallet.frozen_by_owner && t("safety.own"),
+  wallet.frozen?.includes("a rule of the policy") && t("safety.rule"),
+  ...(wallet.frozen_by ?? []).map(({ who, left_ms: left }) => t("safety.by", { name: who, length: length(left) })),
+  wallet.frozen && !wallet.frozen_by_owner && !wallet.frozen_by?.length && t("safety.held"),
+].filter(Boolean);
+
+const state = (wallet, { devices, isBlocked }) => [
+  isBlocked ? notice("frozen", el("b", {}, t("safety.blocked")), el("p", {}, t("safety.blocked.limit", { t: wallet.t })))
+    : notice("bad", t(wallet.frozen ? "safety.can-sign" : "safety.can-sign.others", { t: wallet.t })),
+  facts(devices.map(([name, , text]) => [name, text])),
+  reasons(wallet).map((text) => el("p", { class: "soft" }, text)),
+  wallet.rescue?.length > 0 && el("p", { class: "soft" }, t("safety.rescue")),
+];
+
+const freeze = (app, wallet, ms) => async () => {
+  await app.ask({ do: "freeze", wallet: wallet.name, everywhere_ms: ms });
+  await app.again();
+};
+
+function everywhere(app, wallet) {
+  const wait = wallet.frozen_everywhere ? ONCE_IN_MS - (wallet.frozen_everywhere.age_ms ?? 0) : 0;
+  const terms = el("p", { class: "soft" }, t("safety.everywhere.terms"));
+  if (wait <= 0) return [button(t("safety.everywhere"), freeze(app, wallet, FREEZE_MS), "wrong"), terms];
+  return issued(wallet) ? terms : el("p", { class: "soft" }, t("safety.everywhere.used", { length: length(wait) }));
+}
+
+function walletCard(app, status, wallet) {
+  const found = freezeOf(status, wallet);
+  const unfreeze = async () => { await app.proven({ do: "thaw", wallet: wallet.name }); await app.again(); };
   return card(
-    el("h2", {}, one.name),
-    one.frozen ? notice("bad", one.frozen_by_owner ? "Frozen by you: this device signs no payment of it." : one.frozen) : el("p", { class: "soft" }, "Not frozen. To freeze it stops payments, and no coin moves."),
-    one.frozen_by.map(({ who, left_ms }) => notice("wait", `${who} froze it too, for ${length(left_ms)} more. Nobody can end that earlier.`)),
-    one.frozen_everywhere && everywhere(one.frozen_everywhere),
-    facts([["Last drill", one.drill_passed_ms ? day(one.drill_passed_ms) : "never"]]),
-    el("div", { class: "stack" }, acts(app, one)),
-    el("button", { type: "button", class: "quiet", onclick: () => app.go("backup", { wallet: one.name }) }, "Save a copy of its backup"));
+    el("h2", {}, wallet.name),
+    found.isBegun ? state(wallet, found) : el("p", {}, t("safety.open")),
+    status.heads && (wallet.frozen_by_owner ? button(t("safety.unfreeze"), unfreeze, "no key") : button(t("safety.here"), freeze(app, wallet, 0), "no")),
+    app.state.role !== "viewer" && everywhere(app, wallet),
+    status.heads && app.has("backup") && rows(row(t("safety.backup"), "", () => app.go("backup", { wallet: wallet.name }))));
 }
 
 let lentUntil = 0;
 
-// A drill signs without paying, so it needs the share unlocked.
-function drill(app) {
+// A drill signs without paying, so a phone must unlock its share for it.
+function drill(app, wallets) {
+  const first = firstDevice(), left = lentUntil - Date.now();
   const lend = async () => {
-    const { lent_ms: ms } = await app.proven({ do: "lend" });
-    lentUntil = Date.now() + ms;
+    lentUntil = Date.now() + (await app.proven({ do: "lend" })).lent_ms;
     await app.again();
   };
-  return card(el("h2", {}, "Drill"), el("p", {}, "A drill shows that every share still signs. Nothing is paid."),
-    Date.now() < lentUntil
-      ? notice("good", `Ready for ${length(lentUntil - Date.now())}: run “assent drill” on the first device.`)
-      : button("Take part in a drill", lend, "quiet"));
+  return card(
+    el("h2", {}, t("safety.drill")),
+    el("p", {}, t("safety.drill.text", { first }), wallets.some((one) => one.drill_due) && [" ", el("b", {}, t("safety.drill.due"))]),
+    facts(wallets.map((one) => [t("safety.drill.last", { wallet: one.name }), one.drill_passed_ms ? day(one.drill_passed_ms) : t("safety.drill.never")])),
+    !app.state.desk && (left > 0 ? notice("good", t("safety.drill.ready", { length: length(left), first })) : button(t("safety.drill.join"), lend, "quiet key")),
+    command("assent drill", t("safety.drill.command", { first })));
+}
+
+function recovery(app) {
+  const first = firstDevice(), link = () => command(`assent phone link ${app.state.name}`, t("safety.new.command", { first }));
+  const topic = (key, how) => folded(t(key), el("p", {}, t(`${key}.text`, { first })), how);
+  return card(
+    el("h2", {}, t("safety.recover")),
+    el("div", {},
+      !app.state.desk && app.state.role === "node" && [topic("safety.new", link()), topic("safety.lost", link())],
+      topic("safety.stolen", command("assent wallet move", t("safety.stolen.command", { first })))));
 }
 
 export async function safety(app) {
-  const { wallets } = await app.ask({ do: "wallets" });
+  const status = await app.ask({ do: "status" });
   return {
-    title: "Freeze and recover",
-    lead: "Anybody who holds this phone unlocked can freeze. To thaw takes your face or finger.",
+    title: t("safety.title"),
+    lead: [t("safety.lead"), status.heads && [" ", t("safety.unfreeze.needs")]],
     back: app.back,
-    body: [
-      wallets.map((one) => wallet(app, one)),
-      drill(app),
-      card(el("h2", {}, "A new phone"), el("p", {}, `Close the app here. Run “assent phone link ${app.state.name}” on the first device, and open that link on the new phone. Once that has signed, delete the app here.`),
-        el("h2", {}, "If this phone is lost"), el("p", {}, "Freeze the wallet from any other device first, then do the same."),
-        el("h2", {}, "If it was stolen, and its code is known"), el("p", {}, "Freeze from another device, and move the coins to a new wallet: a device cannot be taken out of this one.")),
-    ],
+    body: [status.wallets.map((wallet) => walletCard(app, status, wallet)), recovery(app), status.heads && drill(app, status.wallets)],
   };
 }
 safety.live = true;
+safety.polls = true; // a receipt is not stored, so it causes no event
 
-// After “Something is wrong”.
+// After a refusal with a freeze.
 export async function frozen(app, { wallet: name }) {
-  const one = (await app.ask({ do: "wallets" })).wallets.find((known) => known.name === name);
-  const missing = one.frozen_everywhere?.not_heard_of ?? [];
+  const status = await app.ask({ do: "status" }), wallet = status.wallets.find((known) => known.name === name);
+  const found = freezeOf(status, wallet), isAlone = wallet.frozen && found.count === 1 && !issued(wallet);
   return {
-    title: "Rejected, and frozen",
-    lead: `This device signs nothing from “${name}” until you thaw it.`,
-    body: [
-      !one.frozen_everywhere && notice("bad", "The other devices could still sign. If you do not know who asked, freeze them as well."),
-      one.frozen_everywhere && card(el("h2", {}, missing.length ? `Waiting for ${names(missing)}` : "All devices have answered"), everywhere(one.frozen_everywhere)),
-      el("p", { class: "soft" }, "A freeze on all devices ends by itself, nobody can end it earlier, and you can do it once in 30 days."),
-    ],
-    acts: [
-      !one.frozen_everywhere && button("Freeze on all devices for 3 days", async () => { await app.ask({ do: "freeze", wallet: name, everywhere_ms: THREE_DAYS_MS }); await app.again(); }, "wrong"),
-      button("Done", app.home, "quiet"),
-    ],
+    title: t(`frozen.title.${found.isBlocked ? "blocked" : isAlone ? "here" : found.isBegun ? "partly" : "open"}`),
+    lead: [t("frozen.lead", { wallet: name }), !found.isBlocked && !wallet.frozen_everywhere && [" ", t("frozen.advice")]],
+    body: [card(state(wallet, found))],
+    acts: [everywhere(app, wallet), button(t("do.done"), app.home, found.isBlocked ? "" : "quiet")],
   };
 }
 frozen.live = true;
+frozen.polls = true;

@@ -2,9 +2,10 @@
 import { backup } from "./backup.mjs";
 import { bring, carried, codes, whither } from "./carry.mjs";
 import { devices } from "./devices.mjs";
-import { limits } from "./limits.mjs";
-import { members, membership, suspend } from "./members.mjs";
-import { change, policy } from "./policy.mjs";
+import { editLimits, limits } from "./limits.mjs";
+import { members, suspend } from "./members.mjs";
+import { membership } from "./membership.mjs";
+import { change, policy, reviewRules } from "./policy.mjs";
 import { proposal } from "./proposal.mjs";
 import { frozen, safety } from "./safety.mjs";
 import { shares } from "./shares.mjs";
@@ -12,4 +13,5 @@ import { signed } from "./signed.mjs";
 
 export const SETTINGS_VIEWS = {
   backup, bring, carried, change, codes, devices, frozen, limits, members, membership, policy, proposal, safety, shares, signed, suspend, whither,
+  "edit-limits": editLimits, "review-rules": reviewRules,
 };

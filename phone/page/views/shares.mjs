@@ -1,19 +1,26 @@
 // A change of nodes: who will hold each key, and how far the new shares have got.
-import { button, card, el, facts, icon, notice } from "../dom.mjs";
-import { names, sentence, short } from "../words.mjs";
+import { banner, button, card, details, el, facts, notice } from "../dom.mjs";
+import { has, t } from "../text.mjs";
+import { names, oneOf, quoted, short } from "../words.mjs";
+import { bullets, onComputer, technical } from "./technical.mjs";
 
-// Put the commands in a node's text into quotes.
-const worded = (line) => sentence(line.replace(/`([^`]+)`/g, "“$1”"));
+const holders = ({ wallet, before, t_before: old, after, t_after: needed }, isMade) =>
+  card(el("h2", {}, t(isMade ? "shares.holds" : "shares.will-hold", { wallet })),
+    el("p", {}, el("b", {}, t("shares.any", { t: needed, n: after.length })), " ", names(after)),
+    before.length > 0 && el("p", { class: "soft" }, t(isMade ? "shares.before" : "shares.now", { t: old, names: names(before) })));
 
-const holders = ({ wallet, before, t_before: old, after, t_after: t }, isMade) =>
-  card(el("h2", {}, `Who ${isMade ? "holds" : "will hold"} the key of “${wallet}”`),
-    el("p", {}, el("b", {}, `Any ${t} of these ${after.length} can spend everything: `), names(after)),
-    before.length > 0 && el("p", { class: "soft" }, `${isMade ? "Before" : "Now"}: any ${old} of ${names(before)}`));
-
-const limit = (text) => card(el("h2", {}, "Old shares keep their worth"), el("p", {}, worded(text)));
+const limit = () => card(el("h2", {}, t("shares.limit")), el("p", {}, t("shares.limit.text")), onComputer([t("shares.limit.command")]));
 
 const newcomer = ({ name, policy, known_as: known }) =>
-  el("p", { class: "soft" }, `The policy of the new ${name} (${short(policy)}) is ${known || "not known here, and may approve anything"}.`);
+  notice(known ? "info" : "warn", el("p", {}, t(known ? "shares.rules.known" : "shares.rules.unknown", { name })),
+    details(facts([[t("rules.fingerprint"), el("code", {}, short(policy))], [t("shares.rules"), known && technical(known)]])));
+
+function warning(line, risk) {
+  const isWorded = risk && has(`shares.risk.${risk.code}`);
+  return notice("bad", el("p", {}, isWorded ? t(`shares.risk.${risk.code}`, risk) : technical(line)), line.includes("`") && onComputer([line]));
+}
+
+const leftOut = (one) => notice("wait", el("p", {}, t("shares.left-out", one)), onComputer([one.why, one.do]));
 
 // The lines of a change, without those that `terms` shows as cards.
 export const edits = (lines, nodes) => lines.filter((line) => !nodes?.keys.some(({ wallet }) => line.startsWith(`wallet ${wallet} will be held`)));
@@ -22,14 +29,14 @@ export const edits = (lines, nodes) => lines.filter((line) => !nodes?.keys.some(
 export const terms = (nodes) => [
   nodes.keys.map((one) => holders(one)),
   nodes.newcomers.map(newcomer),
-  nodes.left_out.map((one) => notice("wait", worded(`Wallet ${one.wallet} gets no new shares, because ${one.why}; ${one.do}.`))),
-  nodes.warnings.map((line) => notice("bad", worded(line))),
-  limit(nodes.limit),
+  nodes.left_out.map(leftOut),
+  nodes.warnings.map((line, at) => warning(line, nodes.risks?.[at])),
+  limit(),
 ];
 
 export const unreviewed = (nodes) => nodes?.unreviewed && [
-  notice("bad", worded(nodes.unreviewed)),
-  el("label", { class: "choice" }, el("input", { type: "checkbox", id: "unreviewed" }), el("span", {}, "I accept that this protocol is unreviewed")),
+  notice("bad", t("shares.unreviewed")),
+  el("label", { class: "choice" }, el("input", { type: "checkbox", id: "unreviewed" }), el("span", {}, t("shares.unreviewed.accept"))),
 ];
 
 // Return the field that acknowledges `unreviewed`. Throw if its box is on the screen and not ticked.
@@ -38,14 +45,14 @@ export function accepted() {
   if (!box) return {};
   if (box.checked) return { accept_unreviewed: true };
   box.focus();
-  throw new Error("Tick the box if you accept that the protocol is unreviewed.");
+  throw new Error(t("shares.unreviewed.tick"));
 }
 
-export const newWords = (name) =>
-  `A recovered phone signs with its share, but needs a new seed phrase to receive another. Before the next change of nodes, replace it like a lost phone: run “assent member replace ${name} --lost --phone”, and open that link in another browser. If too few other devices are left for that, move the coins with “assent wallet move”.`;
+// What a recovered phone must do before the next change of nodes, as the children of a block.
+export const newWords = (name) => [el("span", {}, t("shares.new-words")), onComputer([t("shares.new-words.command", { name })])];
 
-export const stillHolds = ({ still_holds: wallets }) => wallets.length > 0 &&
-  notice("bad", `This phone has been removed, but its share of ${names(wallets.map((name) => `“${name}”`))} is still in use. Keep the phone and its seed phrase until new shares are final, or those coins have moved.`);
+export const stillHolds = ({ still_holds: wallets = [] }) => wallets.length > 0 &&
+  notice("bad", t("shares.still-holds", { wallets: names(wallets.map(quoted)) }));
 
 const isLocked = (one) => one.hold === "locked";
 
@@ -53,58 +60,81 @@ export const unfinished = (shown) => shown.resharings.filter((one) => isLocked(o
 
 export const needsUnlock = (shown) => shown.resharings.some(isLocked);
 
+function summary(one) {
+  if (one.stage === "done") return t("shares.stage.done");
+  if (one.stage === "counts") return t("shares.stage.counts", { names: names(one.unacknowledged) });
+  if (one.failed || one.stage === "approving") return t(one.failed ? "shares.stage.failed" : "shares.stage.approving");
+  if (one.stage === "receiving" && one.not_certified.length) return t("shares.stage.receiving", { names: names(one.not_certified) });
+  if (!one.not_dealt.length) return t("shares.stage.working");
+  return t("shares.stage.dealing", { count: one.holders.t_before - one.dealt.length, names: names(one.not_dealt) });
+}
+
 // The home view's way to the progress, which is a prompt if only this phone's unlock is missing.
 export function shareNews(app, shown) {
-  const [first] = unfinished(shown);
+  const [first] = unfinished(shown), go = () => app.go("shares");
   if (!first) return false;
-  const wallets = names([...new Set(unfinished(shown).map((one) => `“${one.holders.wallet}”`))]);
-  return el("button", { type: "button", class: "ask", onclick: () => app.go("shares") },
-    el("b", {}, needsUnlock(shown) ? "The new shares wait for this phone" : "New shares are not final yet"),
-    el("span", {}, wallets),
-    el("span", { class: "soft" }, needsUnlock(shown) ? "Unlock it to go on" : worded(first.summary)), icon("next"));
+  return needsUnlock(shown) ? banner("asks", t("shares.title.locked"), t("shares.unlock.short"), go)
+    : banner(first.failed ? "bad" : "wait", t("shares.title.open"), summary(first), go);
 }
 
 // Replace the first device's copy of this phone as soon as other shares count, and return any error.
 export function keepCopy(app, shown) {
+  if (app.state.desk) return "";
   const counting = shown.resharings.filter((one) => ["counts", "done"].includes(one.stage));
   const state = counting.map((one) => `${one.holders.wallet} ${one.share_epoch} ${one.stage}`);
   return app.chores.every(60_000, `keep ${state}`, () => app.phone.act("keep"));
 }
 
-function progress(shown, one) {
-  const isMade = ["counts", "done"].includes(one.stage);
-  // The commands' advice for this phone's own holds does not fit a phone.
-  const steps = one.next_steps.filter((line) => !line.startsWith(`unlock ${shown.me},`) && !line.includes(`replace ${shown.me} --new-words`));
-  const rows = [
-    ["Dealt", names(one.dealt)],
-    ["Not dealt", names(one.not_dealt)],
-    ["Not received", one.stage === "receiving" && names(one.not_certified)],
-    ["Not acknowledged", names(one.unacknowledged)],
-  ];
+// What to do, most urgent first. The node's own advice has the commands, and the rarer cases.
+function steps(shown, one) {
+  const { stage, hold } = one, isMoving = !one.failed && stage !== "done";
+  const awaited = stage === "counts" ? one.unacknowledged : stage === "receiving" ? one.not_certified : [];
   return [
-    notice(one.failed ? "bad" : one.stage === "done" ? "good" : "wait", `${worded(one.summary)}.`),
-    one.hold === "forgot" && notice("bad", newWords(shown.me)),
-    holders(one.holders, isMade),
-    rows.some(([, value]) => value) && card(facts(rows)),
-    steps.length > 0 && !isLocked(one) && card(el("h2", {}, "What to do"), el("ul", { class: "prose" }, steps.map((line) => el("li", {}, worded(line))))),
+    ...one.liars.map(({ node }) => t("shares.do.liar", { name: node })),
+    ...one.declined.map(({ node }) => t("shares.do.declined", { name: node })),
+    shown.older_nodes.length > 0 && t("shares.do.update", { names: names(shown.older_nodes) }),
+    one.failed && t("shares.do.failed"),
+    has(`shares.hold.${hold}`) && t(`shares.hold.${hold}`),
+    stage === "counts" && t("shares.do.keep"),
+    isMoving && one.not_dealt.length > 0 && t("shares.do.deal", { names: oneOf(one.not_dealt) }),
+    isMoving && awaited.length > 0 && t("shares.do.reach", { names: names(awaited) }),
+    stage === "done" && t("shares.do.backup"),
+  ].filter(Boolean);
+}
+
+function progress(app, shown, one) {
+  // The commands' advice for a phone's own holds does not fit a phone.
+  const advice = one.next_steps.filter((line) => app.state.desk || (!line.startsWith(`unlock ${shown.me},`) && !line.includes(`replace ${shown.me} --new-words`)));
+  const todo = steps(shown, one), { wallet } = one.holders;
+  const parts = [["dealt", one.dealt], ["not-dealt", one.not_dealt], ["not-received", one.stage === "receiving" ? one.not_certified : []], ["not-confirmed", one.unacknowledged]]
+    .filter(([, who]) => who.length);
+  return [
+    notice(one.failed ? "bad" : one.stage === "done" ? "good" : "wait", summary(one)),
+    one.was_stolen && notice("bad", t("shares.risk.stolen", { wallet })),
+    one.hold === "forgot" && !app.state.desk && notice("bad", newWords(shown.me)),
+    todo.length + advice.length > 0 && !isLocked(one) && card(el("h2", {}, t("shares.do")), bullets(todo),
+      one.stage === "done" && app.state.role === "node" && app.has("backup") && button(t("safety.backup"), () => app.go("backup", { wallet }), "no"),
+      onComputer(advice)),
+    holders(one.holders, ["counts", "done"].includes(one.stage)),
+    parts.length > 0 && details(facts(parts.map(([key, who]) => [t(`shares.${key}`), names(who)]))),
   ];
 }
 
 export async function shares(app) {
-  const shown = await app.ask({ do: "members" });
+  const shown = await app.ask({ do: "members" }), mustUnlock = needsUnlock(shown);
   const open = unfinished(shown), listed = open.length ? open : shown.resharings.filter((one) => one.stage === "done");
-  if (!listed.length) return { title: "No new shares are being dealt", back: app.home };
+  if (!listed.length) return { title: t("shares.title.none"), back: app.home };
   const unlock = async () => {
     await app.proven({ do: "deal" });
     await app.again();
   };
   keepCopy(app, shown);
   return {
-    title: needsUnlock(shown) ? "The new shares wait for this phone" : open.length ? "New shares are not final yet" : "The change is done",
-    lead: needsUnlock(shown) ? "Unlock it, and keep the app open for a minute. It deals only for a change that you have approved." : "The wallet's addresses stay the same.",
+    title: t(`shares.title.${mustUnlock ? "locked" : open.length ? "open" : "done"}`),
+    lead: t(mustUnlock ? "shares.lead.locked" : "shares.lead"),
     back: app.home,
-    body: [stillHolds(shown), listed.map((one) => progress(shown, one)), limit(shown.limit)],
-    acts: [needsUnlock(shown) ? button("Unlock with face or finger", unlock, "yes") : !open.length && button("Done", app.home)],
+    body: [stillHolds(shown), listed.map((one) => progress(app, shown, one)), limit()],
+    acts: [mustUnlock ? button(t("shares.unlock"), unlock, "yes key") : !open.length && button(t("do.done"), app.home)],
   };
 }
 shares.live = true;

@@ -1,20 +1,23 @@
 // The payments that this device signed, newest first. It does not know those signed without it.
-import { address, card, el } from "../dom.mjs";
-import { asker, moment, sats, short } from "../words.mjs";
+import { hideable } from "../amounts.mjs";
+import { address, card, el, facts } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { asker, moment, short } from "../words.mjs";
 
-const item = (one) =>
+const item = (spend) =>
   el("li", {}, card(
-    el("p", { class: "line" }, el("b", {}, sats(one.payments.reduce((sum, paid) => sum + paid.amount_sats, 0))), el("time", {}, moment(one.at_ms))),
-    one.payments.map(({ to }) => address(to)),
-    el("p", { class: "soft" }, `asked by ${asker(one.client) || "a client"}, fee ${sats(one.fee_sats)}, ${one.final ? "fully signed" : "not known to be fully signed"}, `, el("code", {}, short(one.id)))));
+    el("p", { class: "line" }, el("b", {}, hideable(spend.payments.reduce((sum, paid) => sum + paid.amount_sats, 0))), el("time", {}, moment(spend.at_ms))),
+    spend.payments.map(({ to }) => address(to)),
+    facts([[t("signed.by"), asker(spend.client)], [t("signed.fee"), hideable(spend.fee_sats)], [t("signed.id"), el("code", {}, short(spend.id))]]),
+    el("p", { class: "soft" }, t(spend.final ? "signed.final" : "signed.partly"))));
 
 export async function signed(app, { wallet }) {
   const found = (await app.ask({ do: "signed", wallet })).signed;
   return {
-    title: "Signed with this device",
-    lead: found.length ? "Payments that other devices signed without this one are not listed." : "This device has not signed anything yet.",
+    title: t("signed.title"),
+    lead: t(found.length ? "signed.lead" : "signed.none"),
     back: app.back,
-    body: [el("ol", { class: "list" }, found.map(item))],
+    body: [found.length > 0 && el("ol", { class: "list" }, found.map(item))],
   };
 }
 signed.live = true;

@@ -1,6 +1,7 @@
 // The sections for the views behind Settings.
 import carrying from "./carrying.mjs";
 import devices from "./devices.mjs";
+import members from "./members.mjs";
 import rules from "./rules.mjs";
 
-export default { ...carrying, ...devices, ...rules };
+export default { ...carrying, ...devices, ...members, ...rules };

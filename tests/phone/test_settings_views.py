@@ -1,0 +1,230 @@
+"""The screens behind Settings: limits, rules, devices and freezing, on a real node in a simulated world."""
+
+from __future__ import annotations
+
+import json
+import re
+from functools import partial
+
+import pytest
+from handset.viewer import SOLO
+from profiles.shipped import texts
+from worlds.members import DAY_MS
+from worlds.pairings import READY
+from worlds.spends import STRANGER, payment
+
+from cluster.joining.earlier_policies import EARLIER_POLICIES
+from cluster.node.owner_commands import PolicyProposed
+from cluster.phone.upgrading import offered_upgrades
+from cluster.records.log import NO_WALLET
+
+pytestmark = pytest.mark.slow
+
+SOON_LATER = "const now = Date.now; Date.now = () => now() + 31_000; 0"
+
+
+def opens(phone, view, **args):
+    """Show a view, as the row that leads to it does."""
+    entry = json.dumps({"name": view, "args": {"wallet": "savings", **args}})
+    phone.run(
+        f"history.pushState({entry}, ''); dispatchEvent(new PopStateEvent('popstate', {{state: {entry}}}))"
+    )
+    phone.at(view)
+
+
+def shown(phone):
+    return " ".join(phone.text.split())
+
+
+def policy_of(at):
+    return at.worker.ask({"do": "policy"})["policies"][0]["text"]
+
+
+def test_the_wallets_limit_stands_beside_this_devices_part_and_what_is_left(handler, looked):
+    at = handler()
+    phone = at.phone
+
+    def pay():
+        at.world.stop("offline")
+        view = at.world.request(at.wallet, payment(at.wallet, script=STRANGER, amount_sats=150_000, coins=8))
+        at.world.run(ms=5_000)
+        assert view.final is not None
+
+    at.worker.goes_on(pay)
+    opens(phone, "limits")
+    [spend] = at.worker.ask({"do": "signed", "wallet": "savings"})["signed"]
+    left = f"{350_000 - spend['fee_sats']:,}".replace(",", " ")
+    assert (
+        "Largest payment 200 000 sat Wallet's limit in 24 hours 1 000 000 sat "
+        f"This device's part 500 000 sat {left} sat left"
+    ) in shown(phone)
+    assert "A phone asks you about every payment" in shown(phone)
+    assert "signs without asking" not in shown(phone)
+    looked(phone, "limits")
+    opens(phone, "signed")
+    phone.reads("Fully signed")
+    looked(phone, "signed-here")
+
+
+def test_a_lower_limit_is_typed_into_a_field_and_holds_at_once(handler, looked):
+    at = handler()
+    phone = at.phone
+    opens(phone, "limits")
+    phone.press("Change limits")
+    phone.at("edit-limits")
+    phone.press("Review the change")
+    phone.sees("Nothing would change")
+    phone.press("Back")
+    phone.type("Wallet's limit in 24 hours", "500.000")
+    phone.press("Review the change")
+    phone.reads("This can be read in two ways")
+    assert phone.run("document.activeElement.value") == "500.000"
+    looked(phone, "limits-form")
+    phone.type("Wallet's limit in 24 hours", "500000")
+    phone.press("Review the change")
+    phone.reads("This is stricter")
+    assert "From 1 000 000 sat to 500 000 sat This device's part goes from 500 000 sat to 250 000" in shown(
+        phone
+    )
+    looked(phone, "limits-stricter")
+    assert policy_of(at) == SOLO
+    phone.press("Change now")
+    phone.at("limits")
+    assert policy_of(at) == SOLO.replace("sum: 1_000_000sat", "sum: 500_000sat")
+
+
+def test_a_higher_limit_in_btc_waits_and_is_approved_again(handler, looked):
+    at = handler(script="localStorage.unit = 'btc'")
+    phone = at.phone
+    at.world.node("phone").policies.run_on_phone()
+    opens(phone, "limits")
+    phone.press("Change limits")
+    phone.type("Largest payment", "0.004")
+    phone.press("Review the change")
+    phone.reads("so it waits 2 days")
+    assert "From 0.002 BTC to 0.004 BTC" in shown(phone)
+    looked(phone, "limits-looser")
+    phone.press("Request the change")
+    phone.press("Your looser rules are waiting")
+    phone.reads("Still to wait")
+    looked(phone, "rules-waiting")
+    at.worker.goes_on(lambda: at.world.wait(2 * DAY_MS + 600_000))
+    phone.reads("The wait is over")
+    looked(phone, "rules-due")
+    assert policy_of(at) == SOLO
+    phone.press("Approve")
+    phone.at("home")
+    assert "sent_up_to: 400_000sat" in policy_of(at)
+
+
+def test_another_devices_looser_rules_are_read_and_stopped(handler, looked):
+    policy = SOLO.replace("change: {cooldown", "change: {nodes: [role1], cooldown")
+    at = handler(policy)
+    looser = policy.replace("sent_up_to: 200_000sat", "sent_up_to: 900_000sat").replace(
+        "2_000sat/vB", "3_000sat/vB"
+    )
+    at.worker.goes_on(
+        lambda: (at.world.answer("home", PolicyProposed(looser, NO_WALLET)), at.world.run(ms=2_000))
+    )
+    [change] = at.worker.ask({"do": "changes"})["changes"]
+    opens(at.phone, "proposal", id=change["id"])
+    at.phone.sees("home wants looser rules")
+    assert "From 200 000 sat to 900 000 sat" in shown(at.phone)
+    assert "2 000 sat/vB → 3 000 sat/vB" in shown(at.phone)
+    looked(at.phone, "rules-of-another")
+    at.phone.press("Stop this change")
+    at.phone.at("home")
+    assert not at.world.node("home").policies.own.pending
+
+
+def test_the_limits_of_every_shipped_policy_are_in_plain_words(handler, looked):
+    at = handler()
+    for name in sorted({*READY, "home", "phone"} - {"solo"}):
+        text = re.sub(r"(?m)^change:.*\n(  .*\n)*", "", texts(name).text)
+        at.worker.goes_on(partial(at.world.adopt, "phone", text))
+        opens(at.phone, "limits")
+        at.phone.sees("Limits")
+        looked(at.phone, f"limits-{name}")
+        opens(at.phone, "policy")
+        at.phone.sees("All rules")
+        assert at.phone.terminal_text() == []
+
+
+def test_the_text_of_the_rules_is_edited_under_advanced(handler, looked):
+    at = handler()
+    phone, text = at.phone, SOLO.replace("max: 1_000_000sat", "max: 900_000sat")
+    opens(phone, "limits")
+    phone.press("Advanced")
+    phone.sees("All rules")
+    looked(phone, "rules")
+    phone.press("Edit the rules as text")
+    phone.type("The rules", f"{text}surprise: 1\n")
+    phone.press("Review the change")
+    phone.reads("unknown key")
+    phone.type("The rules", text)
+    phone.press("Review the change")
+    phone.reads("This is stricter")
+    phone.press("Back")
+    phone.at("change")
+    looked(phone, "rules-editor")
+    phone.press("Review the change")
+    phone.press("Change now")
+    phone.at("policy")
+    assert policy_of(at) == text
+
+
+def test_the_limits_offer_an_upgrade(handler, looked):
+    at = handler(EARLIER_POLICIES["solo"])
+    node = at.world.node("phone")
+    at.worker.acts["upgrades"] = lambda wallet: {"upgrades": offered_upgrades(node, wallet, READY)}
+    opens(at.phone, "limits")
+    at.phone.press("Review the new rules")
+    at.phone.reads("so it waits")
+    looked(at.phone, "rules-upgrade")
+    at.phone.press("Request the change")
+    at.phone.reads("Your looser rules are waiting")
+    [change] = node.policies.own.pending.values()
+    assert "max_rate: 2_000sat/vB" in change.texts.text
+    assert offered_upgrades(node, "", READY) == []
+
+
+def test_a_device_that_has_not_answered_is_first_checked_and_then_reported(handler, looked):
+    at = handler()
+    world, phone = at.world, at.phone
+    at.worker.goes_on(lambda: (world.stop("offline"), world.restart("phone"), world.run(ms=21_000)))
+    phone.reload()
+    phone.at("home")
+    opens(phone, "devices")
+    assert "home Online offline Checking…" in shown(phone).replace(
+        " Your first device. It connects the others.", ""
+    )
+    looked(phone, "devices-checking")
+    phone.run(SOON_LATER)
+    at.worker.goes_on(lambda: None)
+    phone.reads("No answer")
+    looked(phone, "devices")
+
+
+def test_a_freeze_says_who_can_still_sign_and_when_it_is_over(handler, looked):
+    at = handler()
+    phone = at.phone
+    opens(phone, "safety")
+    looked(phone, "safety")
+    phone.press("Freeze on this device")
+    phone.reads("Payments can still be signed without this device")
+    opens(phone, "frozen")
+    phone.sees("Frozen on this device only")
+    looked(phone, "frozen-here")
+    phone.press("Freeze on all devices")
+    phone.sees("The wallet is frozen")
+    looked(phone, "frozen-everywhere")
+    opens(phone, "safety")
+    looked(phone, "safety-frozen")
+    at.worker.goes_on(lambda: (at.world.wait(3 * DAY_MS + 600_000), at.world.run(ms=21_000)))
+    phone.reads("Payments can still be signed without this device")
+    phone.press("Unfreeze this device")
+    phone.reads("Not frozen.")
+    phone.reads("freeze all devices from here again in 26 days")
+    phone.press("Save the backup")
+    phone.at("backup")
+    looked(phone, "backup")
