@@ -214,6 +214,7 @@ def test_a_freeze_says_who_can_still_sign_and_when_it_is_over(handler, looked):
     phone.reads("Payments can still be signed without this device")
     opens(phone, "frozen")
     phone.sees("Frozen on this device only")
+    assert "home Not frozen offline Not frozen" in shown(phone)
     looked(phone, "frozen-here")
     phone.press("Freeze on all devices")
     phone.sees("The wallet is frozen")

@@ -3,7 +3,7 @@ import { money, unit } from "../amounts.mjs";
 import { address, button, card, el, facts, field, folded, notice, row, rows, showFailure, typed } from "../dom.mjs";
 import { failure } from "../errors.mjs";
 import { t } from "../text.mjs";
-import { asker, day, grouped, inBtc, length } from "../words.mjs";
+import { asker, day, firstDevice, grouped, inBtc, length } from "../words.mjs";
 import { clock } from "./clock.mjs";
 import { actionWords, labelOf, quantity, tierTitle } from "./limit-words.mjs";
 import { ownChanges } from "./proposal.mjs";
@@ -30,22 +30,38 @@ const heading = (tier) => [
   tier.payees && el("p", { class: "soft under" }, t(`limits.to.${tier.payees}`)),
 ];
 
-function tierCard(app, tier) {
-  const isMinor = (limit) => limit.measure === "fees" && limit.usage.every(({ left }) => left > limit.part / 5);
-  const minor = tier.limits.filter(isMinor), set = tier.limits.filter((limit) => limit.limit !== null);
-  const refusing = set.filter((limit) => limit.refuses), isMixed = refusing.length > 0 && refusing.length < set.length;
-  const says = (label, ...text) => el("p", {}, el("b", {}, label), " ", ...text);
-  return card(
-    heading(tier),
-    tier.limits.filter((limit) => !isMinor(limit)).map(shown),
-    tier.action && says(t(set.length ? "limits.within" : "limits.any"), actionWords(app, tier.action)),
-    refusing.length < set.length && says(t("limits.above"), actionWords(app, tier.above), !tier.is_above_certain && [" ", t("limits.above.unless")]),
-    isMixed ? refusing.map((limit) => el("p", {}, t("limits.above.one", { limit: quantity(limit, limit.limit) })))
-      : refusing.length > 0 && says(t("limits.above"), t("limits.does.refuse")),
-    tier.has_more && el("p", { class: "soft" }, t("limits.has-more")),
-    tier.base && el("p", { class: "soft" }, t("limits.base", { name: tier.base })),
-    minor.length > 0 && folded(t("limits.fees"), minor.map(shown)));
+// What happens within and above a tier's limits.
+function outcomes(app, tier) {
+  const set = tier.limits.filter((limit) => limit.limit !== null), refusing = set.filter((limit) => limit.refuses);
+  const says = (key, ...text) => el("p", {}, el("b", {}, t(key)), " ", ...text);
+  const within = tier.action && actionWords(app, tier.action);
+  if (!set.length) return says("limits.any", within);
+  if (refusing.length === set.length) return [within && says("limits.within", within), says("limits.above", t("limits.does.refuse"))];
+  const above = actionWords(app, tier.above);
+  return [
+    above === within ? says("limits.either", within)
+      : [says("limits.within", within), says("limits.above", above, !tier.is_above_certain && [" ", t("limits.above.unless")])],
+    refusing.map((limit) => el("p", {}, t("limits.above.one", { limit: quantity(limit, limit.limit) }))),
+  ];
 }
+
+const isShared = (tier) => tier.limits.some((limit) => limit.part !== null && limit.part < limit.limit);
+
+const whySmaller = ({ t: needed, n, evil }) => folded(t("limits.why"),
+  el("p", {}, t(evil ? "limits.why.stolen" : "limits.why.shared", { t: needed, n, count: evil })), el("p", {}, t("limits.why.counts")));
+
+// A limit on fees is folded away until it is nearly used up.
+const isMinor = (limit) => limit.measure === "fees" && limit.usage.every(({ left }) => left > limit.part / 5);
+
+const tierCard = (app, found, tier) => card(
+  heading(tier),
+  tier.limits.filter((limit) => !isMinor(limit)).map(shown),
+  outcomes(app, tier),
+  tier.has_more && el("p", { class: "soft" }, t("limits.has-more")),
+  tier.base && el("p", { class: "soft" }, t("limits.base", { name: tier.base })),
+  el("div", { class: "folds" },
+    tier === found.tiers.find(isShared) && whySmaller(found),
+    tier.limits.some(isMinor) && folded(t("limits.fees"), tier.limits.filter(isMinor).map(shown))));
 
 const isSet = (tier) => tier.name || tier.limits.some((limit) => limit.limit !== null);
 
@@ -91,10 +107,8 @@ export async function limits(app, { wallet }) {
       upgrades.length > 0 && upgrade(app, wallet, upgrades),
       !found.receive_only && all.some((limit) => limit.field) && button(t("limits.edit"), () => app.go("edit-limits", { wallet }), "no"),
       tiers.length > 1 && el("p", { class: "soft" }, t("limits.order")),
-      !found.receive_only && tiers.map((tier) => tierCard(app, tier)),
+      !found.receive_only && tiers.map((tier) => tierCard(app, found, tier)),
       found.has_deny_rules && notice("info", t("limits.deny")),
-      all.some((limit) => limit.part !== null && limit.part < limit.limit) && notice("info",
-        el("b", {}, t("limits.why")), el("p", {}, t(found.evil ? "limits.why.stolen" : "limits.why.shared", { t: found.t, n: found.n, count: found.evil })), el("p", {}, t("limits.why.counts"))),
       own.length > 0 && [el("h2", {}, t("limits.grants")), own.map((one) => grant(app, one))],
       rows(app.has("policy") && row(t("limits.advanced"), t("limits.advanced.value"), () => app.go("policy", { wallet }))),
     ],
@@ -125,7 +139,7 @@ export async function editLimits(app, { wallet }) {
   };
   return {
     title: t("limits.edit"),
-    lead: t("limits.form.lead"),
+    lead: t(app.state.desk ? "limits.form.lead" : "limits.form.lead.phone", { first: firstDevice() }),
     back: app.back,
     body: tiers.filter((tier) => editable(tier).length).map((tier) => card(heading(tier), editable(tier).map(input))),
     acts: [button(t("limits.form.review"), review)],

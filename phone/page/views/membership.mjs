@@ -1,5 +1,5 @@
 // One change of members that waits for an answer.
-import { button, card, details, el, facts, notice } from "../dom.mjs";
+import { button, card, details, el, facts, folded, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { length, names, short } from "../words.mjs";
 import { roleOf } from "./members.mjs";
@@ -26,15 +26,16 @@ function timing({ delay }, { ages }) {
   const reported = ages.map((one) => [t("change.age", { name: one.node }), age(one.age_ms)]);
   if (!delay) return ages.length > 0 && card(facts(reported));
   if (!delay.long_ms) return false;
-  return card(
+  const waited = facts([...reported, [t("change.age.own"), ages.every((one) => one.age_ms !== delay.age_ms) && age(delay.age_ms)]]);
+  const isLonger = delay.reasons.length > 0 && delay.long_ms > delay.short_ms;
+  return el("section", { class: "card timing" },
     facts([
       [t("change.delay"), length(delay.reasons.length ? delay.long_ms : delay.short_ms)],
-      ...reported,
-      [t("change.age.own"), ages.every((one) => one.age_ms !== delay.age_ms) && age(delay.age_ms)],
       [t("proposal.own.wait"), delay.wait_ms ? length(delay.wait_ms) : t("change.wait.over")],
     ]),
-    delay.reasons.length > 0 && delay.long_ms > delay.short_ms &&
-      [el("p", { class: "soft" }, t("change.delay.longer", { length: length(delay.short_ms) })), details(bullets(delay.reasons.map(technical)))]);
+    !delay.wait_ms && waited,
+    isLonger && el("p", { class: "soft" }, t("change.delay.longer", { length: length(delay.short_ms) })),
+    (isLonger || delay.wait_ms > 0) && folded(t("change.delay.more"), delay.wait_ms > 0 && waited, isLonger && bullets(delay.reasons.map(technical))));
 }
 
 // The node's analysis. What it cannot know is said first, since an unknown answer is no permission.

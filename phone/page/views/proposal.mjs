@@ -60,7 +60,7 @@ function ownProgress(matter, review) {
     !isDue && card(facts([
       [t("proposal.own.wait"), matter.wait_ms > 0 && length(matter.wait_ms)],
       [t("proposal.own.needs"), matter.missing_consents.length > 0 && names(asked)],
-      [t("proposal.own.approved"), names(matter.consents)],
+      [t("proposal.own.approved"), asked.length > 0 && names(matter.consents)],
     ]), review?.asks_again && el("p", { class: "soft" }, t("rules.effect.again"))),
   ];
 }

@@ -11,7 +11,7 @@ const issued = ({ frozen_everywhere: last }) => last && (last.age_ms ?? 0) < las
 // Return [name, is it known to be frozen, text] for each other device, from its receipt or else its heartbeat.
 function others(status, wallet) {
   const { taken = {}, not_heard_of: silent = [], age_ms: age = 0 } = issued(wallet) || {};
-  const peers = (status.heads?.peers ?? []).filter((peer) => !peer.policies || wallet.name in peer.policies);
+  const all = status.heads?.peers ?? [], peers = all.filter((peer) => all.length < wallet.n || !peer.policies || Object.hasOwn(peer.policies, wallet.name));
   return [...new Set([...peers.map((peer) => peer.name), ...Object.keys(taken), ...silent])].sort().map((name) => {
     const peer = peers.find((one) => one.name === name), isHeard = peer && !peer.hidden && peer.heard_s !== null;
     const receipt = Object.hasOwn(taken, name) && taken[name], left = receipt ? receipt.left_ms - age : 0;
@@ -39,6 +39,7 @@ const reasons = (wallet) => [
 const state = (wallet, { devices, isBlocked }) => [
   isBlocked ? notice("frozen", el("b", {}, t("safety.blocked")), el("p", {}, t("safety.blocked.limit", { t: wallet.t })))
     : notice("bad", t(wallet.frozen ? "safety.can-sign" : "safety.can-sign.others", { t: wallet.t })),
+  isBlocked && devices.some(([, isFrozen]) => !isFrozen) && notice("warn", t("safety.blocked.others")),
   facts(devices.map(([name, , text]) => [name, text])),
   reasons(wallet).map((text) => el("p", { class: "soft" }, text)),
   wallet.rescue?.length > 0 && el("p", { class: "soft" }, t("safety.rescue")),
@@ -63,8 +64,7 @@ function walletCard(app, status, wallet) {
     el("h2", {}, wallet.name),
     found.isBegun ? state(wallet, found) : el("p", {}, t("safety.open")),
     status.heads && (wallet.frozen_by_owner ? button(t("safety.unfreeze"), unfreeze, "no key") : button(t("safety.here"), freeze(app, wallet, 0), "no")),
-    app.state.role !== "viewer" && everywhere(app, wallet),
-    status.heads && app.has("backup") && rows(row(t("safety.backup"), "", () => app.go("backup", { wallet: wallet.name }))));
+    app.state.role !== "viewer" && everywhere(app, wallet));
 }
 
 let lentUntil = 0;
@@ -100,7 +100,12 @@ export async function safety(app) {
     title: t("safety.title"),
     lead: [t("safety.lead"), status.heads && [" ", t("safety.unfreeze.needs")]],
     back: app.back,
-    body: [status.wallets.map((wallet) => walletCard(app, status, wallet)), recovery(app), status.heads && drill(app, status.wallets)],
+    body: [
+      status.wallets.map((wallet) => walletCard(app, status, wallet)),
+      status.heads && app.has("backup") && rows(status.wallets.map(({ name }) => row(t("safety.backup"), name, () => app.go("backup", { wallet: name })))),
+      recovery(app),
+      status.heads && drill(app, status.wallets),
+    ],
   };
 }
 safety.live = true;

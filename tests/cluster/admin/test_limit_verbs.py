@@ -148,7 +148,8 @@ def test_an_edit_of_another_policy_or_field_is_refused(solo, amounts, digest, co
 def test_only_the_amounts_change_in_a_text_with_quotes_accents_and_windows_line_ends():
     template = (
         "schema: 1 # é€𝄞\r\nname: x\r\nnetwork: regtest\r\n"
-        "limits: {{amount: {{sent: {}, total: {}}}, velocity: [{{window: 7d, count: 3}}, {{window: 24h, sum: {}}}]}}\r\n"
+        "limits: {{amount: {{sent: {}, total: {}}}, "
+        "velocity: [{{window: 7d, count: 3}}, {{window: 24h, sum: {}}}]}}\r\n"
         "tiers: [{{name: all, when: {{pays_only: anyone}}, then: ask}}]\r\n"
     )
     text = template.format("'1 BTC'", "unlimited", "2btc")

@@ -2,7 +2,7 @@
 export default {
   "limits.title": "Limits",
   "limits.lead": "What this device signs from “{wallet}”. Every device has its own limits.",
-  "limits.lead.phone": "What this device signs from “{wallet}”. A phone asks you about every payment, however small. Your other devices have their own limits, and may sign without asking.",
+  "limits.lead.phone": "A phone asks you about every payment from “{wallet}”. Your other devices have their own limits, and may sign without asking.",
   "limits.receive-only": "This device only receives. It refuses every payment from “{wallet}”.",
   "limits.order": "A payment belongs to the first kind that fits.",
   "limits.clock": "Limits refill once the time on this device is confirmed.",
@@ -47,13 +47,14 @@ export default {
   "limits.fees": "Limit on fees",
 
   "limits.within": "Up to that:",
+  "limits.either": "Below or above that:",
   "limits.any": "Any amount:",
   "limits.above": "Above that:",
   "limits.above.unless": "A kind further down may fit first.",
   "limits.above.one": "Above the limit of {limit}, this device refuses.",
   "limits.does.approve": "This device signs without asking.",
-  "limits.does.ask": "You approve it.",
-  "limits.does.number": "You approve it, and type the number that the asking device shows.",
+  "limits.does.ask": "This device asks you.",
+  "limits.does.number": "This device asks you, and you type the number shown where the payment was entered.",
   "limits.does.people": "It needs the approval of {names}.",
   "limits.does.grant": "It needs an allowance that you gave in advance.",
   "limits.does.wait": "It waits {length}.",
@@ -68,7 +69,7 @@ export default {
   "limits.base": "From the shared rules “{name}”, which also apply and cannot be changed here.",
   "limits.deny": "Further rules refuse some payments, whatever these limits say. See Advanced.",
 
-  "limits.why": "Why is this device's part smaller?",
+  "limits.why": "Why is the part smaller?",
   "limits.why.stolen": {
     one: "Any {t} of the {n} devices can sign, and each counts only what it signs itself. If they all have this limit, their parts keep the wallet within it, even if one device is stolen.",
     other: "Any {t} of the {n} devices can sign, and each counts only what it signs itself. If they all have this limit, their parts keep the wallet within it, even if {count} devices are stolen.",
@@ -91,6 +92,7 @@ export default {
   "limits.upgrade.spare": "Review them for a {kind} wallet whose spare is {name}",
 
   "limits.form.lead": "This changes only this device. To change what the wallet can send without it, change the other devices too.",
+  "limits.form.lead.phone": "This changes only this phone, which asks you about every payment anyway. To limit what is signed without asking, change the limits on {first} too.",
   "limits.form.unlimited": "This device refuses anything larger. Leave it empty for no limit.",
   "limits.form.review": "Review the change",
   "error.stale-policy": "The limits have changed meanwhile. Go back, and open them again.",
@@ -158,7 +160,7 @@ export default {
   "proposal.own.lead": "Until they take effect, the old rules apply.",
   "proposal.own.wait": "Still to wait",
   "proposal.own.needs": "Needs the approval of",
-  "proposal.own.approved": "Approved so far by",
+  "proposal.own.approved": "Approved by",
   "proposal.own.due": "The wait is over, according to {names}. Approve only if you requested this at least {length} ago.",
   "proposal.own.due.alone": "The wait is over, according to this device's own clock. Approve only if you requested this at least {length} ago.",
   "proposal.other.lead": "This may let {name} sign more than today. If you did not expect it, stop it and ask its owner.",
