@@ -102,6 +102,9 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     approvals: Approvals | None = None
     txid: str | None = None
     asked_because: list[dict[str, str | int]] | None = None
+    wait_ms: int | None = None  # what is left of the policy's delay
+    awaited_roles: list[str] | None = None  # they must sign for another `awaited_ms`
+    awaited_ms: int | None = None
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):

@@ -53,7 +53,7 @@ def named_payments(subject: Subject, has_paid: Callable[[bytes], bool] | None = 
 
 
 def grounds_at_node(judge: Judge, ticket: Ticket, now: Now) -> dict[str, object]:
-    """Return a request's `payments` with `is_first`, and `asked_because`, which is empty unless the node asks."""
+    """Return a request's `payments` with `is_first`, why the node asks if it does, and what it waits for."""
     from policy.explaining.asking import asked_because  # imported late: only a screen needs it
 
     subject, profile = ticket.subject, judge.profiles.profile_for(ticket.wallet_id)
@@ -63,7 +63,17 @@ def grounds_at_node(judge: Judge, ticket: Ticket, now: Now) -> dict[str, object]
     return {
         "payments": named_payments(subject, lambda payee: book.paid_before(payee, subject.spend_id)),
         "asked_because": asked_because(profile, facts) if asks and profile is not None else [],
+        **_waits(ticket.judgement, judge.budget_time(now)),
     }
+
+
+def _waits(judgement: Judgement, policy_ms: int) -> dict[str, object]:
+    waits: dict[str, object] = {}
+    if judgement.decision is Decision.WAIT and judgement.wait_until_ms is not None:
+        waits["wait_ms"] = max(0, judgement.wait_until_ms - policy_ms)
+    if (wait := judgement.role_wait) is not None and wait.left_ms:
+        waits |= {"awaited_roles": list(wait.roles), "awaited_ms": wait.left_ms}
+    return waits
 
 
 def requester_says(subject: Subject) -> RequesterSays:

@@ -63,7 +63,8 @@ let first = "";
 
 export const setFirstDevice = (name) => { first = name ?? ""; };
 
-export const firstDevice = () => first || t("app.first-device");
+// A device's name is an ordinary word such as home or offline, so a sentence needs it in quotes.
+export const firstDevice = () => (first ? quoted(first) : t("app.first-device"));
 
 // A text that somebody else wrote, with its invisible characters spelled out.
 export const visible = (text) => text.replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (char) => `\\u{${char.codePointAt(0).toString(16)}}`);

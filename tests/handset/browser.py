@@ -18,7 +18,7 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
 PACKAGES = CACHE / "assent" / "peers" / "browser"
 """Where `make browser` installs the browser and its driver."""
 
-_TERMINAL = re.compile(
+TERMINAL_TEXT = re.compile(
     r"\S*(?:[_`]|\bpolicy-|\.(?:yaml|json|db|py|mjs|psbt|bundle)\b|\bassent [a-z]|(?<!\w)--[a-z]|\bundefined\b|\bNaN\b"
     r"|missing (?:text|value))\S*"
 )
@@ -190,7 +190,7 @@ class Phone:
 
     def terminal_text(self) -> list[str]:
         """List what belongs in a terminal: underscores, backticks, tags, file names, commands and options."""
-        return _TERMINAL.findall(str(self._do("ownText")))
+        return TERMINAL_TEXT.findall(str(self._do("ownText")))
 
     def unfit(self) -> list[object]:
         """List the serious accessibility violations that axe-core finds."""

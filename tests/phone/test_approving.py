@@ -43,6 +43,7 @@ PushManager.prototype.subscribe = async (wish) => wish;
 def test_a_payment_is_approved_only_with_the_passkey(handler, looked):
     at = handler()
     view = at.asks()
+    at.phone.reads("You are asked: it is above 200")
     looked(at.phone, "approval", everywhere=True)
     at.phone.unfold()
     looked(at.phone, "approval-details")
@@ -60,7 +61,7 @@ def test_a_payment_is_approved_only_with_the_passkey(handler, looked):
     at.phone.press("Approve")
     at.phone.sees("You approved it")
     at.phone.reads("1 of 2 approvals")
-    assert "Approved by phone" in at.phone.text and "Ask home or offline to approve it" in at.phone.text
+    assert "Approved by phone" in at.phone.text and "Ask “home” or “offline” to approve it" in at.phone.text
     looked(at.phone, "state-approved", everywhere=True)
     at.send("home", view)
     at.phone.sees("Signed, not sent yet")
@@ -153,6 +154,7 @@ def test_a_delayed_payment_can_still_be_refused(handler, looked):
     at.asks()
     at.phone.press("Approve")
     at.phone.sees("Delayed by your rules")
+    at.phone.reads("The delay ends in 20 minutes")
     looked(at.phone, "state-delayed", everywhere=True)
     at.phone.unfold()
     at.phone.press("Refuse it after all")

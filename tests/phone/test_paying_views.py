@@ -144,7 +144,7 @@ def test_a_payment_is_sent_at_the_chosen_speed_then_sped_up_and_cancelled(at, lo
         said(at, "draft")[0].items()
         >= {"to": MINER, "amount": "600000 sat", "name": "Landlord", "note": "Rent"}.items()
     )
-    assert "One more device must approve: home or offline" in at.phone.text
+    assert "One more device must approve: “home” or “offline”" in at.phone.text
     looked(at.phone, "review", everywhere=True)
     at.phone.tick("Fast", "radio")
     at.phone.reads("600\u202f465")
@@ -222,7 +222,7 @@ def test_each_address_comes_from_the_first_device(at, looked):
         at.phone.reads(at.worker.ask({"do": "receive", "wallet": "savings", "index": index})["address"])
     looked(at.phone, "receive")
     at.phone.press("New address")
-    at.phone.reads("Cannot reach home")
+    at.phone.reads("Cannot reach “home”")
     looked(at.phone, "receive-unreachable")
     at.phone.press("Show one that may be used")
     at.phone.reads("Another payer may get it too")

@@ -50,7 +50,7 @@ def test_the_states_cover_all_that_a_first_device_can_report():
 def test_each_state_of_a_payment(at, looked, name):
     payment, heading = STATES[name]
     opens(at, payment, heading)
-    if payment.approvals:
+    if payment.approvals and name != "speeding-up":
         at.phone.reads("of 2 approvals")
     if (facts := reports.shown(payment))["can_cancel"]:
         at.phone.reads("Cancel payment")

@@ -2,7 +2,7 @@
 import { button, card, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { moment } from "../words.mjs";
-import { freeze } from "./approval.mjs";
+import { freezing } from "./approval.mjs";
 import { feeRows, payees } from "./spend.mjs";
 
 export async function alarm(app, { id }) {
@@ -20,7 +20,7 @@ export async function alarm(app, { id }) {
       card(payees(one), facts([...feeRows(one), [t("spend.wallet"), one.wallet], [t("alarm.when"), moment(one.at_ms)]])),
     ],
     acts: [
-      button(t("payment.freeze"), () => freeze(app, one.wallet), "wrong"),
+      freezing(app, one.wallet),
       button(t("alarm.show"), () => app.go("payment", { wallet: one.wallet, request: id, txid: one.txid }), "no"),
       button(t("alarm.dismiss"), dismiss, "quiet"),
     ],

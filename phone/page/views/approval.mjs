@@ -5,7 +5,7 @@ import { t } from "../text.mjs";
 import { asker, length, short } from "../words.mjs";
 import { carry } from "./carry.mjs";
 import { remember } from "./payment-facts.mjs";
-import { whyAsked } from "./reasons.mjs";
+import { awaitedRoles, whyAsked } from "./reasons.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
 import { answerLines, answersTo } from "./timeline.mjs";
 
@@ -27,10 +27,13 @@ async function approve(app, one, number) {
 }
 
 // A node freezes itself first, which its owner can undo. A treasurer can only ask all nodes.
-export async function freeze(app, wallet) {
+async function freeze(app, wallet) {
   await app.ask({ do: "freeze", wallet, everywhere_ms: app.state.role === "node" ? 0 : THREE_DAYS_MS });
   await app.go("frozen", { wallet }, { replace: true });
 }
+
+export const freezing = (app, wallet) =>
+  button(t(app.state.role === "node" ? "payment.freeze" : "payment.freeze-for-days"), () => freeze(app, wallet), "wrong");
 
 function requesterSays(one) {
   const note = one.requester_says?.note, hasClaims = note || one.payments.some((paid) => paid.unverified_name) || one.invoices?.some((invoice) => invoice.words);
@@ -48,7 +51,7 @@ async function more(app, one) {
     facts([
       totalRow(one),
       ...detailRows(one),
-      [t("approval.why"), whyAsked(one).map((line) => el("div", {}, line))],
+      [t("approval.why"), [...whyAsked(one), awaitedRoles(one)].filter(Boolean).map((line) => el("div", {}, line))],
       [t("approval.answers"), answers && [t("approval.needed", { count: answers.nodes_needed }), ...answerLines(answers)].map((line) => el("div", {}, line))],
       [t("approval.time-left"), length(one.expires_at_ms - Date.now())],
       [t("payment.request"), el("code", {}, short(one.id))],
@@ -63,7 +66,8 @@ export async function approval(app, { id }, isOld) {
   const refuse = () => app.ask({ do: "answer", id, yes: false });
   const wrong = async () => {
     await refuse().catch(() => {}); // the request may have just ended; freeze anyway
-    await freeze(app, one.wallet);
+    // A treasurer's freeze cannot be ended early, so it takes a second tap.
+    await (app.state.role === "node" ? freeze(app, one.wallet) : app.go("frozen", { wallet: one.wallet }, { replace: true }));
   };
   return {
     title: t("approval.title", { name: asker(one.client) }),

@@ -1,15 +1,15 @@
 // One payment or deposit: what has happened to the money, its timeline, and what the owner can do next.
 import { fiat, hideable, price } from "../amounts.mjs";
-import { address, amount, banner, button, card, details, el, facts, notice } from "../dom.mjs";
+import { address, amount, banner, button, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { firstDevice, names, oneOf, short } from "../words.mjs";
-import { freeze } from "./approval.mjs";
+import { firstDevice, length, names, oneOf, quoted, short } from "../words.mjs";
+import { freezing } from "./approval.mjs";
 import { carry } from "./carry.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
-import { whyRefused } from "./reasons.mjs";
+import { awaitedRoles, whyRefused } from "./reasons.mjs";
 import { claim } from "./spend.mjs";
 import { isRefusedHere, toneOf } from "./stages.mjs";
-import { timeline } from "./timeline.mjs";
+import { NO_ANSWERS, answerLines, timeline } from "./timeline.mjs";
 
 const MOST_PAYEES = 3;
 
@@ -21,10 +21,12 @@ function nextStep(app, one) {
   const missing = [...(answers?.missing ?? []), ...(answers?.unknown ?? [])].filter((name) => name !== app.state.name);
   const people = missing.filter((name) => answers.people.includes(name));
   if (maySignWithout(one)) return [one.stage === "rules-refuse" && whyRefused(request.codes), t("payment.may-freeze")];
+  if (one.stage === "delayed") return [request.wait_ms > 0 && t("payment.delay-left", { length: length(request.wait_ms) })];
   if (!isOthersTurn(one)) return [];
   return [
     request?.said && request.kept_by.length === 0 && t("payment.undelivered"),
-    missing.length > 0 && t("payment.ask-them", { names: people.length ? names(people) : oneOf(missing) }),
+    missing.length > 0 && t("payment.ask-them", { names: people.length ? names(people) : oneOf(missing.map(quoted)) }),
+    awaitedRoles(request),
     one.stage === "approved" && app.state.role === "node" && !app.state.desk && t("payment.keep-open"),
   ];
 }
@@ -39,12 +41,12 @@ function mayStillConfirm({ stage, payment, request }) {
 function summary(one, value) {
   const tone = toneOf(one.stage), shown = one.paid.length <= MOST_PAYEES ? one.paid : [];
   return one.sats !== undefined && el("section", { class: `card summary ${tone}` },
-    amount(one.sats, { sign: tone === "in" ? "+" : "", mayHide: true }),
+    one.sats > 0 && amount(one.sats, { sign: tone === "in" ? "+" : "", mayHide: true }),
     value && tone !== "stopped" && el("small", {}, value),
     one.paid.length > 1 && el("p", { class: "soft" }, t("spend.payees", { count: one.paid.length })),
     shown.map((paid) => payee(paid, one.paid.length > 1)),
     claim("spend.note", one.note),
-    facts([[t("spend.fee"), one.feeSats > 0 && tone !== "stopped" && hideable(one.feeSats)], cancellationFee(one)]));
+    facts([[t("spend.fee"), one.feeSats > 0 && tone !== "stopped" && one.stage !== "cancelling" && hideable(one.feeSats)], cancellationFee(one)]));
 }
 
 const payee = ({ to, sats, name }, withAmount) => [withAmount && el("b", {}, hideable(sats)), claim("spend.name", name), to && address(to)];
@@ -55,7 +57,7 @@ function cancellationFee({ stage, payment }) {
 }
 
 const numberCard = (number) =>
-  card(el("p", { class: "soft" }, t("payment.number")), el("p", { class: "amount" }, number.replace(/^(\d{3})/, "$1\u202f")));
+  el("p", { class: "number" }, el("small", {}, t("payment.number")), " ", el("code", {}, number.replace(/^(\d{3})/, "$1\u202f")));
 
 function more(app, one) {
   const { request, txid } = one, mayRefuse = request?.state === "open" && !isRefusedHere(request) && !one.isAsked;
@@ -82,7 +84,6 @@ function acts(app, one) {
   const first = [
     one.isAsked && button(t("payment.review"), () => app.go("approval", { id: one.request.id }, { replace: true }), "yes"),
     one.stage === "sign-again" && !one.isAsked && button(t("payment.sign-again"), signAgain, "yes key"),
-    maySignWithout(one) && button(t("payment.freeze"), () => freeze(app, wallet), "yes wrong"),
   ].filter(Boolean);
   const changes = [
     payment?.can_bump && button(t("bump.button"), replace("bump", "draft-bump"), "no"),
@@ -90,6 +91,10 @@ function acts(app, one) {
   ].filter(Boolean);
   return [...first, changes.length > 0 && el("div", { class: "side-by-side" }, changes), button(t("do.done"), app.home, first.length ? "no" : "")];
 }
+
+const freezeButton = (app, { wallet, request }) => (request.codes.includes("policy-frozen")
+  ? button(t("payment.freeze-others"), () => app.go("frozen", { wallet }), "wrong")
+  : freezing(app, wallet));
 
 async function alarmOf(app, { request, txid }) {
   const { alarms } = await app.phone.act("alarms").catch(() => ({ alarms: [] })); // TODO(remove) the catch
@@ -118,13 +123,14 @@ export async function payment(app, args) {
     body: [
       await alarmOf(app, one),
       maySignWithout(one) || stage === "swap-refund-due" ? notice("warn", lead) : el("p", { class: "lead" }, lead),
-      awaitsChange && notice("wait", t(stage === "cancelling" ? "payment.cancel-waits" : "payment.bump-waits")),
+      maySignWithout(one) && freezeButton(app, one),
+      awaitsChange && notice("wait", [t(stage === "cancelling" ? "payment.cancel-waits" : "payment.bump-waits"), ...answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
       one.fault && one.payment && notice("warn", t("history.old"), " ", one.fault),
       one.payment?.number && (isOthersTurn(one) || awaitsChange) && numberCard(one.payment.number),
       summary(one, one.sats > 0 && fiat(one.sats, await price(app))),
-      timeline(one),
+      timeline(awaitsChange ? { ...one, answers: undefined } : one),
       caveat && el("small", {}, caveat),
-      isElsewhere && el("small", {}, t("payment.elsewhere", { name: one.payment.device || firstDevice() })),
+      isElsewhere && el("small", {}, t("payment.elsewhere", { name: one.payment.device ? quoted(one.payment.device) : firstDevice() })),
       more(app, one),
     ],
     acts: acts(app, one),

@@ -1,7 +1,7 @@
 // Why this device's rules ask about a payment, delay it or refuse it.
 import { money } from "../amounts.mjs";
 import { has, t } from "../text.mjs";
-import { length } from "../words.mjs";
+import { length, names, quoted } from "../words.mjs";
 
 export function whyAsked({ asked_because: reasons = [] }) {
   const lines = reasons.map(({ why, limit_sats: limit, window_ms: window }) => {
@@ -10,6 +10,9 @@ export function whyAsked({ asked_because: reasons = [] }) {
   });
   return lines.length ? [...new Set(lines)] : [t("asked.other")];
 }
+
+export const awaitedRoles = (request) =>
+  request?.awaited_roles && t("payment.awaited-roles", { names: names(request.awaited_roles.map(quoted)), length: length(request.awaited_ms) });
 
 // The kinds of refusal, by the start of their tags.
 const REFUSALS = {

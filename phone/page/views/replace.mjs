@@ -12,7 +12,7 @@ export const bump = (app, one) => ({
   body: [
     notices(one),
     warnings(one),
-    card(payees(one), facts([[t("bump.old-fee"), money(one.earlier_fee_sats)], [t("bump.new-fee"), money(one.fee_sats)], totalRow(one)])),
+    card(payees({ ...one, payments: one.payments.map((paid) => ({ ...paid, is_first: false })) }), facts([[t("bump.old-fee"), money(one.earlier_fee_sats)], [t("bump.new-fee"), money(one.fee_sats)], totalRow(one)])),
     whoApproves(one),
     details(facts(detailRows(one))),
   ],

@@ -2,7 +2,7 @@
 import { fiat, money, price } from "../amounts.mjs";
 import { button, card, details, el, facts, notice, radios } from "../dom.mjs";
 import { rich, t } from "../text.mjs";
-import { firstDevice, moment, names, oneOf, withoutCommands } from "../words.mjs";
+import { firstDevice, moment, names, oneOf, quoted, withoutCommands } from "../words.mjs";
 import { clock } from "./clock.mjs";
 import { forgetPayment } from "./payment-facts.mjs";
 import { whyRefused } from "./reasons.mjs";
@@ -26,7 +26,7 @@ export const notices = (one) => one.notices.map(withoutCommands).filter(Boolean)
 export function whoApproves({ needs }) {
   if (!needs) return false;
   if (needs.own === "refuse") return notice("bad", t("review.rules-refuse"), " ", whyRefused(needs.own_codes));
-  const count = needs.nodes - 1, others = count < needs.others.length ? oneOf(needs.others) : names(needs.others);
+  const count = needs.nodes - 1, others = (count === 1 ? oneOf : names)(needs.others.map(quoted));
   return notice("info",
     el("p", {}, count > 0 ? t("review.others", { count, names: others }) : t("review.alone")),
     needs.people_needed > 0 && el("p", {}, t("review.people", { count: needs.people_needed, names: names(needs.people) })),
@@ -65,7 +65,7 @@ function speeds(app, one) {
     throw error;
   });
   const options = SPEEDS.filter((within) => feeOf(within) !== undefined || (!known && !fault))
-    .map((within) => [within, t(`speed.${within}`), feeOf(within) === undefined ? "…" : money(feeOf(within))]);
+    .map((within) => [within, [t(`speed.${within}`), " ", el("small", {}, t(`speed.${within}.time`))], feeOf(within) === undefined ? "…" : money(feeOf(within))]);
   return radios("speed", t("speed.title"), options, chosen, choose);
 }
 

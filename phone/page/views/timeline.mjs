@@ -6,6 +6,8 @@ import { toneOf } from "./stages.mjs";
 
 const GROUPS = { approve: "approved", refuse: "refused", wait: "delayed", ask: "missing" };
 
+export const NO_ANSWERS = { approved: [], refused: [], delayed: [], missing: [], unknown: [] };
+
 // Who has answered a request. An older coordinator tells a node nothing of the others, but its gateway shows their verdicts.
 export async function answersTo(app, { id, approvals }) {
   if (!approvals) return undefined;
@@ -18,7 +20,7 @@ export async function answersTo(app, { id, approvals }) {
 
 // The same from the first device's report.
 export function answersIn({ approvals, nodes_needed: needed }) {
-  const all = { approved: [], refused: [], delayed: [], missing: [], unknown: [], nodes_needed: needed };
+  const all = { ...structuredClone(NO_ANSWERS), nodes_needed: needed };
   for (const { node, decision } of approvals) all[GROUPS[decision ?? "ask"]].push(node);
   return { ...all, people: approvals.filter((one) => one.approver).map((one) => one.node) };
 }
@@ -36,19 +38,24 @@ const step = (state, title, lines = []) =>
     el("span", { class: "dot", role: "img", "aria-label": t(`timeline.is-${state}`) }, state === "done" && icon("check"), state === "stopped" && icon("cross")),
     el("div", {}, el("b", {}, title), lines.filter(Boolean).map((line) => el("small", {}, line))));
 
+// The current step has a text of its own, so that it does not read as done.
+const named = (state, name, lines) => step(state, t(state === "now" ? `timeline.${name}.now` : `timeline.${name}`), lines);
+
 function approvalSteps({ answers, deadlineMs }, state) {
-  if (!answers?.nodes_needed) return [step(state, t("timeline.approvals"))];
+  if (!answers?.nodes_needed) return [step(state, t(state === "done" ? "timeline.approved" : "timeline.approvals"))];
   const isPerson = (name) => answers.people.includes(name), isNode = (name) => !isPerson(name), isOpen = state === "now";
   const count = answers.approved.filter(isNode).length, needed = answers.nodes_needed, people = answerLines(answers, isPerson, isOpen);
   // Not every approval reaches this device, but a signature proves that there were enough.
   const title = t("timeline.count", { count: state === "done" ? needed : Math.min(count, needed), needed });
   const left = isOpen && deadlineMs > Date.now() && t("timeline.time-left", { length: length(deadlineMs - Date.now()) });
-  return [people.length > 0 && step(state, t("timeline.people"), people), step(state, title, [...answerLines(answers, isNode, isOpen), left])];
+  const unseen = state === "done" && count > 0 && count < needed && t("answers.unseen", { count: needed - count });
+  const [approved, ...rest] = answerLines(answers, isNode, isOpen);
+  return [people.length > 0 && step(state, t("timeline.people"), people), step(state, title, [approved, unseen, ...rest, left])];
 }
 
 // How many of the steps approved, signed, sent and confirmed are done.
-function reached({ stage, isSigned, isSent, confirmations }) {
-  if (confirmations > 0 || stage === "confirmed") return 4;
+function reached({ stage, isSigned, isSent, confirmations, confirmedMs }) {
+  if (confirmations > 0 || confirmedMs || stage === "confirmed") return 4;
   if (isSent || (toneOf(stage) === "out" && stage !== "signed")) return 3;
   return isSigned || stage === "signed" ? 2 : 0;
 }
@@ -58,22 +65,22 @@ const confirmation = ({ confirmations: count, confirmedMs }) => [confirmedMs && 
 const list = (...steps) => el("ol", { class: "timeline", "aria-label": t("timeline.title") }, steps);
 
 function ofDeposit(one) {
-  const last = one.stage === "reverted" ? step("stopped", t("stage.reverted.short")) : step(one.stage === "received" ? "done" : "now", t("timeline.confirmed"), confirmation(one));
+  const last = one.stage === "reverted" ? step("stopped", t("stage.reverted.short")) : named(one.stage === "received" ? "done" : "now", "confirmed", confirmation(one));
   return list(step("done", t("timeline.seen")), last);
 }
 
 export function timeline(one) {
   if (["incoming", "received", "reverted"].includes(one.stage)) return ofDeposit(one);
-  const done = reached(one), isStopped = toneOf(one.stage) === "stopped" || ["cancelling", "ended"].includes(one.stage);
+  const done = reached(one), isStopped = toneOf(one.stage) === "stopped" || ["cancelling", "ended", "swap-refund-due"].includes(one.stage);
   const state = (at) => (at < done ? "done" : at > done || one.stage === "queued" ? "later" : isStopped ? "missed" : "now");
   const asked = [one.asker && t("timeline.asked-by", { name: one.asker }), one.createdMs && moment(one.createdMs)];
-  const rest = [["timeline.signed"], ["timeline.sent"], ["timeline.confirmed", confirmation(one)]]
-    .map(([key, lines], at) => (!isStopped || at + 1 < done) && step(state(at + 1), t(key), lines));
+  const rest = [["signed"], ["sent"], ["confirmed", confirmation(one)]]
+    .map(([name, lines], at) => (!isStopped || at + 1 < done) && named(state(at + 1), name, lines));
   return list(
     step("done", t("timeline.requested"), asked),
     approvalSteps(one, state(0)),
     rest,
     isStopped && step(one.stage === "cancelling" ? "now" : "stopped", t(`stage.${one.stage}.short`)),
-    one.stage.startsWith("swap-") && !isStopped && step(one.stage === "swap-paid" ? "done" : done === 4 ? "now" : "later", t("timeline.invoice")),
+    one.stage.startsWith("swap-") && !isStopped && named(one.stage === "swap-paid" ? "done" : done === 4 ? "now" : "later", "invoice"),
   );
 }

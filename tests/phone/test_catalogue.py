@@ -1,0 +1,65 @@
+"""All texts of the page are in its catalogue, and none of them is written for a terminal."""
+
+import json
+import re
+import shutil
+import subprocess
+
+import pytest
+from handset.browser import TERMINAL_TEXT
+from handset.standin import PAGE
+
+MODULES = [path for root in (PAGE, PAGE.parent / "shell" / "page") for path in root.rglob("*.mjs")]
+SECTIONS = sorted((PAGE / "texts" / "en").glob("*.mjs"))
+CODE = {
+    path: re.sub(r"(?m)(^|\s)// .*", "", path.read_text()) for path in MODULES if "texts" not in path.parts
+}
+
+PROSE = re.compile(r"""["`'](?:[A-Z][a-z']+(?: [^"`]*)?[ .:?]|[a-z]+ (?:the|is|to|of|this|not) )[^"`]*["`]""")
+
+
+@pytest.fixture(scope="module")
+def texts():
+    """The forms of each entry, by key."""
+    if not shutil.which("node"):
+        pytest.skip("NO TEST OF THE CATALOGUE: node is not installed")
+    script = f"import({json.dumps((PAGE / 'texts' / 'en.mjs').as_uri())}).then((all) => console.log(JSON.stringify(all.texts)))"
+    found = json.loads(subprocess.run(["node", "-e", script], capture_output=True, check=True).stdout)
+    return {key: entry if isinstance(entry, dict) else {"other": entry} for key, entry in found.items()}
+
+
+def test_no_text_is_written_for_a_terminal(texts):
+    found = [
+        (key, hit)
+        for key, forms in texts.items()
+        for text in forms.values()
+        for hit in TERMINAL_TEXT.findall(re.sub(r"\{\w+\}", "X", text))
+    ]
+    assert found == []
+
+
+def test_the_sections_are_plain_data_with_each_key_once(texts):
+    keys = [key for path in SECTIONS for key in re.findall(r'(?m)^  "([^"]+)":', path.read_text())]
+    assert sorted(keys) == sorted(texts)
+    assert all("other" in forms and set(forms) <= {"one", "other"} for forms in texts.values())
+    assert [
+        path.name for path in SECTIONS if re.search(r"=>|\$\{|^import", path.read_text(), re.MULTILINE)
+    ] == []
+
+
+def test_each_key_that_is_used_exists_and_each_that_exists_is_used(texts):
+    code = "\n".join(CODE.values())
+    used = set(re.findall(r'\b(?:t|rich|claim)\("([^"]+)"', code))
+    assert used - set(texts) == set()
+    built = [
+        re.sub(r"\\\$\\\{.*?\\\}", ".*", re.escape(key))
+        for key in re.findall(r"`([a-z-]+\.[^`\n]*\$\{[^`\n]*)`", code)
+    ]
+    assert [
+        key for key in texts if f'"{key}"' not in code and not any(re.fullmatch(one, key) for one in built)
+    ] == []
+
+
+def test_no_module_has_a_sentence_of_its_own():
+    for_the_owner = {path: code for path, code in CODE.items() if "runtime" not in path.parts}
+    assert [(path.name, hit) for path, code in for_the_owner.items() for hit in PROSE.findall(code)] == []
