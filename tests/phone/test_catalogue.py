@@ -23,7 +23,8 @@ def texts():
     """The forms of each entry, by key."""
     if not shutil.which("node"):
         pytest.skip("NO TEST OF THE CATALOGUE: node is not installed")
-    script = f"import({json.dumps((PAGE / 'texts' / 'en.mjs').as_uri())}).then((all) => console.log(JSON.stringify(all.texts)))"
+    catalogue = json.dumps((PAGE / "texts" / "en.mjs").as_uri())
+    script = f"import({catalogue}).then((all) => console.log(JSON.stringify(all.texts)))"
     found = json.loads(subprocess.run(["node", "-e", script], capture_output=True, check=True).stdout)
     return {key: entry if isinstance(entry, dict) else {"other": entry} for key, entry in found.items()}
 

@@ -72,7 +72,7 @@ function otherWallets(app, wallets, shown) {
 
 export async function home(app) {
   const [status, { pending }, members, { open }] = await Promise.all(["status", "pending", "members", "open"].map((verb) => app.ask({ do: verb })));
-  const { alarms } = await app.phone.act("alarms").catch(() => ({ alarms: [] })); // TODO(remove) the catch
+  const { alarms } = await app.phone.act("alarms");
   const wallet = chosenWallet(status.wallets), held = wallet?.stage === "complete" && (await holdings(app, wallet.name, 30_000));
   const isPending = (one) => pending.some((known) => known.id === one.id);
   const changes = status.policy_changes?.filter((one) => one.can?.length && !isPending(one)) ?? [];

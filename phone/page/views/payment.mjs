@@ -97,7 +97,7 @@ const freezeButton = (app, { wallet, request }) => (request.codes.includes("poli
   : freezing(app, wallet));
 
 async function alarmOf(app, { request, txid }) {
-  const { alarms } = await app.phone.act("alarms").catch(() => ({ alarms: [] })); // TODO(remove) the catch
+  const { alarms } = await app.phone.act("alarms");
   const found = alarms.find((one) => one.id === request?.id || one.txid === txid);
   return found && banner("bad", t(`alarm.${found.by}.title`), t("alarm.banner"), () => app.go("alarm", { id: found.id }));
 }
