@@ -115,7 +115,10 @@ class PhoneAdmission:
         action = await self._run()
         if isinstance(action, Review):
             self._shown = action
-            return {"wrong": False, "terms": terms_shown(action.plan, self._me.part.identity)}
+            return {
+                "wrong": False,
+                "terms": terms_shown(action.plan, self._me.part, self._world.now().wall_ms),
+            }
         if isinstance(action, Done):
             await self._notify(action.message)
         return {"wrong": isinstance(action, Compare)}
@@ -172,11 +175,11 @@ def _waiting_in(journal: Journal) -> _Waiting:
 async def check_admitted(world: PhoneHost, journal: Journal, where: str) -> Facts:
     """Store the roster if the change that adds this phone has been made. Otherwise return what the phone waits for."""
     waiting = _waiting_in(journal)
-    pending, trouble = waiting.pending, ""
+    pending, is_unreachable = waiting.pending, False
     try:
         shown = await fetch_links(world, where, waiting.proof)
     except PeerError as error:
-        trouble = str(error) if error.code == "first-device-unreachable" else ""
+        is_unreachable = error.code == "first-device-unreachable"
     else:
         entries = pending.records(waiting.me, shown.links, world.now().wall_ms, adopt_first)
         if entries and journal.things.get(ADMISSION):  # another call may have finished meanwhile
@@ -190,6 +193,6 @@ async def check_admitted(world: PhoneHost, journal: Journal, where: str) -> Fact
         "id": pending.plan.proposal_id.hex(),
         **change_shown(pending.plan, waiting.me),
         "words": list(pending.fingerprint()),
-        "trouble": trouble,
+        "is_unreachable": is_unreachable,
         "is_proposed": pending.proposal is not None,
     }

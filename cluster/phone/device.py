@@ -118,7 +118,8 @@ def unsealed(device: DeviceRecord, secret: bytes) -> Seed:
         return Seed(unseal_with_key(_key(secret), device.sealed, context=_CONTEXT))
     except StateError:
         raise WrongPassphrase(
-            "this passkey does not unlock this phone's key; use the passkey that you created it with"
+            "this passkey does not unlock this phone's key; use the passkey that you created it with",
+            code="wrong-passkey",
         ) from None
 
 

@@ -33,7 +33,7 @@ async def generate_key(
         match keygen.step(_view(node, now.wall_ms), now.monotonic_ms):
             case Wait(awaited, is_new):
                 if is_new:
-                    world.tell("progress", {"what": f"waiting for {awaited.value}"})
+                    world.tell("progress", {"what": awaited.name.lower()})
                 await world.pause(POLL_MS)
             case Approve(subject):
                 await node.approve_wallet(subject)

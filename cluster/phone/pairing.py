@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from cluster.errors import ClusterError, PeerError, StateError
 from cluster.joining.gateway import PairingSeal
 from cluster.joining.invitation import Invitation
-from cluster.joining.mainnet import ACKNOWLEDGEMENT, MAINNET, WARNING, check_acknowledgement
+from cluster.joining.mainnet import ACKNOWLEDGEMENT, MAINNET, check_acknowledgement
 from cluster.joining.messages import ServerReply
 from cluster.joining.pairing import (
     Abort,
@@ -28,8 +28,6 @@ from cluster.joining.pairing import (
 from cluster.joining.participant import OwnIdentity, read_server_reply
 from cluster.joining.plan import CheckedPlan
 from cluster.joining.progress import PROGRESS_VERSION, Progress
-from cluster.joining.risks import plan_warnings, true_threshold
-from cluster.joining.summary import built_in_policies, custom_policies, policy_words, rescue_address
 from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.sealed import NONCE_BYTES
 from cluster.messages.codec import decode, encode
@@ -92,7 +90,7 @@ def mainnet_warning(journal: Journal, network: str) -> dict[str, object]:
     """Return the warning that the owner must acknowledge before this phone joins on `network`, or {} if none."""
     if network != MAINNET or journal.things.get(ALLOW_MAINNET):
         return {}
-    return {"mainnet": {"warning": WARNING, "sentence": ACKNOWLEDGEMENT}}
+    return {"mainnet": {"sentence": ACKNOWLEDGEMENT}}
 
 
 async def acknowledge(journal: Journal, typed: str) -> dict[str, object]:
@@ -232,35 +230,14 @@ class PhonePairing:
             case DevicesPresent(names, expected):
                 self._world.tell("table", {"names": list(names), "wanted": expected})
             case ApprovalsMissing(names):
-                what = f"waiting for the confirmation codes to be typed on {', '.join(names)}"
-                self._world.tell("progress", {"what": what})
+                self._world.tell("progress", {"what": "codes", "names": list(names)})
             case ServerSilent():
-                self._world.tell("progress", {"what": "the first device does not answer; retrying"})
+                self._world.tell("progress", {"what": "silent"})
             case _:
                 pass  # the page warns of repeated openings next to the codes
 
     def _describe(self, plan: CheckedPlan) -> dict[str, object]:
-        rescue = rescue_address(plan, self._built_in)
-        custom = custom_policies(plan, self._built_in, rescue)
-        built_in = built_in_policies(plan, self._built_in, rescue)
-        policies = [
-            {
-                "name": node.name,
-                "lines": custom[node.name].splitlines()
-                if node.name in custom
-                else list(policy_words(profile)),
-                "foreign": node.name in custom,
-            }
-            for node, profile in zip(plan.roster.nodes, plan.profiles, strict=True)
-        ]
-        return {
-            "wallet": plan.charter.name,
-            "threshold": plan.charter.t,
-            "names": [node.name for node in plan.roster.nodes],
-            "people": [{"name": person.name, "roles": list(person.roles)} for person in plan.roster.people],
-            "network": plan.roster.network,
-            "policies": policies,
-            "true_threshold": true_threshold(plan),
-            "rescue": rescue,
-            "warnings": list(plan_warnings(plan, built_in, self._world.now().wall_ms)),
-        }
+        from cluster.phone.plan import plan_shown
+
+        me = self._machine.participant.me.part.name
+        return plan_shown(plan, me, self._built_in, self._world.now().wall_ms)

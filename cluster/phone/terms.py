@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from msgspec import to_builtins
 from msgspec.structs import replace
 
@@ -9,9 +11,17 @@ from cluster.admin.node_changes import node_change
 from cluster.joining.admission.plan import NodePlan, Plan
 from cluster.joining.admission.policies import StartingPolicy
 from cluster.joining.summary import policy_words
+from cluster.members.board import Board
 from cluster.members.describing import lines
+from cluster.members.holders import KeyHolders, key_holders
+from cluster.members.nodes import Exit
+from cluster.members.statements import Edits
+from cluster.phone.approval_table import approval_table
 from cluster.records.log import NO_WALLET
+from cluster.roster.public_part import PublicPart
 from cluster.settings.files import profile_of_texts
+from policy.linting.membership import Membership, Signer
+from policy.profile.profile import Profile
 
 __all__ = ["change_shown", "terms_shown"]
 
@@ -19,28 +29,57 @@ Facts = dict[str, object]
 
 
 def change_shown(plan: Plan, me: bytes) -> Facts:
-    """Return the `lines` of a plan's change, and for a change of `nodes` who will hold each key, and the limit."""
+    """Return who joins and leaves (`moves`), all `lines` of the change, and who will hold each key (`nodes`)."""
     board, edits = plan.board(me), plan.proposal.edits
     nodes = node_change(board, edits)
     if nodes is not None:
         # A plan has no share links, so the present holders, and what follows from them, are unknown here.
         keys = tuple(replace(key, before=()) for key in nodes.keys)
         nodes = replace(nodes, keys=keys, newcomers=(), warnings=())
-    return {"lines": list(lines(edits, board)), "nodes": to_builtins(nodes)}
+    return {
+        "lines": list(lines(edits, board)),
+        "moves": list(_moves(edits, board)),
+        "nodes": to_builtins(nodes),
+    }
 
 
-def terms_shown(plan: NodePlan, me: bytes) -> Facts:
+def _moves(edits: Edits, board: Board) -> Iterator[Facts]:
+    for key in edits.removed:
+        how = Exit.in_edits(edits, key).name.lower() if key in board.history.nodes else "leaves"
+        yield {"what": how, "name": board.roster.name_of(key)}
+    yield from ({"what": "node", "name": new.entry.name} for new in edits.nodes)
+    yield from ({"what": "joins", "name": member.name} for member in edits.added)
+
+
+def terms_shown(plan: NodePlan, me: PublicPart, now_ms: int) -> Facts:
     """Return all that a new node's owner accepts: the change, and the node's `policies`."""
     names = {wallet.origin.wallet_id: wallet.origin.name for wallet in plan.proposal.edits.wallets}
     names[NO_WALLET] = ""
-    policies = [_policy_shown(policy, names) for policy in plan.policies]
-    return {**change_shown(plan, me), "policies": policies}
+    keys = key_holders(plan.board(me.identity), plan.proposal.edits)
+    specific = {names.get(policy.wallet_id) for policy in plan.policies}
+    policies = []
+    for policy in plan.policies:
+        profile = profile_of_texts(policy.text, policy.base, policy.payees)
+        wallet = names.get(policy.wallet_id, policy.wallet_id.hex()[:8])
+        governed = [key for key in keys if (key.wallet == wallet if wallet else key.wallet not in specific)]
+        tables = [_own_table(profile, key, me, plan, now_ms) for key in governed]
+        policies.append({**_policy_shown(policy, profile), "wallet": wallet, "tables": tables})
+    return {**change_shown(plan, me.identity), "policies": policies}
 
 
-def _policy_shown(policy: StartingPolicy, names: dict[bytes, str]) -> Facts:
-    profile = profile_of_texts(policy.text, policy.base, policy.payees)
+def _own_table(profile: Profile, key: KeyHolders, me: PublicPart, plan: NodePlan, now_ms: int) -> Facts:
+    """Return what this phone approves in one wallet. A plan does not have the other nodes' policies."""
+    entries = (*plan.board(me.identity).roster.nodes, *(new.entry for new in plan.proposal.edits.nodes))
+    roles = {entry.name: entry.role for entry in entries}
+    nodes = tuple(
+        Signer(name, roles.get(name, name), profile if name == me.name else None) for name in key.after
+    )
+    rows = approval_table(Membership(key.t_after, nodes, (), ()), me.name, now_ms, with_lists=False)
+    return {"wallet": key.wallet, "rows": to_builtins(rows)}
+
+
+def _policy_shown(policy: StartingPolicy, profile: Profile) -> Facts:
     return {
-        "wallet": names.get(policy.wallet_id, policy.wallet_id.hex()[:8]),
         "lines": list(policy_words(profile)),
         "rescue": [] if profile.rescue is None else list(profile.rescue.to.words),
         "text": f"{policy.text}\n{policy.base}".strip(),

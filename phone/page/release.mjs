@@ -1,7 +1,9 @@
 // The running release. The service worker caches all its files, verifies their hashes before any of them runs,
 // and keeps serving them until the owner accepts another release.
+import { t } from "./text.mjs";
+
 export async function installed(newer) {
-  if (!navigator.serviceWorker) throw new Error("This browser cannot keep a release of the app.");
+  if (!navigator.serviceWorker) throw new Error(t("release.unsupported"));
   const workers = navigator.serviceWorker;
   const registration = await workers.register("sw.js", { updateViaCache: "none" });
   if (!workers.controller) await first(registration);
@@ -9,7 +11,7 @@ export async function installed(newer) {
   // A browser may keep a new, fully verified service worker waiting for minutes; if so, query that one.
   const asked = (message) => answerOf(registration.waiting ?? workers.controller, message);
   const look = async () => {
-    const { served, newest } = await asked({});
+    const { served, newest } = await asked({ notification: t("notification.body") });
     newer(served === newest ? undefined : { hash: newest, take: () => asked({ take: newest }).then(() => location.reload()) });
   };
   const watch = () => registration.installing?.addEventListener("statechange", () => registration.waiting && look());
@@ -31,11 +33,11 @@ const first = (registration) => new Promise((resolve, reject) => {
   navigator.serviceWorker.addEventListener("controllerchange", resolve, { once: true });
   const worker = registration.installing;
   worker?.addEventListener("statechange", () => {
-    if (worker.state === "redundant") reject(new Error("A file of this app is not what its release says. No key was made or opened; ask the people who serve it."));
+    if (worker.state === "redundant") reject(new Error(t("release.altered")));
   });
   navigator.serviceWorker.ready.then(() => setTimeout(() => {
     if (navigator.serviceWorker.controller) return;
-    if (sessionStorage.opened) reject(new Error("The release of this app cannot be checked in this window. Close it, and open the app again."));
+    if (sessionStorage.opened) reject(new Error(t("release.unchecked")));
     sessionStorage.opened = "again";
     location.reload();
   }, 1_000));

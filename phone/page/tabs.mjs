@@ -1,5 +1,6 @@
 // Allow only one window, because two nodes that share a journal would contradict each other.
 import { button, notice, show } from "./dom.mjs";
+import { t } from "./text.mjs";
 
 const NAME = "assent/page";
 
@@ -20,9 +21,9 @@ export async function alone(phone) {
     await new Promise((wanted) => {
       show({
         name: "other-window",
-        title: "Assent is open in another window",
-        lead: "Only one window at a time may hold this device's share.",
-        acts: [button("Use it here", async () => { others.postMessage("stop"); await held({}); wanted(); })],
+        title: t("window.other.title"),
+        lead: t("window.other.lead"),
+        acts: [button(t("window.use"), async () => { others.postMessage("stop"); await held({}); wanted(); })],
       });
     });
   }
@@ -32,9 +33,9 @@ export async function alone(phone) {
     others.close();
     show({
       name: "elsewhere",
-      title: "Assent continues in another window",
-      body: [notice("good", "You can close this one.")],
-      acts: [button("Use it here", () => location.reload())],
+      title: t("window.left.title"),
+      body: [notice("good", t("window.left"))],
+      acts: [button(t("window.use"), () => location.reload())],
     });
   };
 }

@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from e2e.joined import ASKED, COMMON, OWN, Devices
+from e2e.terminals import Terminal
 from e2e.tour import free_port
 from handset.browser import Browser, Phone
 
@@ -14,10 +16,77 @@ STARTS_S = 180.0
 """The timeout for a first start under load, which compiles the interpreter."""
 
 
+def create_key(phone: Phone) -> list[str]:
+    """Accept the invitation on the screen, and return the new seed phrase."""
+    phone.at("invited", STARTS_S)
+    phone.press("Create a passkey")
+    phone.at("words", STARTS_S)
+    words = listed_words(phone)
+    assert len(words) == 24
+    return words
+
+
+def listed_words(phone: Phone) -> list[str]:
+    """Return the numbered words on the screen: a seed phrase or a fingerprint."""
+    return str(phone.run("document.querySelector('.seed').innerText")).split()
+
+
 def skip_paper(phone: Phone) -> None:
     """Go on without writing the seed phrase down."""
     phone.press("Do this later")
     phone.press("Continue without paper")
+
+
+def type_asked_words(phone: Phone, words: Sequence[str]) -> list[int]:
+    """Fill in the check of the seed phrase, and return the positions that it asks for."""
+    phone.reads("Check the words")
+    positions = [int(number) for number in re.findall(r"^Word (\d+)$", phone.text, re.MULTILINE)]
+    for position in positions:
+        phone.type(f"Word {position}", words[position - 1])
+    return positions
+
+
+def pass_paper_check(phone: Phone, words: Sequence[str]) -> None:
+    """Go from the seed phrase through its check."""
+    phone.press("I have written them down")
+    type_asked_words(phone, words)
+    phone.press("Check the words")
+
+
+def agree_to_rules(phone: Phone) -> None:
+    """Wait for the table of a new wallet, and agree to it."""
+    phone.at("plan", STARTS_S)
+    phone.press("I agree")
+
+
+def shown_codes(phone: Phone) -> tuple[str, str]:
+    """Return the words that all devices show, and this phone's confirmation code."""
+    phone.at("codes", STARTS_S)
+    common, own = (phone.run(f"document.querySelector('{at}').innerText") for at in (".words", ".words.own"))
+    return str(common), str(own)
+
+
+def confirm_codes(phone: Phone, codes: Mapping[str, str]) -> None:
+    """Type the confirmation codes that the phone asks for, and confirm them."""
+    for asked in re.finditer(r"Confirmation code shown on (\S+)", phone.text):
+        phone.type(asked[0], codes[asked[1]])
+    phone.press("Confirm")
+
+
+def exchange_codes(phone: Phone, inviter: Terminal, name: str = "home") -> None:
+    """Compare and type the codes with the device that invites the phone to a running wallet."""
+    common, own = shown_codes(phone)
+    assert inviter.see(COMMON)[1] == common
+    code = inviter.see(OWN)[1]
+    inviter.answer(ASKED, own)
+    confirm_codes(phone, {name: code})
+
+
+def unlock(phone: Phone) -> None:
+    """Unlock the phone with its passkey, and wait for the home screen."""
+    phone.at("locked", STARTS_S)
+    phone.press("Unlock")
+    phone.at("home", STARTS_S)
 
 
 @dataclass
@@ -42,7 +111,7 @@ class Held:
         self.invite()
         self.devices.join("offline")
         self.compare()
-        self.phone.sees("“savings” is ready", STARTS_S)
+        self.phone.at("first-address", STARTS_S)
         [address] = self.devices.addresses()
         assert address in "".join(self.phone.text.split())
         self.phone.press("Done")
@@ -55,32 +124,20 @@ class Held:
             "--phone", "--door", self.door, *(("--page", self.page) if self.page else ())
         )
         self.phone = self.browser.phone(home.see(r"\n    (http://\S+)\n")[1])
-        self.phone.sees("home invites this phone", STARTS_S)
-        self.phone.press("Begin with face or finger")
-        self.phone.at("words", STARTS_S)
-        self.words = re.findall(
-            r"\b[a-z]{3,8}\b", str(self.phone.run("document.querySelector('.seed').innerText"))
-        )
-        assert len(self.words) == 24
-        skip_paper(self.phone)
-        self.phone.sees("Waiting for the others")
+        self.words = create_key(self.phone)
+        pass_paper_check(self.phone, self.words)
+        self.phone.at("table")
 
     def compare(self) -> None:
-        """Type on each device the confirmation code that the next one shows."""
+        """Agree to the rules, and type on each device the confirmation code that the next one shows."""
         typed = {name: self.devices.typed[name] for name in ("home", "offline")}
-        self.phone.sees("Approve “savings”?", STARTS_S)
-        common, own = (
-            str(self.phone.run(f"document.querySelector('{at}').innerText"))
-            for at in (".words", ".words.own")
-        )
+        agree_to_rules(self.phone)
+        common, own = shown_codes(self.phone)
         assert {at.see(COMMON)[1] for at in typed.values()} == {common}
-        words = {"phone": own, **{name: at.see(OWN)[1] for name, at in typed.items()}}
+        codes = {"phone": own, **{name: at.see(OWN)[1] for name, at in typed.items()}}
         for at in typed.values():
-            at.type(words[at.see(ASKED)[1]])
-        asked = re.search(r"Confirmation code shown on (\S+)", self.phone.text)
-        assert asked
-        self.phone.type(asked[0], words[asked[1]])
-        self.phone.press("Approve with face or finger")
+            at.type(codes[at.see(ASKED)[1]])
+        confirm_codes(self.phone, codes)
 
     def gives(self, *words: str):
         """Run a command on the first device with its passphrase, alongside its other processes."""
@@ -91,9 +148,7 @@ class Held:
 
     def opens(self) -> None:
         """Unlock the phone with biometrics."""
-        self.phone.sees("is locked", STARTS_S)
-        self.phone.press("Open with face or finger")
-        self.phone.at("home", STARTS_S)
+        unlock(self.phone)
 
     def close(self) -> None:
         """Stop all processes."""

@@ -13,10 +13,10 @@ import time
 from contextlib import ExitStack, closing
 
 import pytest
-from e2e.joined import ASKED, COMMON, FRIEND, OWN, QUICK, Devices, root_of
+from e2e.joined import ASKED, FRIEND, OWN, QUICK, Devices, root_of
 from e2e.terminals import Person
 from e2e.tour import free_port
-from handset.holding import STARTS_S
+from handset.holding import STARTS_S, create_key, exchange_codes, listed_words, skip_paper, unlock
 from losses.clock.sitecustomize import BEHIND_NS
 from losses.set_ups import CLOCK
 from worlds.btcd import FAUCET, Btcd, program
@@ -138,24 +138,19 @@ def invited(solo, browser, looked):
     )
     phone.sees("home invites this phone", STARTS_S)
     looked(phone, "new-node-offer")
-    phone.press("Begin with face")
-    phone.press("Do this later")
-    phone.press("Continue without paper")
-    phone.sees("Do both screens show the same?")
-    assert inviter.see(COMMON)[1] == phone.run("document.querySelector('.words').innerText")
-    phone.type("Confirmation code shown on home", inviter.see(OWN)[1])
-    inviter.answer(ASKED, phone.run("document.querySelector('.words.own').innerText"))
-    phone.press("Confirm with face")
-    phone.sees("Hold a share on these terms?")
+    create_key(phone)
+    skip_paper(phone)
+    exchange_codes(phone, inviter)
+    phone.at("terms")
     phone.reads("Any 2 of these 3 can spend everything: home, offline and phone")
     phone.reads("give the old shares for ever")
     looked(phone, "new-node-terms")
-    phone.press("Accept")
+    phone.press("I agree")
     answers(inviter, "home", "the others now run")
     assert inviter.end() == 0, inviter.screen
     phone.sees("Waiting for the others' approval")
     looked(phone, "new-node-waiting")
-    words = re.findall("[a-z]+", phone.run("document.querySelector('.words').innerText"))
+    words = listed_words(phone)
     approver = solo.types("offline", "member", "approve")
     answers(approver, "offline", "approved [0-9a-f]{64}", words)
     assert approver.end() == 0, approver.screen
@@ -184,7 +179,7 @@ def test_a_new_phone_spends_a_coin_from_before_the_loss(browser, host, tmp_path,
         solo.result("home", "chain", "use", btcd.where)
 
         phone.go(host.url)
-        phone.press("Open with face")
+        unlock(phone)
         solo.reaches("done")
         phone.reads("2 of 3 must approve")
         phone.reads("2\u202f000\u202f000")

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shutil
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -10,7 +11,7 @@ from types import SimpleNamespace
 
 import pytest
 from handset.browser import Browser, Phone
-from handset.holding import STARTS_S, Held
+from handset.holding import Held
 
 from assent._device.page_files import page_folder
 from bench.phone import hosted
@@ -23,8 +24,10 @@ KEYSTORE = Path(__file__).with_name("keystore.js").read_text(encoding="utf-8")
 
 
 @pytest.fixture
-def keys(browser: Browser) -> Iterator[Phone]:
-    with hosted(SHELL / "page") as (url, _), closing(browser.phone(url, script=KEYSTORE)) as phone:
+def keys(browser: Browser, tmp_path: Path) -> Iterator[Phone]:
+    for page in (SHELL.parent / "page", SHELL / "page"):
+        shutil.copytree(page, tmp_path, dirs_exist_ok=True, ignore=shutil.ignore_patterns("index.html"))
+    with hosted(tmp_path) as (url, _), closing(browser.phone(url, script=KEYSTORE)) as phone:
         phone.run('import("/passkey.mjs").then((all) => { window.keys = all; })')
         yield phone
 
@@ -36,6 +39,10 @@ def exported(file: Path) -> set[str]:
 @pytest.mark.parametrize("name", ["passkey.mjs", "release.mjs"])
 def test_a_module_offers_all_of_the_one_that_it_replaces(name: str) -> None:
     assert set() < exported(SHELL.parent / "page" / name) <= exported(SHELL / "page" / name)
+
+
+def test_the_app_does_not_warn_of_a_web_address(keys: Phone) -> None:
+    assert keys.run("import('/views/joining.mjs').then((all) => all.addressWarning())") == ""
 
 
 def test_a_new_key_leaves_the_older_one(keys: Phone) -> None:
@@ -52,7 +59,7 @@ def test_a_new_key_leaves_the_older_one(keys: Phone) -> None:
         ("keys.unlock(new Uint8Array(16))", "seed phrase"),
         ("localStorage['1 assent.key.00'] = 'ab', keys.unlock([0])", "does not give the key"),
         ("keystore.strong = false, keys.make('a')", "no face or finger"),
-        ("keystore.fault = '16', keys.make('a')", "try again"),
+        ("keystore.fault = '16', keys.make('a')", "Try again"),
         ("delete window.Capacitor, keys.make('a')", "only inside the app"),
     ],
 )
@@ -73,7 +80,5 @@ def test_the_app_joins_and_opens_again(browser: Browser, tmp_path_factory: pytes
         with closing(Held(root, app, url)) as held:
             held.join()
             held.phone.reload()
-            held.phone.sees("is locked", STARTS_S)
-            held.phone.press("Open with face or finger")
-            held.phone.sees("Nothing waits for you", STARTS_S)
+            held.opens()
             assert held.phone.faults()[0] == []

@@ -15,6 +15,7 @@ WAITING = {
     "admitted": False,
     "id": "ab" * 32,
     "lines": ["add node phone"],
+    "moves": [{"what": "node", "name": "phone"}],
     "words": WORDS[:12],
     "is_proposed": True,
 }
@@ -37,30 +38,30 @@ def joining(browser):
     worker = Worker(None, {**acts, "sit": refuse, "admit": refuse, "admitted": lambda: WAITING})
     server = Server(worker)
     phone = browser.phone(server.url)
-    phone.sees("Make this phone a signer")
+    phone.sees("Set up this phone")
     yield phone, worker, state, server.url
     phone.close()
     server.shutdown()
 
 
-@pytest.mark.parametrize(("look", "again"), [(PAIRING, "Continue with face"), (OFFER, "Begin with face")])
-def test_the_seed_phrase_is_shown_until_it_is_written_down_or_skipped(joining, look, again):
+@pytest.mark.parametrize("look", [PAIRING, OFFER])
+def test_the_seed_phrase_is_shown_until_it_is_written_down_or_skipped(joining, look):
     phone, worker, _, url = joining
     worker.acts["look"] = lambda **_: look
-    for button in ("Begin with face", again):
+    for button in ("Create a passkey", "Continue"):
         phone.go(f"{url}#j=first")
         phone.press(button)
         phone.reads("word24")
     phone.press("Do this later")
     phone.press("Continue without paper")
-    phone.reads("the invitation has ended")
+    phone.reads("The invitation has ended")
     phone.go(f"{url}#j=first")
-    phone.press(again)
-    phone.reads("the invitation has ended")
+    phone.press("Continue")
+    phone.reads("The invitation has ended")
 
     worker.acts["kept"] = lambda **_: {"name": "lost"}
     phone.go(f"{url}#r=ticket")
-    phone.sees("Bring “lost” back")
+    phone.sees("Restore “lost”")
     phone.reads("This replaces the key")
 
 
@@ -72,20 +73,23 @@ def test_a_waiting_phone_loses_its_place_to_no_link_without_a_warning(joining, l
         phone.go(f"{url}#j=second")
         phone.reads("already waits to join as “phone”")
         looked(phone, f"waiting-{name}")
-        assert phone.text.index("Keep waiting") < phone.text.index("with face or finger")
+        assert phone.text.index("Keep waiting") < phone.text.index(
+            "Continue" if look is OFFER else "Stop waiting"
+        )
         phone.press("Keep waiting")
         phone.sees("Waiting for the others' approval")
     assert "never have been proposed" not in phone.text
 
     worker.acts["move"] = lambda link, secret: state.update(door=link) or {}
     phone.go(f"{url}#d=attic:443")
-    phone.press("Use it, with face")
+    phone.press("Use this address")
     phone.sees("Waiting for the others' approval")
     assert state["door"] == "#d=attic:443"
 
     worker.acts.update(look=refuse, admitted=lambda: {**WAITING, "is_proposed": False})
     phone.go(f"{url}#j=ended")
-    phone.reads("was not used: the invitation has ended")
+    phone.reads("was not used")
+    phone.reads("The invitation has ended")
     phone.reads("may never have been proposed")
     looked(phone, "waiting-interrupted")
 
@@ -94,7 +98,7 @@ def test_a_waiting_phone_loses_its_place_to_no_link_without_a_warning(joining, l
     )
     phone.go(f"{url}#j=second")
     phone.press("Stop waiting")
-    phone.sees("Continue pairing")
+    phone.sees("Continue setting up")
 
 
 def test_a_phone_whose_change_has_been_made_is_not_offered_to_stop_waiting(joining):
@@ -104,4 +108,4 @@ def test_a_phone_whose_change_has_been_made_is_not_offered_to_stop_waiting(joini
     worker.acts["admitted"] = lambda: state.update(stage="member", admission=False) or {"admitted": True}
     worker.acts["live"] = lambda **_: {"needs_secret": True}
     phone.go(f"{url}#j=second")
-    phone.reads("Locked")
+    phone.at("locked")

@@ -227,9 +227,9 @@ class Life:
         self.phone.sees("is locked")
         self.phone.run(CLEARED)
         self.phone.go(self.link())
-        self.phone.sees("Bring “phone” back")
+        self.phone.sees("Restore “phone”")
         self.look("bring-back")
-        self.phone.press("Bring it back")
+        self.phone.press("Restore this phone")
         self.goes_on("24_000sat")
 
     def scans_an_invoice(self):
@@ -267,5 +267,5 @@ class Life:
         self.phone.press("Use the seed phrase")
         self.phone.type("Seed phrase", " ".join(self.held.words))
         self.look("bring-back-by-words")
-        self.phone.press("Bring it back")
+        self.phone.press("Restore this phone")
         self.goes_on("26_000sat")

@@ -22,20 +22,20 @@ def test_a_release_with_one_altered_byte_does_not_start(browser, host):
     data[-1] ^= 1
     (host.folder / "libassent.wasm.gz").write_bytes(gzip.compress(data))
     with closing(browser.phone(host.url)) as phone:
-        phone.reads("is not what its release says")
+        phone.reads("incomplete or was altered")
         assert phone.run("indexedDB.databases()") == []
 
 
 @pytest.mark.parametrize("held_back", [False, True])
 def test_a_new_release_waits_for_a_yes_also_when_the_app_was_closed(browser, host, held_back):
     with closing(browser.phone(host.url)) as phone:
-        phone.sees("Make this phone a signer")
+        phone.sees("Set up this phone")
         release = host.another_release(
-            "views/join.mjs", "Make this phone a signer", "Another release", held_back=held_back
+            "texts/en/joining.mjs", "Set up this phone", "Another release", held_back=held_back
         )
         assert phone.run(OFFERED) == release
         phone.go(host.url)
-        phone.sees("Make this phone a signer")
+        phone.sees("Set up this phone")
         assert phone.run(OFFERED) == release
         phone.run("void newer.take()")
         phone.sees("Another release")

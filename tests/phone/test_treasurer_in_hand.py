@@ -1,11 +1,11 @@
 """A treasurer's phone holds no share: the built page joins a company, and approves and rejects payments."""
 
-import re
 from contextlib import closing
 
 import pytest
 from e2e.joined import ASKED, OWN, Devices, root_of
 from e2e.tour import free_port
+from handset.holding import agree_to_rules, confirm_codes, create_key, shown_codes, skip_paper
 from worlds.spends import STRANGER, payment
 
 from assent.cli.known_wallet import known_wallet
@@ -15,21 +15,18 @@ pytestmark = [pytest.mark.slow, pytest.mark.patient]
 
 def joined(devices, phone):
     phone.sees("home invites this phone")
-    phone.type("What this device is called", "anna")
+    phone.type("Name of this phone", "anna")
     phone.tick("I am a treasurer")
-    phone.press("Begin with face")
-    phone.press("Do this later")
-    phone.press("Continue without paper")
+    create_key(phone)
+    skip_paper(phone)
     devices.join("office")
     devices.join("ben")
-    phone.sees("Approve “")
+    agree_to_rules(phone)
     words = {name: at.see(OWN)[1] for name, at in devices.typed.items()}
-    words["anna"] = phone.run("document.querySelector('.words.own').innerText")
+    words["anna"] = shown_codes(phone)[1]
     for at in [*devices.typed.values()] * 2:
         at.type(words[at.see(ASKED)[1]])
-    for asked in re.finditer(r"Confirmation code shown on (\S+)", phone.text):
-        phone.type(asked[0], words[asked[1]])
-    phone.press("Approve with face")
+    confirm_codes(phone, words)
     devices.addresses()
     phone.reads("This phone holds no share")
 

@@ -1,28 +1,34 @@
 // Joining a running cluster as an approver or a node: the offer, the codes, a node's terms, and the wait for the others' approval.
-import { address, button, card, el, facts, field, notice, show } from "../dom.mjs";
+import { address, button, card, details, el, facts, folded, notice, show } from "../dom.mjs";
 import { make, unlock } from "../passkey.mjs";
-import { MONEY, names, plain, sentence, short } from "../words.mjs";
+import { t } from "../text.mjs";
+import { coins, names, sentence, short, visible } from "../words.mjs";
+import { approvers } from "./approvers.mjs";
+import { addressWarning, admissionSteps, codes, explained, forgetLink, waitingView } from "./joining.mjs";
 import { firstPaper, missedPaper } from "./paper.mjs";
-import { accepted, edits, terms, unreviewed } from "./shares.mjs";
-
-const busy = (title, lead) => show({ name: "admitting", title, lead, body: [el("progress", { "aria-label": title })] });
+import { prose } from "./plan.mjs";
+import { accepted, terms, unreviewed } from "./shares.mjs";
 
 const ended = (text) => show({
   name: "not-admitted",
-  title: "This phone has not joined",
-  body: [notice("bad", plain(text)), el("p", {}, "It keeps its key, and can use a new invitation.")],
-  acts: [button("Continue", () => location.replace(location.pathname))],
+  title: t("admit.ended.title"),
+  body: [notice("bad", text), el("p", {}, t("admit.ended.next"))],
+  acts: [button(t("do.continue"), () => location.replace(location.pathname))],
 });
 
-const waitsAlready = (app) =>
-  notice("bad", `This phone already waits to join as “${app.state.name}”. Go on only if that change was withdrawn: if it is approved later, this phone cannot take that place.`);
+const refuse = (app, text) => async () => {
+  await app.phone.act("differ");
+  ended(text);
+};
+
+const waitsAlready = (app) => notice("bad", t("admit.waits-already", { name: app.state.name }));
 
 export function toWaiting(app, args = {}) {
-  history.replaceState(history.state, "", location.pathname);
+  forgetLink();
   return app.go("admission", args, { replace: true });
 }
 
-const keepWaiting = (app) => button("Keep waiting", () => toWaiting(app));
+const keepWaiting = (app) => button(t("admit.keep-waiting"), () => toWaiting(app));
 
 // A waiting phone has opened the invitation to a new wallet.
 export function otherWallet(app) {
@@ -32,99 +38,91 @@ export function otherWallet(app) {
     await app.go("join", {}, { replace: true });
   };
   return {
-    title: "This invitation is for a new wallet",
+    title: t("admit.other-wallet"),
     body: [waitsAlready(app)],
-    acts: [keepWaiting(app), button("Stop waiting, with face or finger", giveUp, "no")],
+    acts: [keepWaiting(app), button(t("admit.stop-waiting"), giveUp, "no key")],
   };
 }
 
 export function offered(app, link, { network, host, offer }) {
-  const key = async () => {
-    if (app.state.stage !== "new") {
-      const secret = await unlock(app.state.passkey);
-      await new Promise((done) => missedPaper(app, { secret }, done));
-      return secret;
-    }
+  const steps = admissionSteps(offer.kind), isNew = app.state.stage === "new";
+  const answer = (secret) => () => {
+    waitingView("admitting", t("admit.waiting-for", { name: host }), t("admit.keep-open"), steps.code);
+    app.phone.act("admit", { link, secret }).then((found) => compare(app, { ...found, steps })).catch((error) => ended(explained(error)));
+  };
+  const resume = async () => {
+    const secret = await unlock(app.state.passkey);
+    await missedPaper(app, { secret, step: steps.paper }, answer(secret));
+  };
+  const create = async () => {
     const { passkey, secret } = await make(offer.name);
     const { words } = await app.phone.act("create", { secret: secret.slice(), passkey, name: offer.name, role: offer.kind });
     await app.known();
-    await new Promise((done) => firstPaper(app, { words, secret }, done));
-    return secret;
-  };
-  const begin = async () => {
-    const secret = await key();
-    busy(`Waiting for ${host}`, "Keep this page open.");
-    await app.phone.act("admit", { link, secret }).then((found) => compare(app, found), (error) => ended(error.message));
+    firstPaper(app, { words, secret, step: steps.paper }, answer(secret));
   };
   return {
-    title: `${host} invites this phone`,
-    lead: offer.kind === "node"
-      ? `To hold a share of a key on ${network}, which is ${MONEY[network]}. It gets a new seed phrase, and the wallet keeps its addresses.`
-      : `To approve payments on ${network}, which is ${MONEY[network]}. This phone will hold no share.`,
-    body: [app.state.admission && waitsAlready(app), card(facts([["Name", offer.name], ["Roles", names(offer.roles)]]))],
-    acts: app.state.admission
-      ? [keepWaiting(app), button("Begin with face or finger", begin, "no")]
-      : [button("Begin with face or finger", begin)],
+    name: "invited",
+    step: steps.key,
+    title: t("join.invited.title", { host }),
+    lead: t(`admit.lead.${offer.kind}`, { coins: coins(network) }),
+    body: [
+      app.state.admission && waitsAlready(app),
+      card(facts([[t("admit.name"), offer.name], [t("admit.roles"), names(offer.roles)]])),
+      isNew && [el("p", { class: "soft" }, t("join.passkey")), addressWarning()],
+    ],
+    acts: [
+      app.state.admission && keepWaiting(app),
+      isNew ? button(t("join.begin"), create, "key") : button(t("do.continue"), resume, app.state.admission ? "no key" : "key"),
+    ],
   };
+}
+
+function compare(app, found, isWrong = false) {
+  const { other, steps } = found;
+  const yes = async (typed) => agree(app, found, "admit-code", { typed: typed[other], secret: await unlock(app.state.passkey) });
+  codes({ ...found, asked: [other], wrong: isWrong && other, step: steps.code }, yes, refuse(app, t("admit.differ")));
 }
 
 // Send the owner's answer, and show what follows from it.
 async function agree(app, found, act, answer) {
-  busy(`Waiting for ${found.other}`, `Its owner must type this phone's code: ${found.own.join(" ")}`);
+  const lead = t("admit.own-code", { name: found.other, code: found.own.join(" ") });
+  waitingView("admitting", t("admit.waiting-for", { name: found.other }), lead, found.steps[act === "admit-code" ? "code" : "rules"]);
   const reply = await app.phone.act(act, answer).catch((error) => ({ error }));
-  if (reply.error) return ended(reply.error.message);
+  if (reply.error) return ended(explained(reply.error));
   if (reply.wrong) return compare(app, found, true);
   if (reply.terms) return review(app, found, reply.terms);
   await app.known();
   return toWaiting(app);
 }
 
-const prose = (lines, kind = "") => el("ul", { class: `prose ${kind}` }, lines.map((line) => el("li", {}, line)));
+const change = ({ moves }) => card(el("h2", {}, t("admit.change")), prose(moves.map(({ what, name }) => t(`admit.move.${what}`, { name }))));
 
-const policy = ({ wallet, lines, rescue, text }) =>
-  card(el("h2", {}, wallet ? `This phone's policy for “${wallet}”` : "This phone's policy"),
-    prose(lines.map(sentence)),
-    el("p", { class: "soft" }, "A phone also asks you about each payment that its policy allows."),
-    rescue.map((to) => [el("p", {}, "A rescue sends all coins to:"), address(to)]),
-    el("details", {}, el("summary", {}, "The whole policy"), prose(text.split("\n").filter((line) => line.trim()), "foreign")));
-
-function review(app, found, { lines, nodes, policies }) {
-  const no = async () => {
-    await app.phone.act("differ");
-    ended("You did not accept the change, so nothing was proposed.");
-  };
-  show({
-    name: "terms",
-    title: "Hold a share on these terms?",
-    lead: `If ${found.other} still asks for this phone's code, it is: ${found.own.join(" ")}`,
-    body: [card(prose(edits(lines, nodes).map(sentence))), terms(nodes), policies.map(policy), unreviewed(nodes)],
-    acts: [button("Accept", () => agree(app, found, "admit-terms", accepted()), "yes"), button("Decline", no, "no")],
-  });
+function policy({ wallet, tables, lines, rescue, text }) {
+  const rules = prose(lines.map(sentence)), isSummarised = tables.length > 0 && tables.every(({ rows }) => rows.length > 0);
+  return [
+    isSummarised
+      ? tables.map((one) => [el("h2", {}, t("admit.rules-for", { wallet: one.wallet })), approvers(one.rows, { isOwn: true })])
+      : card(el("h2", {}, wallet ? t("admit.rules-for", { wallet }) : t("admit.rules")), rules),
+    rescue.map((to) => card(el("h2", {}, t("plan.rescue.title")), el("p", {}, t("plan.rescue")), address(to))),
+    folded(t("admit.full-rules"), isSummarised && rules, prose(text.split("\n").filter((line) => line.trim()).map(visible), "foreign")),
+  ];
 }
 
-function compare(app, found, isWrong = false) {
-  const form = field("code", `Confirmation code shown on ${found.other}`, "Two words. Read them on that screen, or hear them from its owner.");
-  const yes = async () => {
-    const typed = form.querySelector("input").value.trim().toLowerCase();
-    if (typed.split(/[\s,-]+/).length !== 2) throw new Error(`Type the confirmation code that ${found.other} shows on its own screen.`);
-    const secret = await unlock(app.state.passkey);
-    return agree(app, found, "admit-code", { typed, secret });
-  };
-  const no = async () => {
-    await app.phone.act("differ");
-    ended("You said that the words differ. Somebody may be between the two devices.");
-  };
-  show({
-    name: "compare",
-    title: "Do both screens show the same?",
-    body: [
-      isWrong && notice("bad", `${found.other} should show a different code. Look at its own screen once more.`),
-      card(el("p", { class: "soft" }, "On both screens"), el("p", { class: "words" }, found.common.join(" ")),
-        el("p", { class: "soft" }, "Only on this one (its confirmation code)"), el("p", { class: "words own" }, found.own.join(" ")), form),
-    ],
-    acts: [button("Confirm with face or finger", yes, "yes"), button("They differ", no, "no")],
-  });
-}
+const review = (app, found, shown) => show({
+  name: "terms",
+  step: found.steps.rules,
+  title: t("plan.title"),
+  lead: t("admit.terms.lead"),
+  body: [
+    shown.policies.map(policy),
+    change(shown),
+    terms(shown.nodes),
+    details(prose(shown.lines.map(sentence))),
+    el("p", { class: "soft" }, t("codes.reminder", { code: found.own.join(" ") })),
+    unreviewed(shown.nodes),
+  ],
+  acts: [button(t("plan.agree"), () => agree(app, found, "admit-terms", accepted()), "yes"), button(t("plan.refuse"), refuse(app, t("admit.refused")), "no")],
+});
 
 export async function admission(app, { badLink }, isOld) {
   const found = await app.phone.act("admitted");
@@ -134,20 +132,22 @@ export async function admission(app, { badLink }, isOld) {
     return undefined;
   }
   return {
-    title: "Waiting for the others' approval",
-    lead: `This can take days. You may close this page, and open it again later.${found.nodes ? " It is not notified, and gets its share only once you open it." : ""}`,
+    step: admissionSteps(app.state.role).wait,
+    title: t("admit.wait.title"),
+    lead: t(found.nodes ? "admit.wait.lead.node" : "admit.wait.lead"),
     body: [
-      badLink && notice("wait", `The link that you opened was not used: ${plain(badLink)}`),
-      !found.is_proposed && notice("bad", "Joining was interrupted, so this change may never have been proposed. If the device that invited this phone does not list the id below, use a new invitation."),
-      card(edits(found.lines, found.nodes).map((line) => el("p", {}, sentence(line))), facts([["Id", el("code", {}, short(found.id))]])),
-      card(el("h2", {}, "The fingerprint"), el("p", { class: "words" }, found.words.map((word, at) => `${at + 1}.\u00a0${word}`).join(" ")),
-        el("p", { class: "soft" }, "Show or read these words to everybody who approves the change.")),
+      badLink && notice("warn", el("b", {}, t("admit.link.unused")), badLink),
+      !found.is_proposed && notice("bad", t("admit.interrupted", { id: short(found.id) })),
+      found.is_unreachable && notice("wait", t("admit.unreachable")),
+      card(el("h2", {}, t("admit.fingerprint")), el("p", { class: "soft" }, t("admit.fingerprint.hint")),
+        el("ol", { class: "words seed", translate: "no" }, found.words.map((word) => el("li", {}, word)))),
+      change(found),
       found.nodes && terms(found.nodes),
-      found.trouble && notice("wait", plain(found.trouble)),
+      details(prose(found.lines.map(sentence)), facts([[t("admit.id"), el("code", {}, short(found.id))]])),
     ],
     acts: [
-      button("The first device has moved", () => app.go("moved"), "quiet"),
-      button("Use a new invitation", () => app.go("join", { anew: true }), "quiet"),
+      button(t("admit.moved"), () => app.go("moved"), "quiet"),
+      button(t("join.link.another"), () => app.go("join", { anew: true }), "quiet"),
     ],
   };
 }

@@ -1,9 +1,12 @@
 // From the invitation to pairing: creates this phone's passkey and seed.
-import { button, card, el, field } from "../dom.mjs";
+import { button, card, command, el, field, notice, typed } from "../dom.mjs";
+import { Failure } from "../errors.mjs";
 import { make, unlock } from "../passkey.mjs";
 import { scan } from "../scan.mjs";
-import { MONEY } from "../words.mjs";
+import { t } from "../text.mjs";
+import { coins } from "../words.mjs";
 import { offered, otherWallet, toWaiting } from "./admission.mjs";
+import { PAIRING, addressWarning, atField, explained, forgetLink } from "./joining.mjs";
 import { mainnet } from "./mainnet.mjs";
 import { firstPaper, missedPaper } from "./paper.mjs";
 import { sit } from "./table.mjs";
@@ -14,18 +17,23 @@ const wanted = () => (/^#j=/.test(location.hash) ? location.hash : "");
 // Parse a pasted invitation: the whole link, or only its fragment.
 function linkOf(text) {
   const found = /(?:^|#)([jrd]=\S+)/.exec(text.trim());
-  if (!found) throw new Error("This is no invitation. It ends in j=, an address, and seven groups of four characters.");
+  if (!found) throw new Failure(t("join.link.invalid"), { field: "link" });
   return `#${found[1]}`;
+}
+
+function open(app, link) {
+  history.replaceState(history.state, "", link);
+  return app.go("join", {}, { replace: true });
 }
 
 // A phone that waits for a change of members.
 async function waiting(app, link, anew) {
   if (location.hash.startsWith("#d=")) return app.go("moved", {}, { replace: true });
-  if (location.hash.startsWith("#r=")) return toWaiting(app, { badLink: "it restores a lost phone, which needs another browser." });
+  if (location.hash.startsWith("#r=")) return toWaiting(app, { badLink: t("admit.link.restores") });
   if (!link) return anew ? uninvited(app) : toWaiting(app);
   if ((await app.phone.act("admitted")).admitted) return toWaiting(app);
   const found = await app.phone.act("look", { link }).catch((error) => ({ error }));
-  if (found.error) return toWaiting(app, { badLink: found.error.message });
+  if (found.error) return toWaiting(app, { badLink: explained(found.error) });
   return found.offer ? invitation(app, link, found) : otherWallet(app);
 }
 
@@ -34,13 +42,11 @@ export async function join(app, { anew }) {
   if (app.state.admission) return waiting(app, link, anew);
   const mayRecover = app.state.stage === "new" || app.state.unused;
   if (mayRecover && /^#[rd]=/.test(location.hash)) return app.go("recover", {}, { replace: true });
-  if (app.state.stage === "joining") {
-    // A pairing can be resumed even if its server no longer answers.
-    const found = link && (await app.phone.act("look", { link }).catch(() => ({})));
-    if (!found.offer) return goOn(app, link);
-  }
+  const found = link && (await app.phone.act("look", { link }).catch((error) => ({ error })));
+  // A pairing can be resumed even if its server no longer answers, or is full.
+  if (app.state.stage === "joining" && !found.offer) return goOn(app, link);
   if (!link) return uninvited(app);
-  return invitation(app, link, await app.phone.act("look", { link }));
+  return found.error ? unusable(app, found.error) : invitation(app, link, found);
 }
 
 function invitation(app, link, found) {
@@ -48,67 +54,91 @@ function invitation(app, link, found) {
   return (found.offer ? offered : invited)(app, link, found);
 }
 
+const unusable = (app, error) => ({
+  name: "bad-invitation",
+  title: t("join.unusable.title"),
+  body: [notice("bad", explained(error)), el("p", {}, t("join.unusable.safe"))],
+  acts: [
+    button(t("join.link.another"), () => {
+      forgetLink();
+      return app.again();
+    }),
+    button(t("do.retry"), app.again, "quiet"),
+  ],
+});
+
 function uninvited(app) {
-  const form = field("link", "The invitation", "“assent start”, “assent member add” or “assent member replace” with --phone on the first device shows it, as a link and as a QR code.", { inputmode: "url" });
-  const take = async () => {
-    history.replaceState(history.state, "", linkOf(form.querySelector("input").value));
-    await app.go("join", {}, { replace: true });
+  const take = async (text) => {
+    const link = linkOf(text);
+    if (link.startsWith("#j=") && app.state.stage === "new") await atField("link", () => app.phone.act("look", { link }));
+    await open(app, link);
+  };
+  const scanned = async () => {
+    const text = await scan();
+    document.getElementById("link").value = text;
+    if (text) await take(text);
   };
   return {
-    title: "Make this phone a signer",
-    lead: "It will hold one share of a Bitcoin key. No single device can pay, and this one signs only what you approve.",
-    body: [card(form, button("Scan its QR code", async () => { if ((form.querySelector("input").value = await scan())) await take(); }, "quiet"))],
-    acts: [button("Continue", take), button("Bring a lost phone back", () => app.go("recover"), "quiet")],
+    title: t("join.title"),
+    lead: t("join.lead"),
+    body: [
+      card(el("p", {}, t("join.how")), button(t("join.scan"), scanned),
+        field("link", t("join.link"), t("join.valid"), { inputmode: "url" }), button(t("do.continue"), () => take(typed("link")), "quiet")),
+      command("assent start --phone", t("join.how.computer")),
+    ],
+    acts: [app.state.admission ? button(t("admit.keep-waiting"), () => toWaiting(app), "quiet") : button(t("recover.title"), () => app.go("recover"), "quiet")],
   };
 }
 
-function invited(app, link, { network, names: there, wanted: count, host }) {
-  const free = NAMES.find((one) => !there.includes(one)) ?? "";
-  const name = field("name", "What this device is called", "Lower-case letters, digits and -; the others see it.", { value: free, maxlength: 31, pattern: "[a-z0-9][a-z0-9\\-]*" });
+const nameField = (hint, value) => field("name", t("join.name"), hint, { value, maxlength: 31 });
+
+function typedName(taken = []) {
+  const name = typed("name");
+  if (!/^[a-z0-9][a-z0-9-]*$/.test(name)) throw new Failure(t("join.name.invalid"), { field: "name" });
+  if (taken.includes(name)) throw new Failure(t("error.name-taken"), { field: "name" });
+  return name;
+}
+
+function invited(app, link, { network, names: there, host }) {
   const treasurer = el("input", { type: "checkbox", id: "treasurer" });
+  let made; // one passkey for all tries
   const begin = async () => {
-    const input = name.querySelector("input");
-    if (!input.value || !input.checkValidity()) {
-      input.focus();
-      throw new Error("A name is made of a-z, 0-9 and -, and starts with a letter or digit.");
-    }
-    const called = input.value;
-    const { passkey, secret } = await make(called);
-    const { words } = await app.phone.act("create", { secret: secret.slice(), passkey, name: called, role: treasurer.checked ? "person" : "node" });
+    const name = typedName(there), role = treasurer.checked ? "person" : "node";
+    made ??= await make(name);
+    const { passkey, secret } = made;
+    const { words } = await app.phone.act("create", { secret: secret.slice(), passkey, name, role }).catch((error) => {
+      throw error.code === "name-like-code" ? new Failure(error.message, { field: "name" }) : error;
+    });
     await app.known();
-    await new Promise((done) => firstPaper(app, { words, secret }, done));
-    await sit(app, link, secret);
+    firstPaper(app, { words, secret, step: PAIRING.paper }, () => void sit(app, link, secret));
   };
   return {
-    title: `${host} invites this phone`,
-    lead: `To a wallet on ${network}, which is ${MONEY[network]}. ${there.length} of ${count} devices are there.`,
+    name: "invited",
+    step: PAIRING.key,
+    title: t("join.invited.title", { host }),
+    lead: t("join.invited.lead", { coins: coins(network) }),
     body: [
-      card(name),
-      el("label", { class: "choice" }, treasurer, el("span", {}, el("b", {}, "I am a treasurer"), el("small", {}, "This phone approves or rejects, and holds no share."))),
-      el("p", { class: "soft" }, "Your face or finger then makes the key of this phone. It leaves the phone only sealed."),
+      card(nameField(t("join.name.hint"), NAMES.find((one) => !there.includes(one)) ?? ""),
+        el("label", { class: "choice" }, treasurer, el("span", {}, el("b", {}, t("join.treasurer")), el("small", {}, t("join.treasurer.hint"))))),
+      el("p", { class: "soft" }, t("join.passkey")),
+      addressWarning(),
     ],
-    acts: [button("Begin with face or finger", begin)],
+    acts: [button(t("join.begin"), begin, "key")],
   };
 }
 
 function goOn(app, link) {
-  const form = !link && field("link", "The invitation", "Paste it again if the first device shows a new one.", { inputmode: "url" });
-  const name = field("name", "What this device is called", "Change it if another device took this name.", { value: app.state.name, maxlength: 31 });
   const again = async () => {
-    const typed = form && form.querySelector("input").value;
-    if (typed && (await app.phone.act("look", { link: linkOf(typed) })).offer) {
-      history.replaceState(history.state, "", linkOf(typed));
-      await app.go("join", {}, { replace: true });
-      return;
-    }
-    const chosen = link || (typed ? linkOf(typed) : ""), secret = await unlock(app.state.passkey);
-    await new Promise((done) => missedPaper(app, { secret }, done));
-    await sit(app, chosen, secret, name.querySelector("input").value);
+    const name = typedName(), pasted = !link && typed("link") && linkOf(typed("link"));
+    if (pasted && (await atField("link", () => app.phone.act("look", { link: pasted }))).offer) return open(app, pasted);
+    const secret = await unlock(app.state.passkey);
+    return missedPaper(app, { secret, step: PAIRING.paper }, () => void sit(app, link || pasted, secret, name));
   };
   return {
-    title: "Continue pairing",
-    lead: "This phone has its key already, and rejoins the pairing.",
-    body: [card(name, form)],
-    acts: [button("Continue with face or finger", again), app.state.unused && button("Bring a lost phone back", () => app.go("recover"), "quiet")],
+    name: "resume",
+    title: t("join.resume.title"),
+    lead: t("join.resume.lead"),
+    body: [card(nameField(t("join.name.again"), app.state.name), !link && field("link", t("join.link"), t("join.link.again"), { inputmode: "url" }))],
+    acts: [button(t("do.continue"), again, "key"), app.state.unused && button(t("recover.title"), () => app.go("recover"), "quiet")],
   };
 }

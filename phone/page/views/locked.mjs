@@ -1,36 +1,32 @@
 // The lock screen. The node loads its journal after a biometric check; the share is unlocked only for an approval.
-import { button, el, show } from "../dom.mjs";
+import { button, el, icon } from "../dom.mjs";
 import { unlock } from "../passkey.mjs";
-
-const opening = () => show({
-  name: "opening", title: "Opening…", lead: "This phone is loading its records and connecting.",
-  body: [el("progress", { "aria-label": "Opening" })],
-});
+import { t } from "../text.mjs";
+import { connecting, waitingView } from "./joining.mjs";
 
 // `opens` is set if the worker has just started. After a lock, a new worker must be started.
 export async function locked(app, { opens }) {
+  const start = async (secret) => {
+    if (!opens) await app.begun();
+    await app.phone.act("live", { secret });
+  };
   const open = async () => {
     const secret = await unlock(app.state.passkey);
-    opening();
+    waitingView("opening", t("locked.opening"), t("locked.opening.lead"));
     try {
-      if (!opens) await app.begun();
-      await app.phone.act("live", { secret });
+      await connecting(app, () => start(secret));
     } catch (error) {
       await app.go("locked", { opens: true }, { replace: true });
       throw error;
     }
     await app.go(location.hash.startsWith("#d=") ? "moved" : "home", {}, { replace: true });
   };
-  if (opens) {
-    const { needs_secret: needs } = await app.phone.act("live");
-    if (!needs) {
-      await app.home();
-      return undefined;
-    }
-  }
+  if (opens && !(await app.phone.act("live")).needs_secret) return void (await app.home());
+  if (app.connection === "not-joined") app.setConnection("locked");
   return {
-    title: `${app.state.name} is locked`,
-    lead: "Its share is safe, and signs nothing meanwhile. What waits for you is shown once you have opened it.",
-    acts: [button("Open with face or finger", open)],
+    title: t("locked.title"),
+    lead: t("locked.lead"),
+    body: [el("div", { class: "lock" }, icon("key"))],
+    acts: [button(t("locked.unlock"), open, "key")],
   };
 }

@@ -1,16 +1,20 @@
 // The warning that the owner acknowledges before this phone joins a wallet on mainnet.
-import { button, card, field, notice } from "../dom.mjs";
+import { button, card, el, field, notice, typed } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { atField } from "./joining.mjs";
 
-export function mainnet(app, { warning, sentence }, then) {
-  const form = field("acknowledgement", `To go on, type “${sentence}”`, "This phone asks only once.");
+export function mainnet(app, { sentence }, then) {
   const acknowledge = async () => {
-    await app.phone.act("acknowledge", { typed: form.querySelector("input").value });
+    await atField("acknowledgement", () => app.phone.act("acknowledge", { typed: typed("acknowledgement") }));
     await then();
   };
   return {
     name: "mainnet",
-    title: "This wallet is for real money",
-    body: [notice("bad", warning), card(form)],
-    acts: [button("Continue", acknowledge)],
+    title: t("mainnet.title"),
+    body: [
+      notice("bad", el("p", {}, t("mainnet.unaudited")), el("p", {}, t("mainnet.loss"))),
+      card(field("acknowledgement", t("mainnet.type", { sentence }), t("mainnet.once"))),
+    ],
+    acts: [button(t("do.continue"), acknowledge)],
   };
 }

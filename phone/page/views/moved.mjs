@@ -1,22 +1,31 @@
 // Changes the first device's address. Anybody can send a link, so the owner must confirm it.
-import { button, card, facts, field } from "../dom.mjs";
+import { button, card, command, el, facts, field, notice, typed } from "../dom.mjs";
+import { Failure } from "../errors.mjs";
 import { unlock } from "../passkey.mjs";
+import { t } from "../text.mjs";
+import { atField, forgetLink } from "./joining.mjs";
 
 export async function moved(app) {
   const given = location.hash.startsWith("#d=") ? location.hash : "";
-  const form = field("link", "The link", "“assent phone link” on the first device shows it.", { inputmode: "url", value: given });
-  history.replaceState(history.state, "", location.pathname);
+  forgetLink();
   const leave = () => app.go(app.state.admission ? "admission" : "home", {}, { replace: true });
   const take = async () => {
-    await app.phone.act("move", { link: form.querySelector("input").value, secret: await unlock(app.state.passkey) });
+    const link = typed("link");
+    if (!link) throw new Failure(t("moved.empty"), { field: "link" });
+    const secret = await unlock(app.state.passkey);
+    await atField("link", () => app.phone.act("move", { link, secret }));
     await app.known();
     await leave();
   };
   return {
-    title: "Where the first device is",
-    lead: "Change this only if you moved or replaced it. A wrong address cuts this phone off, and reveals your wallet to an unknown server.",
+    title: t("moved.title"),
+    lead: t("moved.lead"),
     back: leave,
-    body: [card(facts([["Now", app.state.door]]), form)],
-    acts: [button("Use it, with face or finger", take)],
+    body: [
+      notice("warn", t("moved.warning")),
+      card(facts([[t("moved.now"), app.state.door && el("bdi", {}, app.state.door)]]), field("link", t("moved.link"), "", { inputmode: "url", value: given })),
+      command("assent phone link", t("moved.how")),
+    ],
+    acts: [button(t("moved.use"), take, "key"), button(t("do.cancel"), leave, "quiet")],
   };
 }

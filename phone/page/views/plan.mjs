@@ -1,60 +1,63 @@
-// The plan that the owner approves: the wallet, every device's policy, and the codes which prove that all
-// devices show the same plan.
-import { address, button, card, el, notice } from "../dom.mjs";
-import { MONEY, names, plain } from "../words.mjs";
+// The plan that the owner reads before comparing codes: who approves what, the risks, and every device's rules.
+import { address, button, card, details, el, notice } from "../dom.mjs";
+import { Failure } from "../errors.mjs";
+import { t } from "../text.mjs";
+import { coins, names, oneOf, sentence, visible } from "../words.mjs";
+import { approvers } from "./approvers.mjs";
+import { PAIRING } from "./joining.mjs";
 
-const policy = ({ name, lines, foreign }) =>
+export const prose = (lines, kind = "") => el("ul", { class: `prose ${kind}` }, lines.map((line) => el("li", {}, line)));
+
+const custom = ({ name, lines }) =>
   card(
-    el("h2", {}, name),
-    foreign && notice("bad", "This is not a built-in policy. Read all of it."),
-    el("ul", { class: foreign ? "prose foreign" : "prose" }, lines.map((line) => el("li", {}, plain(line)))),
-    foreign && el("label", { class: "choice" }, el("input", { type: "checkbox", class: "read" }), el("span", {}, `This is what we agreed on for ${name}`)));
+    el("h2", {}, t("plan.rules-of", { name })),
+    notice("bad", t("plan.custom")),
+    prose(lines.filter((line) => line.trim()).map(visible), "foreign"),
+    el("label", { class: "choice" },
+      el("input", { type: "checkbox", class: "read", id: `read-${name}`, "aria-describedby": `read-${name}-fault` }),
+      el("span", {}, t("plan.custom.agreed", { name }))),
+    el("p", { id: `read-${name}-fault`, class: "field-fault", role: "alert" }));
 
-function asked(name, wrong) {
-  const id = `words-${name}`;
-  const input = el("input", { id, name, autocomplete: "off", autocapitalize: "off", spellcheck: "false", "aria-invalid": wrong === name });
-  return el("div", { class: "field" }, el("label", { for: id }, `Confirmation code shown on ${name}`), input,
-    wrong === name && el("small", { class: "wrong" }, `${name} should show a different code. Look at its own screen once more.`));
+const ready = ({ name, lines }) => [el("h2", {}, t("plan.rules-of", { name })), prose(lines.map(sentence))];
+
+function table({ table: rows }, isNode) {
+  if (!rows.length) return notice("info", t("plan.no-table"));
+  const isBypassed = isNode && rows.some((row) => !row.treasurers && row.owners === 0);
+  return [
+    approvers(rows),
+    el("p", { class: "soft small" }, t("plan.table.note")),
+    isBypassed && notice("info", t("plan.bypassed")),
+  ];
 }
 
-export function plan(found, yes, no, wrong) {
-  const fields = found.asked.map((name) => asked(name, wrong));
-  const policies = found.policies.map(policy);
-  const agree = () => {
-    const unread = policies.flatMap((one) => [...one.querySelectorAll(".read")]).find((one) => !one.checked);
-    if (unread) {
-      unread.focus();
-      throw new Error("Read the marked policy, and say that it is what you agreed on.");
-    }
-    const inputs = fields.map((one) => one.querySelector("input"));
-    const empty = inputs.find((one) => one.value.trim().split(/[\s,-]+/).length !== 2);
-    if (empty) {
-      empty.focus();
-      throw new Error(`Type the confirmation code that ${empty.name} shows on its own screen.`);
-    }
-    return yes(Object.fromEntries(inputs.map((one) => [one.name, one.value.trim().toLowerCase()])));
+function trueThreshold({ threshold, names: all, threshold_note: note }) {
+  const key = threshold < all.length ? "plan.spend.any" : "plan.spend.all";
+  return notice("info", el("p", {}, t(key, { threshold, count: all.length })), note && el("p", {}, t(`plan.note.${note}`)));
+}
+
+export function plan({ role }, found, yes, no) {
+  const foreign = found.policies.filter((one) => one.foreign), known = found.policies.filter((one) => !one.foreign);
+  const go = () => {
+    const unread = document.querySelector(".read:not(:checked)");
+    if (unread) throw new Failure(t("plan.custom.unread"), { field: unread.id });
+    return yes();
   };
+  const people = found.people.map(({ name, roles }) => t("plan.person", { name, roles: names(roles) }));
   return {
     name: "plan",
-    title: `Approve “${found.wallet}”?`,
-    lead: `${found.threshold} of ${found.names.length} devices must sign each payment: ${names(found.names)}. It is on ${found.network}: ${MONEY[found.network]}.`,
+    step: PAIRING.rules,
+    title: t("plan.title"),
+    lead: t("plan.lead", { wallet: found.wallet, coins: coins(found.network), threshold: found.threshold, count: found.names.length, names: names(found.names) }),
     body: [
-      found.tries > 0 && notice("bad", `This phone came to this point ${found.tries} times without an approval: an attacker may be retrying until the codes match. Compare them with special care.`),
-      card(el("p", {}, found.true_threshold)),
-      found.warnings.map((warning) => notice("wait", plain(warning))),
-      found.rescue && card(el("h2", {}, "The rescue address"),
-        el("p", {}, "A rescue sends all coins to this address, which the first device chose. Compare every character with the wallet that it belongs to."),
-        address(found.rescue)),
-      el("h2", {}, "What each device does"),
-      policies,
-      found.people?.length > 0 && card(el("h2", {}, "Asked too, each on a phone of their own"), el("p", {}, names(found.people.map((one) => `${one.name} (${one.roles.join(", ")})`)))),
-      el("h2", {}, "Do all screens show the same?"),
-      card(
-        el("p", { class: "soft" }, "On every screen"), el("p", { class: "words" }, found.common.join(" ")),
-        el("p", { class: "soft" }, "Only on this one (its confirmation code)"), el("p", { class: "words own" }, found.own.join(" ")),
-        found.one_owner && notice("wait", "Approve only if you own all of these devices."),
-        fields),
+      found.tries > 0 && notice("bad", t("codes.tries", { count: found.tries })),
+      table(found, role === "node"),
+      people.length > 0 && el("p", {}, t("plan.people", { names: names(people) })),
+      foreign.map(custom),
+      trueThreshold(found),
+      found.risks.map((risk) => notice("warn", t(`plan.risk.${risk.code}`, { names: oneOf(risk.names), count: found.names.length }))),
+      found.rescue && card(el("h2", {}, t("plan.rescue.title")), el("p", {}, t("plan.rescue")), address(found.rescue)),
+      known.length > 0 && details(known.map(ready)),
     ],
-    acts: [button("Approve with face or finger", agree, "yes"), button("This is not what we agreed on", no, "no")],
+    acts: [button(t("plan.agree"), go, "yes"), button(t("plan.refuse"), no, "no")],
   };
 }

@@ -1,59 +1,86 @@
 // Restores a lost phone's share on a new phone, or on this one after its storage was cleared.
-import { button, card, el, notice } from "../dom.mjs";
+import { button, card, command, el, field, folded, notice } from "../dom.mjs";
+import { Failure } from "../errors.mjs";
 import { make, unlock } from "../passkey.mjs";
-import { newWords } from "./shares.mjs";
+import { t } from "../text.mjs";
+import { addressWarning, connecting, explained, forgetLink } from "./joining.mjs";
 
-const alone = () => notice("wait", "Only one phone may use this share. It cannot know what it signed before, so its limits count as used up for a while.");
+const FIELDS = { "seed-phrase-length": "words", "seed-phrase-word": "words", "seed-phrase-checksum": "words", "wrong-seed": "words", "invalid-backup": "file" };
 
-const replaces = (app) => app.state.unused &&
-  notice("wait", "This replaces the key that this phone made when it began to join. The seed phrase shown then restores nothing: keep the lost phone's.");
+const consequences = (app, name = "NAME") => [
+  app.state.unused && notice("warn", t("recover.replaces")),
+  notice("warn", t("recover.alone")),
+  el("p", { class: "soft" }, t("recover.new-words")),
+  folded(t("recover.later"), el("p", {}, t("recover.later.how")), el("p", {}, t("join.replace.limit")),
+    command(`assent member replace ${name} --lost --phone`, t("join.replace.how"))),
+];
+
+const unusable = (app, error) => ({
+  title: t("recover.unusable.title"),
+  body: [notice("bad", explained(error)), el("p", {}, t("recover.unusable.next"))],
+  acts: [
+    button(t("do.retry"), app.again),
+    button(t("recover.by-words"), () => {
+      history.replaceState(history.state, "", location.hash.replace(/^#r=([^/]*).*/, "#d=$1"));
+      return app.again();
+    }, "quiet"),
+  ],
+});
 
 export async function recover(app, { byWords }) {
   const link = /^#[rd]=/.test(location.hash) ? location.hash : "";
-  const kept = link.startsWith("#r=") && (await app.phone.act("kept", { link }));
+  const kept = link.startsWith("#r=") && (await app.phone.act("kept", { link }).catch((error) => ({ error })));
+  if (kept.error) return unusable(app, kept.error);
   const bring = async (given) => {
     await app.phone.act("recover", { link, file: "", words: "", ...given, secret: given.secret.slice() });
-    history.replaceState(history.state, "", location.pathname);
+    forgetLink();
     await app.known();
-    await app.phone.act("live", { secret: given.secret });
+    await connecting(app, () => app.phone.act("live", { secret: given.secret }));
     await app.home();
   };
   if (!kept || byWords) return fromWords(app, kept, bring);
   return {
-    title: `Bring “${kept.name}” back`,
-    lead: "The first device kept a sealed copy. Its passkey opens it: on the same phone, or on a new one with the same account.",
-    body: [replaces(app), alone(), el("p", { class: "soft" }, newWords(kept.name))],
+    title: t("recover.named", { name: kept.name }),
+    lead: t("recover.passkey.lead"),
+    body: consequences(app, kept.name),
     acts: [
-      button("Bring it back with face or finger", async () => bring({ passkey: kept.passkey, secret: await unlock(kept.passkey) })),
-      button("Use the seed phrase instead", () => app.go("recover", { byWords: true }), "quiet"),
+      button(t("recover.restore"), async () => bring({ passkey: kept.passkey, secret: await unlock(kept.passkey) }), "key"),
+      button(t("recover.by-words"), () => app.go("recover", { byWords: true }), "quiet"),
     ],
   };
 }
 
+const wordsField = (input) =>
+  el("div", { class: "field" }, el("label", { for: input.id }, t("recover.words")), input,
+    el("p", { id: "words-fault", class: "field-fault", role: "alert" }), el("small", { id: "words-hint" }, t("recover.words.hint")));
+
 function fromWords(app, kept, bring) {
-  const file = el("input", { type: "file", id: "file", accept: ".json,application/json" });
-  const words = el("textarea", { id: "words", rows: 5, autocomplete: "off", autocapitalize: "off", autocorrect: "off", spellcheck: "false" });
+  const words = el("textarea", {
+    id: "words", rows: 5, autocomplete: "off", autocapitalize: "off", autocorrect: "off", spellcheck: "false", "aria-describedby": "words-fault words-hint",
+  });
   let passkey; // one for all tries
   const go = async () => {
-    if (!kept && !file.files.length) throw new Error("Choose the backup of the wallet. Any of its devices has one.");
+    const [file] = kept ? [] : document.getElementById("file").files;
+    if (!kept && !file) throw new Failure(t("recover.file.missing"), { field: "file" });
     const count = words.value.match(/[a-z]+/gi)?.length ?? 0;
-    if (count !== 24) throw new Error(`These are ${count} words, and 24 are needed.`);
+    if (count !== 24) throw new Failure(t("recover.words.count", { count }), { field: "words" });
     const made = passkey ? { passkey, secret: await unlock(passkey) } : await make(kept.name ?? "phone");
     passkey = made.passkey;
-    await bring({ ...made, words: words.value, file: kept ? "" : await file.files[0].text() });
+    await bring({ ...made, words: words.value, file: file ? await file.text() : "" }).catch((error) => {
+      throw new Failure(explained(error), { code: error.code, field: FIELDS[error.code] });
+    });
     words.value = "";
   };
   return {
-    title: "Bring a lost phone back",
-    lead: kept ? `You need the seed phrase of “${kept.name}”.` : "The link of “assent phone link NAME” on the first device is the short way. Without it, this takes the wallet's backup and the seed phrase.",
+    title: kept ? t("recover.named", { name: kept.name }) : t("recover.title"),
+    lead: t(kept ? "recover.words.lead" : "recover.file.lead"),
     back: app.back,
     body: [
-      card(!kept && el("div", { class: "field" }, el("label", { for: "file" }, "The backup of the wallet"), file),
-        el("div", { class: "field" }, el("label", { for: "words" }, "Seed phrase"), words)),
-      replaces(app),
-      alone(),
-      el("p", { class: "soft" }, newWords(kept.name ?? "NAME")),
+      !kept && command("assent phone link NAME", t("recover.link.how")),
+      card(!kept && field("file", t("recover.file"), t("recover.file.hint"), { type: "file", accept: ".json,application/json" }), wordsField(words)),
+      addressWarning(),
+      consequences(app, kept.name),
     ],
-    acts: [button("Bring it back with face or finger", go)],
+    acts: [button(t("recover.restore"), go, "key")],
   };
 }

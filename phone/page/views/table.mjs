@@ -1,15 +1,16 @@
-// Pairing: wait for all devices, approve the plan, and generate the key.
-import { button, card, el, notice, show } from "../dom.mjs";
+// Pairing: wait for all devices, approve the plan, compare the codes, and generate the key.
+import { address, button, card, el, notice, qr, show } from "../dom.mjs";
 import { unlock } from "../passkey.mjs";
+import { t } from "../text.mjs";
+import { names } from "../words.mjs";
 import { save } from "./backup.mjs";
+import { PAIRING, codes, connecting, explained, forgetLink, waitingView } from "./joining.mjs";
 import { mainnet } from "./mainnet.mjs";
 import { plan } from "./plan.mjs";
-import { shown } from "./receive.mjs";
 
-// Show a progress view, updated by events, while a worker action runs.
-async function during(app, event, view, tell, act) {
+// Pass the worker's events to `tell` while `act` runs.
+async function during(app, event, tell, act) {
   const heard = ({ detail }) => tell(detail);
-  show({ acts: [], ...view });
   app.phone.addEventListener(event, heard);
   try {
     return await act();
@@ -19,72 +20,92 @@ async function during(app, event, view, tell, act) {
 }
 
 export async function sit(app, link, secret, name) {
-  const seats = el("ul", { class: "seats", "aria-live": "polite" });
-  const tell = ({ names, wanted }) => seats.replaceChildren(
-    ...names.map((one) => el("li", { class: "here" }, one)),
-    ...Array.from({ length: Math.max(0, wanted - names.length) }, () => el("li", {}, "not here yet")));
-  const waiting = { name: "table", title: "Waiting for the others", lead: "Every device must join with the invitation. Keep this page open.", body: [card(seats)] };
+  const seats = el("ul", { class: "seats card", "aria-live": "polite" }, el("li", {}, t("pair.seat.empty")));
+  const tell = ({ names: here, wanted }) => seats.replaceChildren(
+    ...here.map((one) => el("li", { class: "here" }, t("pair.seat", { name: one }))),
+    ...Array.from({ length: Math.max(0, wanted - here.length) }, () => el("li", {}, t("pair.seat.empty"))));
+  waitingView("table", t("pair.waiting.title"), t("pair.waiting.lead"), PAIRING.others, seats, el("p", { class: "soft" }, t("join.valid")));
   try {
-    const found = await during(app, "table", waiting, tell, () => app.phone.act("sit", { link, secret, name }));
+    const found = await during(app, "table", tell, () => app.phone.act("sit", { link, secret, name }));
+    await app.known();
     if (found.mainnet) show(mainnet(app, found.mainnet, () => location.reload()));
-    else agree(app, found);
+    else if (found.agreed) approvedBefore(app, found);
+    else review(app, found);
   } catch (error) {
-    ended(error.message);
+    ended(explained(error));
   }
 }
 
-function agree(app, found, wrong = "") {
-  const yes = async (typed) => {
-    const secret = await unlock(app.state.passkey);
-    const said = el("p", { class: "soft", role: "status" });
-    const making = {
-      name: "making", title: "Making the key", lead: "It never exists in one place: each device makes its own share. Keep this page open.",
-      body: [el("progress", { "aria-label": "Making the key" }), said],
-    };
-    try {
-      const made = await during(app, "progress", making, ({ what }) => { said.textContent = what; }, () => app.phone.act("agree", { typed, secret }));
-      if (made.wrong) agree(app, found, made.wrong);
-      else await ready(app, made);
-    } catch (error) {
-      ended(error.message);
-    }
-  };
-  const no = async () => {
-    await app.phone.act("differ");
-    ended("You said that this is not the wallet you agreed on. The set-up has ended on all devices.");
-  };
-  show(found.agreed ? again(found, yes) : plan(found, yes, no, wrong));
+const refuse = (app, text) => async () => {
+  await app.phone.act("differ");
+  ended(text);
+};
+
+const review = (app, found) => show(plan(app.state, found, () => compare(app, found), refuse(app, t("pair.refused"))));
+
+function compare(app, found, wrong = "") {
+  const warnings = [
+    found.tries > 0 && notice("bad", t("codes.tries", { count: found.tries })),
+    found.one_owner && notice("warn", t("codes.one-owner")),
+  ];
+  const shown = { ...found, wrong, warnings, step: PAIRING.code, back: () => review(app, found) };
+  codes(shown, (typed) => agree(app, found, typed), refuse(app, t("pair.differ")));
+}
+
+async function agree(app, found, typed) {
+  const secret = await unlock(app.state.passkey), before = app.connection;
+  const said = el("p", { role: "status" });
+  const tell = ({ what, names: missing = [] }) => { said.textContent = t(`pair.progress.${what}`, { names: names(missing) }); };
+  // Others may still have to type this phone's code.
+  const own = found.own && el("p", { class: "soft" }, t("codes.reminder", { code: found.own.join(" ") }));
+  waitingView("making", t("pair.making.title"), t("pair.making.lead"), PAIRING.ready, said, own);
+  try {
+    const made = await during(app, "progress", tell, () => connecting(app, () => app.phone.act("agree", { typed, secret })));
+    if (!made.wrong) return await ready(app, made);
+    app.setConnection(before);
+    return compare(app, found, made.wrong);
+  } catch (error) {
+    return ended(explained(error));
+  }
 }
 
 // The owner approved before an interruption, and the approval still holds.
-const again = ({ wallet }, yes) => ({
+const approvedBefore = (app, found) => show({
   name: "agreed",
-  title: `You approved “${wallet}” already`,
-  lead: "The key is made once all have approved.",
-  acts: [button("Continue with face or finger", () => yes({}))],
+  step: PAIRING.code,
+  title: t("pair.agreed.title", { wallet: found.wallet }),
+  lead: t("pair.agreed.lead"),
+  acts: [button(t("do.continue"), () => agree(app, found, {}), "key")],
 });
 
-const ended = (text) => show({
-  name: "no-wallet",
-  title: "There is no wallet yet",
-  body: [notice("bad", text), el("p", {}, "This phone keeps its key, and can rejoin the pairing.")],
-  acts: [button("Continue", () => location.reload())],
-});
+function ended(text) {
+  const anew = () => {
+    forgetLink();
+    location.reload();
+  };
+  show({
+    name: "no-wallet",
+    title: t("pair.ended.title"),
+    body: [notice("bad", text), el("p", {}, t("pair.ended.next"))],
+    acts: [button(t("do.retry"), () => location.reload()), button(t("join.link.another"), anew, "quiet")],
+  });
+}
 
 async function ready(app, { wallet, backup }) {
-  history.replaceState(history.state, "", location.pathname);
+  forgetLink();
   await app.known();
-  if (!wallet) {
-    await app.home();
-    return;
-  }
+  if (!wallet) return app.home();
   const found = await app.ask({ do: "receive", wallet, index: 0 });
-  show({
+  return show({
     name: "first-address",
-    title: `“${wallet}” is ready`,
-    lead: "This is its first address. Send money there once every one of your devices shows the same.",
-    body: [shown(found), notice("wait", "Keep a copy of the backup outside of all devices. It is private, not secret."),
-      app.state.network === "mainnet" && notice("wait", "Send only a small amount until you have finished the checklist that the first device shows.")],
-    acts: [button("Save a copy of the backup", () => save(backup, wallet)), button("Done", app.home, "quiet")],
+    step: PAIRING.ready,
+    title: t("pair.ready.title", { wallet }),
+    lead: t("pair.ready.lead"),
+    body: [
+      app.state.network === "mainnet" && notice("warn", t("pair.ready.small")),
+      card(qr(found.qr, t("pair.ready.qr")), address(found.address)),
+      el("p", {}, t("pair.ready.backup")),
+    ],
+    acts: [button(t("pair.ready.save"), () => save(backup, wallet)), button(t("do.done"), app.home, "quiet")],
   });
 }

@@ -71,5 +71,5 @@ def test_a_phone_joins_only_after_the_acknowledgement_which_it_stores(pairing, r
     if role == "node":
         found = asyncio.run(reopened.sit(link, secret))
         assert found["network"] == "mainnet"
-        assert "both devices" in found["true_threshold"]
-        assert any("2-of-2" in warning for warning in found["warnings"])
+        assert found["threshold"] == len(found["names"]) == 2
+        assert "no-spare" in [risk["code"] for risk in found["risks"]]

@@ -1,0 +1,46 @@
+// The table of who approves what. Python computes its rows from the policies (cluster/phone/approval_table.py).
+import { el } from "../dom.mjs";
+import { rich, t } from "../text.mjs";
+import { btc, length, names, sats } from "../words.mjs";
+
+const round = (number) => (number >= 1_000_000 ? btc(number) : sats(number));
+
+function payments({ is_listed: isListed, above_sats: above, up_to_sats: upTo }, hasListed) {
+  const range = upTo ? (above ? "between" : "up-to") : above ? "above" : "any";
+  const payee = isListed ? t("table.listed") : hasListed && t("table.unlisted");
+  return [t(`table.${range}`, { above: round(above), upTo: round(upTo ?? 0) }), payee && [" ", el("small", {}, payee)]];
+}
+
+function need({ is_known: isKnown, refuses, owner, number, treasurers, budget_sats: budget }, isMe) {
+  if (!isKnown) return "unknown";
+  if (refuses) return "refuses";
+  if (!owner) return treasurers ? "treasurers" : budget ? "budget" : "automatic";
+  return `${isMe ? "you" : "owner"}${treasurers ? ".treasurers" : ""}${number ? ".number" : ""}`;
+}
+
+const device = ({ names: all, is_me: isMe, approval }) =>
+  el("li", {}, rich(`table.${need(approval, isMe)}`, {
+    who: el("b", {}, isMe ? t("table.me") : names(all)),
+    count: all.length, treasurers: approval.treasurers, budget: round(approval.budget_sats), window: length(approval.window_ms),
+  }));
+
+function headline({ owners, treasurers }) {
+  if (owners === null) return "";
+  if (treasurers) return t(owners ? "table.head.both" : "table.head.treasurers", { count: owners, treasurers });
+  return owners ? t("table.head.owners", { count: owners }) : t("table.head.nobody");
+}
+
+const required = ({ required: all, or_after_ms: delay }) =>
+  all.length > 0 && el("li", {}, t(delay ? "table.required.until" : "table.required", { names: names(all), delay: length(delay) }));
+
+// With `isOwn`, only this phone's part is shown, because the other devices' rules are not known.
+export function approvers(rows, { isOwn = false } = {}) {
+  const hasListed = rows.some((row) => row.is_listed);
+  const line = (row) => el("tr", {},
+    el("th", { scope: "row" }, payments(row, hasListed)),
+    el("td", {}, headline(row) && el("strong", {}, headline(row)),
+      el("ul", {}, row.signers.filter((one) => one.is_me || !isOwn).map(device), required(row))));
+  return el("table", { class: "approvers" },
+    el("thead", {}, el("tr", {}, el("th", { scope: "col" }, t("table.payment")), el("th", { scope: "col" }, t("table.who")))),
+    el("tbody", {}, [...rows.filter((row) => row.is_listed), ...rows.filter((row) => !row.is_listed)].map(line)));
+}
