@@ -168,7 +168,7 @@ def test_the_table_of_each_set_up_and_a_custom_policy(new, looked):
             "Both treasurers",
         ),
         "pair": (shown(ready_plan("solo", "home phone")), "gone for good", "no rescue address"),
-        "spare": (shown(ready_plan("solo", "home laptop phone")), "can pay without this phone"),
+        "spare": (shown(ready_plan("solo", "home laptop phone")), "This phone is not needed"),
         "custom": (shown(custom, tries=4), "home has other rules", "<b>code</b>", "4 times"),
     }
     new.opens(LINK)

@@ -5,9 +5,9 @@ import { btc, length, names, sats } from "../words.mjs";
 
 const round = (number) => (number >= 1_000_000 ? btc(number) : sats(number));
 
-function payments({ is_listed: isListed, above_sats: above, up_to_sats: upTo }, hasListed) {
+function payments({ is_listed: isListed, above_sats: above, up_to_sats: upTo }, hasException) {
   const range = upTo ? (above ? "between" : "up-to") : above ? "above" : "any";
-  const payee = isListed ? t("table.listed") : hasListed && t("table.unlisted");
+  const payee = isListed ? t("table.listed") : hasException && t("table.otherwise");
   return [t(`table.${range}`, { above: round(above), upTo: round(upTo ?? 0) }), payee && [" ", el("small", {}, payee)]];
 }
 
@@ -18,8 +18,8 @@ function need({ is_known: isKnown, refuses, owner, number, treasurers, budget_sa
   return `${isMe ? "you" : "owner"}${treasurers ? ".treasurers" : ""}${number ? ".number" : ""}`;
 }
 
-const device = ({ names: all, is_me: isMe, approval }) =>
-  el("li", {}, rich(`table.${need(approval, isMe)}`, {
+const device = ({ names: all, is_me: isMe, approval }, { owners }) =>
+  el("li", {}, rich(`table.${isMe && owners === 0 ? "not-needed" : need(approval, isMe)}`, {
     who: el("b", {}, isMe ? t("table.me") : names(all)),
     count: all.length, treasurers: approval.treasurers, budget: round(approval.budget_sats), window: length(approval.window_ms),
   }));
@@ -35,12 +35,13 @@ const required = ({ required: all, or_after_ms: delay }) =>
 
 // With `isOwn`, only this phone's part is shown, because the other devices' rules are not known.
 export function approvers(rows, { isOwn = false } = {}) {
-  const hasListed = rows.some((row) => row.is_listed);
+  const overlap = (one, other) => one.above_sats < (other.up_to_sats ?? Infinity) && other.above_sats < (one.up_to_sats ?? Infinity);
+  const hasException = (row) => rows.some((other) => other.is_listed && overlap(row, other));
   const line = (row) => el("tr", {},
-    el("th", { scope: "row" }, payments(row, hasListed)),
+    el("th", { scope: "row" }, payments(row, hasException(row))),
     el("td", {}, headline(row) && el("strong", {}, headline(row)),
-      el("ul", {}, row.signers.filter((one) => one.is_me || !isOwn).map(device), required(row))));
+      el("ul", {}, row.signers.filter((one) => one.is_me || !isOwn).map((one) => device(one, row)), required(row))));
   return el("table", { class: "approvers" },
     el("thead", {}, el("tr", {}, el("th", { scope: "col" }, t("table.payment")), el("th", { scope: "col" }, t("table.who")))),
-    el("tbody", {}, [...rows.filter((row) => row.is_listed), ...rows.filter((row) => !row.is_listed)].map(line)));
+    el("tbody", {}, [...rows].sort((one, other) => one.above_sats - other.above_sats || other.is_listed - one.is_listed).map(line)));
 }

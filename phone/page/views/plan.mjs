@@ -20,22 +20,14 @@ const custom = ({ name, lines }) =>
 
 const ready = ({ name, lines }) => [el("h2", {}, t("plan.rules-of", { name })), prose(lines.map(sentence))];
 
-function table({ table: rows }, isNode) {
-  if (!rows.length) return notice("info", t("plan.no-table"));
-  const isBypassed = isNode && rows.some((row) => !row.treasurers && row.owners === 0);
-  return [
-    approvers(rows),
-    el("p", { class: "soft small" }, t("plan.table.note")),
-    isBypassed && notice("info", t("plan.bypassed")),
-  ];
-}
+const table = (rows) => (rows.length ? [approvers(rows), el("p", { class: "soft small" }, t("plan.table.note"))] : notice("info", t("plan.no-table")));
 
 function trueThreshold({ threshold, names: all, threshold_note: note }) {
   const key = threshold < all.length ? "plan.spend.any" : "plan.spend.all";
   return notice("info", el("p", {}, t(key, { threshold, count: all.length })), note && el("p", {}, t(`plan.note.${note}`)));
 }
 
-export function plan({ role }, found, yes, no) {
+export function plan(found, yes, no) {
   const foreign = found.policies.filter((one) => one.foreign), known = found.policies.filter((one) => !one.foreign);
   const go = () => {
     const unread = document.querySelector(".read:not(:checked)");
@@ -50,7 +42,7 @@ export function plan({ role }, found, yes, no) {
     lead: t("plan.lead", { wallet: found.wallet, coins: coins(found.network), threshold: found.threshold, count: found.names.length, names: names(found.names) }),
     body: [
       found.tries > 0 && notice("bad", t("codes.tries", { count: found.tries })),
-      table(found, role === "node"),
+      table(found.table),
       people.length > 0 && el("p", {}, t("plan.people", { names: names(people) })),
       foreign.map(custom),
       trueThreshold(found),

@@ -9,7 +9,7 @@ export default {
   ...plan,
 
   "join.title": "Set up this phone",
-  "join.lead": "An Assent wallet is shared between several devices, so that losing one does not lose your bitcoin. This phone signs only what you approve.",
+  "join.lead": "An Assent wallet is shared between several devices, and no single one can pay. This phone signs only what you approve.",
   "join.how": "Start on your first device, a computer. It shows an invitation as a QR code.",
   "join.how.computer": "For a new wallet, run this. To join an existing one, have its owner add or replace a member with the same option.",
   "join.scan": "Scan the invitation",
@@ -43,7 +43,7 @@ export default {
   "mainnet.once": "This phone asks only once.",
 
   "codes.title": "Compare the codes",
-  "codes.lead": "This proves that you are connected to the right devices. Take the words only from their own screens, or from their owners' voices.",
+  "codes.lead": "This proves that you are connected to the right devices. Read the words on their own screens, or hear them from their owners.",
   "codes.common": "Every device must show",
   "codes.own": "Confirmation code of this phone",
   "codes.asked": "Confirmation code shown on {name}",
@@ -54,7 +54,7 @@ export default {
   "codes.differ": "The words differ",
   "codes.reminder": "If another device still asks for this phone's code, it is: {code}",
   "codes.tries": "This phone has come this far {count} times without finishing. An attacker may be retrying until the codes match, so compare them with special care.",
-  "codes.one-owner": "Confirm only if all of these devices are your own.",
+  "codes.one-owner": "Confirm only if all of these devices are your own: {names}.",
 
   "pair.waiting.title": "Waiting for the other devices",
   "pair.waiting.lead": "Open the invitation on each of them now. Keep this app open.",
