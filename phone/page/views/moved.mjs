@@ -3,7 +3,7 @@ import { button, card, command, el, facts, field, notice, typed } from "../dom.m
 import { Failure } from "../errors.mjs";
 import { unlock } from "../passkey.mjs";
 import { t } from "../text.mjs";
-import { atField, forgetLink } from "./joining.mjs";
+import { explained, forgetLink } from "./joining.mjs";
 
 export async function moved(app) {
   const given = location.hash.startsWith("#d=") ? location.hash : "";
@@ -13,7 +13,9 @@ export async function moved(app) {
     const link = typed("link");
     if (!link) throw new Failure(t("moved.empty"), { field: "link" });
     const secret = await unlock(app.state.passkey);
-    await atField("link", () => app.phone.act("move", { link, secret }));
+    await app.phone.act("move", { link, secret }).catch((error) => {
+      throw new Failure(error.code === "invalid-link" ? explained(error) : error.message, { field: "link" });
+    });
     await app.known();
     await leave();
   };

@@ -17,7 +17,7 @@ const consequences = (app, name = "NAME") => [
 
 const unusable = (app, error) => ({
   title: t("recover.unusable.title"),
-  body: [notice("bad", explained(error)), el("p", {}, t("recover.unusable.next"))],
+  body: [notice("bad", error.message), el("p", {}, t("recover.unusable.next"))],
   acts: [
     button(t("do.retry"), app.again),
     button(t("recover.by-words"), () => {
@@ -67,7 +67,7 @@ function fromWords(app, kept, bring) {
     const made = passkey ? { passkey, secret: await unlock(passkey) } : await make(kept.name ?? "phone");
     passkey = made.passkey;
     await bring({ ...made, words: words.value, file: file ? await file.text() : "" }).catch((error) => {
-      throw new Failure(explained(error), { code: error.code, field: FIELDS[error.code] });
+      throw FIELDS[error.code] ? new Failure(explained(error), { field: FIELDS[error.code] }) : error;
     });
     words.value = "";
   };

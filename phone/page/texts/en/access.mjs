@@ -62,7 +62,7 @@ export default {
   "recover.passkey.lead": "Your first device has kept an encrypted copy. The old passkey opens it, on the same phone or on a new one with the same account.",
   "recover.words.lead": "Your first device has kept an encrypted copy. The seed phrase opens it, and this phone then gets a new passkey.",
   "recover.file.lead": "The easiest way is a restore link from your first device. Without one, you need the wallet's backup and the lost phone's seed phrase.",
-  "recover.link.how": "Run this on your first device, with the lost phone's name, and open its link on this phone.",
+  "recover.link.how": "Run this on your first device, with the lost phone's name. Open its link here, or go back and scan it like an invitation.",
   "recover.file": "The wallet's backup",
   "recover.file.hint": "Any device of the wallet can save one.",
   "recover.file.missing": "Choose the wallet's backup file.",
