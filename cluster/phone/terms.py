@@ -2,20 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-
 from msgspec import to_builtins
 from msgspec.structs import replace
 
+from cluster.admin.member_edits import edits_shown
 from cluster.admin.node_changes import node_change
 from cluster.joining.admission.plan import NodePlan, Plan
 from cluster.joining.admission.policies import StartingPolicy
 from cluster.joining.summary import policy_words
-from cluster.members.board import Board
 from cluster.members.describing import lines
 from cluster.members.holders import KeyHolders, key_holders
-from cluster.members.nodes import Exit
-from cluster.members.statements import Edits
 from cluster.phone.approval_table import approval_table
 from cluster.records.log import NO_WALLET
 from cluster.roster.public_part import PublicPart
@@ -29,26 +25,18 @@ Facts = dict[str, object]
 
 
 def change_shown(plan: Plan, me: bytes) -> Facts:
-    """Return who joins and leaves (`moves`), all `lines` of the change, and who will hold each key (`nodes`)."""
+    """Return a change's `edits`, the same as `lines`, and who will hold each key (`nodes`)."""
     board, edits = plan.board(me), plan.proposal.edits
     nodes = node_change(board, edits)
     if nodes is not None:
         # A plan has no share links, so the present holders, and what follows from them, are unknown here.
         keys = tuple(replace(key, before=()) for key in nodes.keys)
-        nodes = replace(nodes, keys=keys, newcomers=(), warnings=())
+        nodes = replace(nodes, keys=keys, newcomers=(), warnings=(), risks=())
     return {
         "lines": list(lines(edits, board)),
-        "moves": list(_moves(edits, board)),
+        "edits": to_builtins(list(edits_shown(edits, board))),
         "nodes": to_builtins(nodes),
     }
-
-
-def _moves(edits: Edits, board: Board) -> Iterator[Facts]:
-    for key in edits.removed:
-        how = Exit.in_edits(edits, key).name.lower() if key in board.history.nodes else "leaves"
-        yield {"what": how, "name": board.roster.name_of(key)}
-    yield from ({"what": "node", "name": new.entry.name} for new in edits.nodes)
-    yield from ({"what": "joins", "name": member.name} for member in edits.added)
 
 
 def terms_shown(plan: NodePlan, me: PublicPart, now_ms: int) -> Facts:

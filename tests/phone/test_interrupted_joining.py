@@ -15,7 +15,7 @@ WAITING = {
     "admitted": False,
     "id": "ab" * 32,
     "lines": ["add node phone"],
-    "moves": [{"what": "node", "name": "phone"}],
+    "edits": [{"does": "add", "name": "phone", "kind": "node", "roles": []}],
     "words": WORDS[:12],
     "is_proposed": True,
 }

@@ -57,9 +57,7 @@ def test_the_catalogue_has_every_code_and_the_true_life_of_an_invitation():
     keys = [f"plan.risk.{code}" for code in risks._WARNINGS] + [
         f"plan.note.{code}" for code in risks._NOTES if code
     ]
-    keys += [f"pair.progress.{one.name.lower()}" for one in Awaited] + [
-        f"admit.move.{one.name.lower()}" for one in Exit
-    ]
+    keys += [f"pair.progress.{one.name.lower()}" for one in Awaited]
     assert [key for key in keys if f'"{key}":' not in texts] == []
     [hours] = set(re.findall(r"valid for (\d+) hours", texts))
     assert INVITATION_LIFE_MS == INVITATION_MS == int(hours) * 3_600_000
@@ -244,7 +242,7 @@ def test_a_phone_joins_a_running_wallet_in_numbered_steps(browser, looked):
         confirm_codes(phone, {"node0": code})
         phone.at("terms")
         assert phone.run("document.querySelectorAll('tbody tr').length") == 2
-        for text in ("asks you, with a number", "because it is lost", "for ever"):
+        for text in ("asks you, with a number", "is reported lost", "for ever"):
             assert text in phone.text
         looked(phone, "admit-terms")
         phone.press("I agree")

@@ -1,15 +1,14 @@
 """The phone's screens for members. The test of the built page runs only with ASSENT_PHONE_NEWCOMER=1."""
 
 import os
-import re
 from contextlib import ExitStack, closing
 
 import pytest
-from e2e.joined import ASKED, OWN
 from e2e.terminals import Terminal
 from e2e.test_newcomers import NODES, TREASURERS, Office, invitation_on
 from e2e.tour import free_port
 from e2e.warm import WarmCluster
+from handset.holding import create_key, exchange_codes, listed_words, skip_paper, unlock
 from handset.viewer import SOLO
 from worlds.members import DAY_MS
 
@@ -137,21 +136,16 @@ def test_a_newcomer_joins_in_the_built_page_and_votes_on_the_next_change(browser
         phone = stack.enter_context(closing(browser.phone(invitation_on(inviter, r"\n    (http://\S+)\n"))))
         phone.sees("home invites this phone")
         looked(phone, "admission-offer")
-        phone.press("Begin with face")
-        phone.press("Do this later")
-        phone.press("Continue without paper")
-        phone.sees("Do both screens show the same?")
-        looked(phone, "admission-codes")
-        phone.type("Confirmation code shown on home", inviter.see(OWN)[1])
-        inviter.answer(ASKED, phone.run("document.querySelector('.words.own').innerText"))
-        phone.press("Confirm with face")
+        create_key(phone)
+        skip_paper(phone)
+        exchange_codes(phone, inviter)
         office.unlocks("home", inviter)
         phone.sees("Waiting for the others' approval")
         looked(phone, "admission-waiting")
-        words = re.findall("[a-z]+", phone.run("document.querySelector('.words').innerText"))
+        words = listed_words(phone)
         for name in ("ann", "eve", "office"):
             office.approves(name, {str(number): word for number, word in enumerate(words, 1)})
-        phone.press("Open with face")
+        unlock(phone)
         phone.reads("This phone holds no share")
 
         cluster.run("home", "member", "remove", "eve", "--yes", passphrase=True)

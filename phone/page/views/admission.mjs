@@ -5,6 +5,7 @@ import { t } from "../text.mjs";
 import { coins, names, sentence, short, visible } from "../words.mjs";
 import { approvers } from "./approvers.mjs";
 import { addressWarning, admissionSteps, codes, explained, forgetLink, waitingView } from "./joining.mjs";
+import { edit } from "./membership.mjs";
 import { firstPaper, missedPaper } from "./paper.mjs";
 import { prose } from "./plan.mjs";
 import { accepted, terms, unreviewed } from "./shares.mjs";
@@ -95,7 +96,8 @@ async function agree(app, found, act, answer) {
   return toWaiting(app);
 }
 
-const change = ({ moves }) => card(el("h2", {}, t("admit.change")), prose(moves.map(({ what, name }) => t(`admit.move.${what}`, { name }))));
+const change = ({ edits, nodes }) =>
+  card(el("h2", {}, t("admit.change")), el("ul", { class: "list" }, edits.map((one) => edit(one, nodes?.keys.length > 0))));
 
 function policy({ wallet, tables, lines, rescue, text }) {
   const rules = prose(lines.map(sentence)), isSummarised = tables.length > 0 && tables.every(({ rows }) => rows.length > 0);

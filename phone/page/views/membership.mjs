@@ -6,7 +6,7 @@ import { roleOf } from "./members.mjs";
 import { accepted, edits, newWords, shares, terms, unreviewed } from "./shares.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
 
-function edit(one, isDealt) {
+export function edit(one, isDealt) {
   const { does, name, replaces, left, person, endpoint, kind, roles } = one;
   const key = does === "add" && replaces ? (replaces === name ? "renew" : "replace") : does;
   return el("li", {}, el("b", {}, t(`change.${key}`, { name, old: replaces })), [
