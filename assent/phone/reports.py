@@ -29,7 +29,7 @@ from cluster.requests import wallet_payloads as payloads
 from cluster.requests.phone_requests import MAX_HISTORY, Holdings, Movement
 from cluster.requests.wallet_payloads import MAX_LISTED, Failed, PaymentShown
 from cluster.storage.datadir import DataDir
-from taproot import RECEIVE
+from taproot import RECEIVE, OutPoint
 
 __all__ = [
     "HERE",
@@ -120,7 +120,7 @@ def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview
     history = holdings.history(wallet) if limit else History((), (), frozenset(), {})
     notes = lockup_notes(wallet) if limit else {}
     entries = tuple(
-        _transaction(entry, history, notes.get(entry.txid, entry.label))
+        _transaction(entry, history, notes.get(entry.txid, entry.label) or _address_label(wallet, entry))
         for entry in islice(reversed(history.entries), limit)
     )
     return payloads.Overview(
@@ -222,6 +222,16 @@ def _transaction(entry: HistoryEntry, history: History, label: str) -> payloads.
         short(label),
         entry.payment or "",
     )
+
+
+def _address_label(wallet: SyncedWallet, entry: HistoryEntry) -> str:
+    """Return the label of an address at which an incoming transaction arrived, or ""."""
+    book, txid = wallet.book, bytes.fromhex(entry.txid)[::-1]
+    coins = (
+        book.coin(OutPoint(txid, vout)) for vout in sorted(book.own_outputs(txid) if entry.sats > 0 else ())
+    )
+    labels = (wallet.labels.get("addr", book.wallet.address(coin.path)) for coin in coins if coin is not None)
+    return next(filter(None, labels), "")
 
 
 def _outside_history(wallet: SyncedWallet, limit: int) -> list[PaymentInfo]:

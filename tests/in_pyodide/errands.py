@@ -108,6 +108,21 @@ def addresses() -> Answers:
     yield "a QR code", qr_png("bitcoin:")[:24]  # its size; the rest depends on the version of zlib
 
 
+def forms() -> Answers:
+    """The modules that the acts for paying import late."""
+    from cluster.admin.payment_links import payment_link
+    from cluster.admin.pending import Payment
+    from cluster.admin.refusals import Overruled, Transfer
+    from cluster.phone.alarms import AlarmsRecord, msgpack
+    from policy.explaining.asking import asked_because
+
+    yield "a link to pay", payment_link("bcrt1q", "٥٠٠\u202f000 sat", "café & co")
+    signed = Transfer("savings", "ab", ("cd:0",), (Payment("bcrt1q", 5),), 5, 1, 2)
+    stored = msgpack.encode(AlarmsRecord((Overruled("owner", signed),), ("ab",)))
+    yield "a stored alarm", (stored, msgpack.decode(stored, type=AlarmsRecord))
+    yield "why a policy asks", asked_because.__name__
+
+
 def seeds() -> Answers:
     secret = bytes(range(32))
     yield "X25519", crypto_scalarmult_base(secret)
@@ -151,7 +166,7 @@ def resharing() -> Answers:
 def main() -> None:
     require_c_backend()
     check_answers()
-    answers = [*policies(), *yaml_texts(), *addresses(), *seeds(), *clusters(), *resharing()]
+    answers = [*policies(), *yaml_texts(), *addresses(), *forms(), *seeds(), *clusters(), *resharing()]
     for what, answer in answers:
         print(f"{what}: {sha256(repr(answer).encode()).hexdigest()[:16]} {answer!r:.120}")
     print(f"{len(answers)} answers")

@@ -3,11 +3,12 @@
 import pytest
 from msgspec.structs import replace
 from worlds.btcd import MINER
+from worlds.pairings import raises_code
 from worlds.paper_money import POLICY
 from worlds.phone_app import PhoneApp
 
 from assent._client.price import Price
-from cluster.errors import AuthenticationError
+from cluster.errors import AuthenticationError, Refused
 from cluster.requests import wallet_payloads as payloads
 from cluster.requests.draft_checks import read_draft
 from cluster.requests.phone_requests import open_result, read_phone_request, write_result
@@ -141,15 +142,15 @@ def test_an_unsigned_payment_and_another_devices_cannot_be_bumped(app):
     honest = app.answer
 
     def claims_it_is_signed(question):
-        cancel = app.counter(payloads.DraftTransfer((payloads.Payee(MINER, 40_000),)))
-        return write_result(cancel, question, app.world.keys["client"].identity())
+        drafted = app.counter(payloads.DraftTransfer((payloads.Payee(MINER, 40_000),)))
+        return write_result(drafted, question, app.world.keys["client"].identity())
 
     app.answer = claims_it_is_signed
     assert app.act("draft-bump", wallet="vault", payment=unsigned["id"])["code"] == "bump-unverified"
     app.answer = honest
     app.world.restart("node0")
     app.serve(30)
-    with pytest.raises(Exception, match="was started on node1"):
+    with raises_code(Refused, "not-own-payment"):
         app.counter(payloads.DraftBump(unsigned["id"]), "node0")
 
 
@@ -242,3 +243,17 @@ def test_an_older_first_device_still_pays_and_asks_for_an_upgrade_for_the_rest(a
     assert not app.act("payment-link", wallet="vault", index=3, amount="", label="x")["is_label_stored"]
     newer = (payloads.DraftTransfer,)
     assert app.act("draft", **ALL)["code"] == "upgrade-needed"
+
+
+def test_a_draft_says_who_else_must_approve_and_what_the_policy_will_say(make):
+    tiers = (
+        "  - {name: small, when: {sent_up_to: 10_000sat}, then: {ask: {match: true}}, quorum: {nodes: 3}}\n"
+        "  - {name: more, when: {sent_up_to: 20_000sat}, then: {ask: {people: {treasurer: 1}}}}\n"
+        "  - {name: slow, when: {sent_up_to: 30_000sat}, then: {wait: {delay: 1h}}}\n"
+    )
+    app = make(policy=POLICY.partition("tiers:")[0] + "tiers:\n" + tiers)
+    needs = [app.act("draft", **{**RENT, "amount": f"{n}0000 sat"})["needs"] for n in (1, 2, 3, 4)]
+    assert [(one["nodes"], one["people"], one["people_needed"], one["own"]) for one in needs] == [
+        (3, [], 0, "approve"), (2, ["tess"], 1, "approve"), (2, [], 0, "wait"), (2, [], 0, "refuse"),
+    ]  # fmt: skip
+    assert needs[3]["own_codes"] == ["policy-tier-sent"]

@@ -97,4 +97,5 @@ def test_a_person_is_told_of_what_they_approved_before() -> None:
     [found] = approved_before(records, wallets, second.subject.spend)
     assert (found.txid, found.leaving_sats) == (first.subject.spend.txid[::-1].hex(), 40_500)
     assert not approved_before(records, wallets, first.subject.spend)
+    company.says("bob", yes=False)
     assert not approved_before(world.seats["bob"].disk, wallets, second.subject.spend)

@@ -9,6 +9,7 @@ import pytest
 from worlds.codes import has_code
 from worlds.pairings import fresh_invitation, raises_code, seat, table
 from worlds.phone_owner import READY, SocketWorld
+from worlds.world import World
 
 from cluster.errors import (
     AuthenticationError,
@@ -19,6 +20,7 @@ from cluster.errors import (
     WrongPassphrase,
 )
 from cluster.machine.step import Outgoing, Step
+from cluster.messages.codec import encode
 from cluster.phone import selfcheck
 from cluster.phone.browser import BrowserPhone
 from cluster.phone.device import device_of, unsealed
@@ -26,6 +28,7 @@ from cluster.phone.host import Journal
 from cluster.phone.pairing import progress_of
 from cluster.phone.phone import Phone
 from cluster.phone.running import Running
+from cluster.records.journal import RosterRecord, note
 from cluster.records.log import NO_WALLET, Record
 from cluster.roster.roster import CoordinatorEntry, Roster
 
@@ -175,3 +178,10 @@ def test_a_lost_phone_comes_back_only_with_words_of_that_wallet() -> None:
     phone = phone_of(SocketWorld())
     with pytest.raises(selfcheck.ConfigError, check=has_code("invalid-backup")):
         asyncio.run(phone.recover("", "{}", "abandon " * 24, PASSKEY, SECRET))
+
+
+@pytest.mark.parametrize(("coordinator", "name"), [("node0-coordinator", "node0"), ("coord", "")])
+def test_the_first_device_is_called_like_the_node_beside_its_coordinator(coordinator, name) -> None:
+    world, _ = created()
+    world.records.append(note(RosterRecord(0, encode(World(coordinators=(coordinator,)).roster))))
+    assert phone_of(world).state()["first_device"] == name
