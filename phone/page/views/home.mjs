@@ -4,6 +4,7 @@ import { banner, button, el, icon, notice, row, rows } from "../dom.mjs";
 import { subscribe } from "../ringing.mjs";
 import { t } from "../text.mjs";
 import { asker, firstDevice, length } from "../words.mjs";
+import { alarmBanner } from "./alarm.mjs";
 import { balance, holdings, isKnown } from "./balance.mjs";
 import { tripRows } from "./carry.mjs";
 import { deviceTroubles } from "./devices.mjs";
@@ -22,7 +23,7 @@ export function waitingBanner(app, one) {
   return banner("asks", title, t("home.asks.lead", { length: length(one.expires_at_ms - Date.now()) }), () => app.go("approval", { id: one.id }));
 }
 
-export const alarmBanner = (app, one) => banner("bad", t(`alarm.${one.by}.title`), t("alarm.banner"), () => app.go("alarm", { id: one.id }));
+export { alarmBanner };
 
 const isFrozen = (wallet) => Boolean(wallet.frozen) || Object.values(wallet.frozen_everywhere?.taken ?? {}).some((one) => one.left_ms > 0);
 

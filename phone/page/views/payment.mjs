@@ -1,8 +1,9 @@
 // One payment or deposit: what has happened to the money, its timeline, and what the owner can do next.
 import { fiat, hideable, price } from "../amounts.mjs";
-import { address, amount, banner, button, details, el, facts, notice } from "../dom.mjs";
+import { address, amount, button, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { firstDevice, length, names, oneOf, quoted, short } from "../words.mjs";
+import { alarmBanner } from "./alarm.mjs";
 import { freezing } from "./approval.mjs";
 import { carry } from "./carry.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
@@ -98,8 +99,8 @@ const freezeButton = (app, { wallet, request }) => (request.codes.includes("poli
 
 async function alarmOf(app, { request, txid }) {
   const { alarms } = await app.phone.act("alarms");
-  const found = alarms.find((one) => one.id === request?.id || one.txid === txid);
-  return found && banner("bad", t(`alarm.${found.by}.title`), t("alarm.banner"), () => app.go("alarm", { id: found.id }));
+  const found = alarms.find((one) => one.txid === (txid ?? request?.txid));
+  return found && alarmBanner(app, found);
 }
 
 const unknown = (app, { fault, id }) => ({

@@ -29,6 +29,7 @@ export function whoApproves({ needs }) {
   const count = needs.nodes - 1, others = (count === 1 ? oneOf : names)(needs.others.map(quoted));
   return notice("info",
     el("p", {}, count > 0 ? t("review.others", { count, names: others }) : t("review.alone")),
+    needs.required?.length > 0 && el("p", {}, t("review.required", { names: names(needs.required.map(quoted)) })),
     needs.people_needed > 0 && el("p", {}, t("review.people", { count: needs.people_needed, names: names(needs.people) })),
     needs.own === "wait" && el("p", {}, t("review.delay")));
 }
@@ -72,7 +73,7 @@ function speeds(app, one) {
 export async function review(app, one) {
   if (!one.payments) return repeated(app, one);
   const isInvoice = one.invoices.length > 0, doubt = isInvoice && (await clock(app, t("review.clock")));
-  const named = { ...one, payments: one.payments.map((paid) => ({ ...paid, unverified_name: one.order.name })) };
+  const named = { ...one, payments: one.payments.map((paid) => ({ ...paid, unverified_name: one.name ?? one.order.name })) };
   const value = fiat(one.sent_sats + one.fee_sats, await price(app));
   return {
     title: t("review.title"),
@@ -80,7 +81,7 @@ export async function review(app, one) {
     body: [
       doubt,
       one.paid_s > 0 && notice("bad", t(isInvoice ? "review.invoice-twice" : "review.twice", { time: moment(one.paid_s * 1000) })),
-      one.earlier && notice("info", t("review.continues", { time: moment(one.earlier.created_ms) })),
+      one.earlier && notice("info", t("review.continues", { time: moment(one.earlier.created_ms), first: firstDevice() })),
       notices(one),
       warnings(one),
       card(payees(named, [claim("spend.note", one.note), invoiceClaims(one)])),

@@ -215,7 +215,7 @@ export default {
   "alarm.banner": "The money may have left. Check it now.",
   "alarm.lead": "Other devices signed it without this one, so treat the money as spent.",
   "alarm.advice": "Ask their owners. If nobody meant it, those devices may be in a thief's hands: freeze the wallet, and move the rest to a new one.",
-  "alarm.when": "Refused",
+  "alarm.when": "Requested",
   "alarm.show": "Show the payment",
   "alarm.dismiss": "I know about this payment",
 
