@@ -23,9 +23,9 @@ export class Phone extends EventTarget {
   act(act, args = {}) {
     return new Promise((resolve, reject) => {
       if (!this.#worker) throw failure({ code: "phone-locked" });
-      const id = ++this.#count;
-      this.#waiting.set(id, { resolve, reject });
-      this.#worker.postMessage({ id, act, ...args }, args.secret ? [args.secret.buffer] : []);
+      const serial = ++this.#count;
+      this.#waiting.set(serial, { resolve, reject });
+      this.#worker.postMessage({ serial, act, ...args }, args.secret ? [args.secret.buffer] : []);
     });
   }
 
@@ -36,13 +36,13 @@ export class Phone extends EventTarget {
     return reply;
   }
 
-  #hear({ id, reply, error, event, ...said }) {
+  #hear({ serial, reply, error, event, ...said }) {
     if (event) {
       this.dispatchEvent(new CustomEvent(event, { detail: said }));
       return;
     }
-    const waiting = this.#waiting.get(id);
-    this.#waiting.delete(id);
+    const waiting = this.#waiting.get(serial);
+    this.#waiting.delete(serial);
     if (error === undefined) waiting?.resolve(reply);
     else waiting?.reject(failure({ error, ...said }));
   }

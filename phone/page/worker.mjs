@@ -75,16 +75,16 @@ async function state(reply) {
   return { ...reply, release, persisted: Boolean(await navigator.storage?.persisted?.()) };
 }
 
-onmessage = async ({ data: { id, act, secret, passkey, ...args } }) => {
+onmessage = async ({ data: { serial, act, secret, passkey, ...args } }) => {
   try {
     await loaded;
     const { reply, ...failed } = JSON.parse(await phone.act(act, JSON.stringify(args), secret, passkey));
     secret?.fill(0);
     if (reply?.passkey !== undefined) reply.passkey = unhex(reply.passkey);
-    if (failed.error === undefined) postMessage({ id, reply: act === "state" ? await state(reply) : reply });
-    else postMessage({ ...failed, id });
+    if (failed.error === undefined) postMessage({ serial, reply: act === "state" ? await state(reply) : reply });
+    else postMessage({ ...failed, serial });
   } catch (error) {
-    postMessage({ id, ...(phone ? { error: "", code: "worker-stopped" } : { error: String(error.message), code: error.cause }) });
+    postMessage({ serial, ...(phone ? { error: "", code: "worker-stopped" } : { error: String(error.message), code: error.cause }) });
     if (phone) stop(error);
   }
 };

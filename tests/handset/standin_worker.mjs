@@ -1,10 +1,10 @@
 // Hands each act to the test, and the test's events to the page.
 const say = async (path, what) => (await fetch(path, { method: "POST", body: JSON.stringify(what) })).json();
 
-onmessage = async ({ data: { id, secret, ...said } }) => {
+onmessage = async ({ data: { serial, secret, ...said } }) => {
   const answer = await say("act", { ...said, ...(secret && { secret: secret.length }), ...(said.passkey && { passkey: [...said.passkey] }) });
   if (answer.reply?.passkey) answer.reply.passkey = new Uint8Array(answer.reply.passkey);
-  postMessage({ id, ...answer });
+  postMessage({ serial, ...answer });
 };
 postMessage({ event: "line", up: true });
 for (;;) {

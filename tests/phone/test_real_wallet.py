@@ -16,6 +16,7 @@ from cluster.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 
 pytestmark = pytest.mark.slow
 
+IDLE = "new Promise((done) => setInterval(() => document.querySelector('main[aria-busy]') || done(), 50))"
 CLOCK = "((now, shift) => { Date.now = () => now() + shift; })(Date.now, %d - Date.now())"
 
 
@@ -77,10 +78,8 @@ def real(browser, tmp_path, monkeypatch, capsys):
 
 
 def fault(phone, field):
-    return phone.run(
-        f"new Promise((done) => setInterval(() => (text => text && done(text))"
-        f"(document.getElementById('{field}-fault').textContent), 50))"
-    )
+    phone.run(IDLE)
+    return phone.run(f"document.getElementById('{field}-fault').textContent")
 
 
 def test_errors_stand_at_their_field_and_a_large_payment_is_followed_until_it_is_paid(real, looked):
