@@ -172,7 +172,7 @@ class Subject:
         at.see("waiting for home's owner|home: asks")
         agrees = held.gives("approve", request, "--yes")
         assert agrees.end() == 0, agrees.screen
-        held.phone.press("asks to pay")
+        held.phone.press("asks to")
         time.sleep(2)  # the owner reads the request
         held.phone.run(NOTE_TAP)
         pid = self.pid

@@ -1,22 +1,23 @@
-"""Runs inside Pyodide and copies the modules that the phone needs from /app to /out, compiled to bytecode.
+"""Runs inside Pyodide and packs the modules that the phone needs from /app into /out, compiled to bytecode.
 
 A module is needed if the phone's code imports it, either at start-up or inside one of our functions.
 """
 
 import ast
+import dataclasses
 import importlib
-import lzma
 import marshal
 import os
-import shutil
 import sys
 import zipfile
+from collections import defaultdict
 from collections.abc import Iterator
 from importlib._bootstrap_external import _code_to_hash_pyc  # type: ignore[attr-defined]
 from importlib.machinery import FrozenImporter
 from importlib.util import source_hash
 from pathlib import Path
-from types import ModuleType
+from types import CodeType, ModuleType
+from typing import Any
 
 APP, OUT = Path("/app"), Path("/out")
 LIBRARY = "/lib/python314.zip"
@@ -68,15 +69,28 @@ STDLIB = (
 CODE = {".py", ".pyi", ".typed", ".pyc", ".so"}
 WORDS = "mnemonic/wordlist/english.txt"
 
+METHODS: defaultdict[str, dict[str, CodeType]] = defaultdict(dict)
+"""For each module, the methods that `dataclasses` generated, compiled, by their source text."""
+
 
 def main() -> None:
     """Import everything that is needed, then pack it."""
     sys.path.insert(0, str(APP))
+    vars(dataclasses)["exec"] = run_and_record
     import_all()
-    pack_modules()
-    pack_data()
-    pack_stdlib()
-    pack_archive()
+    early, late = split_stdlib()
+    for path, source in (early | {"assent_unpack.py": Path("/unpack.py").read_bytes()}).items():
+        write_pyc(source, path, OUT / "stdlib" / path)
+    paths = files_of(sys.modules, str(APP))
+    sources = {path: (APP / path).read_bytes() for path in paths if path.endswith(".py")}
+    extensions = [path for path in paths if path not in sources]
+    write_archive(sources | late, {path: (APP / path).read_bytes() for path in extensions} | data(sources))
+
+
+def run_and_record(source: str, module: dict[str, Any], *namespaces: Any) -> None:
+    """Replace `exec` for `dataclasses`, and keep what it compiles."""
+    code = METHODS[module["__name__"]][source] = compile(source, "<string>", "exec", dont_inherit=True)
+    exec(code, module, *namespaces)
 
 
 def import_all() -> None:
@@ -110,21 +124,23 @@ def named_in(module: ModuleType) -> Iterator[str]:
             yield from (f"{node.module}.{alias.name}" for alias in node.names)
 
 
-def without_docstrings(source: bytes) -> ast.Module:
-    """Return the parsed module with its docstrings emptied. Asserts are kept."""
+def compiled(source: bytes, path: str) -> CodeType:
+    """Compile a module with its docstrings emptied. Asserts are kept."""
     tree = ast.parse(source)
     kinds = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
     for node in ast.walk(tree):
         if isinstance(node, kinds) and ast.get_docstring(node, clean=False) is not None:
             node.body[0].value.value = ""  # type: ignore[attr-defined]
-    return tree
+        if isinstance(node, ast.ClassDef) and "dataclass" in "".join(map(ast.unparse, node.decorator_list)):
+            # Without a docstring, `dataclasses` slowly makes one from the signature.
+            node.body.insert(0, ast.copy_location(ast.Expr(ast.Constant(".")), node))
+    return compile(ast.fix_missing_locations(tree), path, "exec", dont_inherit=True)
 
 
-def packed(source: bytes, name: str, to: Path) -> None:
+def write_pyc(source: bytes, path: str, to: Path) -> None:
     """Compile a module to an unchecked hash-based .pyc file at `to`."""
     to.parent.mkdir(parents=True, exist_ok=True)
-    code = compile(without_docstrings(source), name, "exec", dont_inherit=True)
-    to.with_suffix(".pyc").write_bytes(_code_to_hash_pyc(code, source_hash(source), False))
+    to.with_suffix(".pyc").write_bytes(_code_to_hash_pyc(compiled(source, path), source_hash(source), False))
 
 
 def files_of(modules: dict[str, ModuleType], under: str) -> list[str]:
@@ -133,59 +149,60 @@ def files_of(modules: dict[str, ModuleType], under: str) -> list[str]:
     return [path.removeprefix(f"{under}/") for path in sorted(paths) if path.startswith(f"{under}/")]
 
 
-def pack_modules() -> None:
-    """Pack every module that was imported from /app."""
-    for name in files_of(sys.modules, str(APP)):
-        if name.endswith(".py"):
-            packed((APP / name).read_bytes(), name, OUT / "app" / name)
-        else:
-            (OUT / "app" / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copyfile(APP / name, OUT / "app" / name)
-
-
-def pack_data() -> None:
-    """Copy the packages' data files, the BIP 39 word list and the headers of each package's METADATA."""
-    packages = {path.parent for path in (OUT / "app").rglob("__init__.pyc")}
+def data(sources: dict[str, bytes]) -> dict[str, bytes]:
+    """Return the packages' data files, the BIP 39 word list and the headers of each package's METADATA."""
+    packages = {Path(path).parent for path in sources if path.endswith("__init__.py")}
+    files = {}
     for folder, _, names in os.walk(APP):
         inside = Path(folder).relative_to(APP)
-        is_needed = any(OUT / "app" / directory in packages for directory in (inside, *inside.parents))
-        for name in sorted(names):
-            is_data = is_needed and Path(name).suffix not in CODE and inside.parts[:1] != ("mnemonic",)
-            if is_data or name == "METADATA" or str(inside / name) == WORDS:
-                to = OUT / "app" / inside / name
-                to.parent.mkdir(parents=True, exist_ok=True)
-                shutil.copyfile(APP / inside / name, to)
-    for metadata in (OUT / "app").glob("*.dist-info/METADATA"):
-        metadata.write_text(metadata.read_text(encoding="utf-8").split("\n\n")[0], encoding="utf-8")
+        is_needed = not packages.isdisjoint((inside, *inside.parents)) and inside.parts[:1] != ("mnemonic",)
+        for name in names:
+            path = str(inside / name)
+            if name == "METADATA":
+                files[path] = (APP / path).read_bytes().split(b"\n\n")[0]
+            elif (is_needed and Path(name).suffix not in CODE) or path == WORDS:
+                files[path] = (APP / path).read_bytes()
+    return files
 
 
-def pack_stdlib() -> None:
-    """Pack the imported standard library modules as bytecode, to avoid compiling them at every start.
+def split_stdlib() -> tuple[dict[str, bytes], dict[str, bytes]]:
+    """Return the sources of the imported standard library: what opening our archive needs, and the rest.
 
-    Only those needed to open our archive stay outside it. A package is never split between the two.
+    A package is never split between the two.
     """
-    early = {name.partition(".")[0] for name in AT_START} | {"lzma", "compression", "zipfile"}  # noqa: F821
+    packages = {name.partition(".")[0] for name in AT_START} | {"compression", "zipfile"}  # noqa: F821
     not_built_in = {
         name: module
         for name, module in sys.modules.items()
         if getattr(module, "__loader__", None) is not FrozenImporter
     }
+    early: dict[str, bytes] = {}
+    late: dict[str, bytes] = {}
     with zipfile.ZipFile(LIBRARY) as library:
-        for name in files_of(not_built_in, LIBRARY):
-            is_early = Path(name).parts[0].removesuffix(".py") in early
-            packed(library.read(name), name, OUT / ("stdlib" if is_early else "app") / name)
+        for path in files_of(not_built_in, LIBRARY):
+            (early if Path(path).parts[0].removesuffix(".py") in packages else late)[path] = library.read(
+                path
+            )
+    return early, late
 
 
-def pack_archive() -> None:
-    """Write all files as one LZMA stream for `runtime/python.mjs`, which is a third smaller than gzip."""
-    files = sorted(file for file in (OUT / "app").rglob("*") if file.is_file())
-    lzma_filter = {"id": lzma.FILTER_LZMA2, "preset": 9 | lzma.PRESET_EXTREME, "dict_size": 2**22, "pb": 0}
+def write_archive(sources: dict[str, bytes], files: dict[str, bytes]) -> None:
+    """Write modules and files as one Zstandard stream for `unpack.py`. A package's files go with its `__init__`."""
+    by_package: defaultdict[str, dict[str, bytes]] = defaultdict(dict)
+    for path in sorted(files):
+        package = path.partition("/")[0]
+        by_package[package if f"{package}/__init__.py" in sources else ""][path] = files[path]
+    sizes, bodies = [], []
+    for path in sorted(sources):
+        name = path.removesuffix(".py").removesuffix("/__init__").replace("/", ".")
+        assert "." not in name or sys.modules[name.rpartition(".")[0]].__file__, f"{name} has no __init__.py"
+        bodies.append(marshal.dumps((compiled(sources[path], path), METHODS[name], by_package[name])))
+        sizes.append((f"{path}c", len(bodies[-1])))
+    zstd = importlib.import_module("compression.zstd")
+    options = {zstd.CompressionParameter.compression_level: 19, zstd.CompressionParameter.window_log: 22}
+    stream = b"".join((marshal.dumps((by_package[""], sizes), 2), *bodies))
     (OUT / "archive").mkdir()
-    with lzma.open(
-        OUT / "archive" / "files.xz", "wb", check=lzma.CHECK_NONE, filters=[lzma_filter]
-    ) as stream:
-        for file in files:
-            stream.write(marshal.dumps((str(file.relative_to(OUT / "app")), file.read_bytes()), 2))
+    (OUT / "archive" / "modules.zst").write_bytes(zstd.compress(stream, options=options))
 
 
 main()

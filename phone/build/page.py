@@ -5,6 +5,7 @@ from __future__ import annotations
 import gzip
 import hashlib
 import json
+import os
 import shutil
 import zipfile
 from importlib.metadata import distribution
@@ -32,6 +33,7 @@ PURE = (
 PYODIDE = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm")
 WALLY = ("wallycore.js", "wallycore.wasm")
 QR = ("index.js", "decode.js")
+PACKERS = ("pack.py", "unpack.py", "pack.mjs", "interpreter.mjs")
 SERVICE_WORKER = "sw.js"
 LIST = "files.json"
 
@@ -76,13 +78,14 @@ def _packed(inputs: Inputs, library: Path) -> Path:
         tree.mkdir()
         lay_out(inputs, tree)
         digest = hashlib.sha256(library.name.encode() + inputs.npm.parent.name.encode())
-        for file in sorted((*tree.rglob("*"), HERE / "pack.py", HERE / "pack.mjs", HERE / "interpreter.mjs")):
+        for file in sorted((*tree.rglob("*"), *(HERE / name for name in PACKERS))):
             if file.is_file():
                 digest.update(str(file.relative_to(tree if tree in file.parents else HERE)).encode())
                 digest.update(hashlib.sha256(file.read_bytes()).digest())
         cached = cache() / f"packed-{digest.hexdigest()[:16]}"
         if not cached.exists():
-            for older in cache().glob("packed-*"):
+            # The newest stay, since another checkout may be building from one.
+            for older in sorted(cache().glob("packed-*"), key=os.path.getmtime)[:-8]:
                 shutil.rmtree(older, ignore_errors=True)
             with whole(cached) as new:
                 run("node", HERE / "pack.mjs", inputs.npm, library, tree, new)

@@ -99,7 +99,7 @@ class HeldAtRelease2(Held):
         """Pay so many thousand sat from `home`, approve on the phone, and wait for the block. Fits every release."""
         at = self.gives("pay", FRIEND, f"{thousands}_000sat")
         words = at.see(r"match words: ([a-z ]+)\n")[1]
-        self.phone.press("asks to pay")
+        self.phone.press("asks to")
         self.phone.reads(words)
         self.phone.press("Approve")
         chain.see(r"block \d+: " + at.see(r"(?:sent|broadcast): (\w+)\n")[1])

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import re
+import subprocess
 import tarfile
 import zipfile
 from pathlib import Path
 
 import pytest
+from in_pyodide.__main__ import Pyodide
 from worlds.pairings import raises_code
 
 from assent._device.page_files import page_folder, publish_page
 from cluster.errors import ConfigError
-from phone.build.inputs import ROOT, BuildError, unpack
+from phone.build.inputs import ROOT, BuildError, fetched, unpack
 from phone.build.page import OURS, _write_manifest
 from phone.build.wheel import _built, wheel
 
@@ -66,3 +68,26 @@ def test_a_wheel_has_the_page_and_takes_no_altered_one(tmp_path: Path) -> None:
 def test_a_wheel_is_built_without_the_page_too(tmp_path: Path) -> None:
     with zipfile.ZipFile(_built("wheel", ROOT, tmp_path)) as made:
         assert not [name for name in made.namelist() if name.startswith("assent/shipped/phone")]
+
+
+START = """
+import os, sys
+compiled = []
+sys.addaudithook(lambda event, given: event == "compile" and compiled.append(str(given[0])))
+import cluster.phone.browser
+print("dataclasses compiled:", sum("def __create_fn__" in source for source in compiled))
+print("files kept:", [path for path in ("/assent.zip", "/lib/python314.zip", "/assent/tzdata") if os.path.exists(path)])
+import dataclasses
+print(dataclasses.make_dataclass("Late", ["field"])(1))
+"""
+
+
+@pytest.mark.slow
+def test_the_built_page_starts_without_compiling_or_keeping_what_it_need_not(host, tmp_path: Path) -> None:
+    (tmp_path / "start.py").write_text(START)
+    pyodide = Pyodide(fetched(), tmp_path, tmp_path)
+    with zipfile.ZipFile(pyodide.inputs.npm / "pyodide" / "python_stdlib.zip") as library:
+        library.extract("pkgutil.py", tmp_path)  # for `runpy`
+    command = pyodide.command("start", is_packed=True)
+    said = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+    assert said.splitlines() == ["dataclasses compiled: 0", "files kept: []", "Late(field=1)"]
