@@ -7,7 +7,6 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from cluster.admin import app_views, bundles, replies, requests
 from cluster.admin.facts import called, complaints_shown
@@ -16,7 +15,6 @@ from cluster.admin.node_facts import (
     chain_shown,
     grants_facts,
     heads_facts,
-    replaced_here,
     wallet_of_node,
 )
 from cluster.admin.pending import (
@@ -33,14 +31,11 @@ from cluster.admin.policies import change_texts, changes_shown, find_changes, po
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Now
 from cluster.messages.codec import encode
-from cluster.messages.kinds import Decision
 from cluster.messages.states import Stage
 from cluster.node.node import Node
 from cluster.node.ticket import Ticket, TicketTrace
 from cluster.node.wallet_proposals import WalletProposal
 from cluster.records.log import Record
-from cluster.requests.match_words import request_words
-from policy.profile.spend_words import Unusual, describe
 
 if TYPE_CHECKING:
     from cluster.admin.answered import Answered
@@ -185,7 +180,7 @@ class NodeQueries:
                 for key, ticket in tickets.whole.items()
                 if key.hex().startswith(prefix)
             ),
-            *(self._trace(trace) for trace in islice(tickets.traces(prefix), MAX_FOUND)),
+            *(self._ticket(trace, now) for trace in islice(tickets.traces(prefix), MAX_FOUND)),
             *find_changes(self._node, prefix, self._judge.budget_time(now)),
         ]
         return FoundMatters(matches[:MAX_FOUND])
@@ -197,56 +192,12 @@ class NodeQueries:
             plan.digest.hex(), plan.charter.name, plan.stage, plan.expires_at_ms, question, plan.exact.hex()
         )
 
-    def _ticket(self, ticket: Ticket, now: Now | None, lines: tuple[str, ...] = ()) -> RequestShown:
+    def _ticket(
+        self, ticket: Ticket | TicketTrace, now: Now | None, lines: tuple[str, ...] = ()
+    ) -> RequestShown:
         # Imported late so that a node loads it only if its owner looks at a request.
-        from cluster.admin.request_details import (
-            approvals_at_node,
-            grounds_at_node,
-            named_payments,
-            requester_says,
-        )
+        from cluster.admin.request_shown import ended_request, request_shown
 
-        subject = ticket.subject
-        unusual = Unusual.of(subject.spend, replaced_here(self._judge, subject))
-        shown = RequestShown(
-            id=subject.request_id.hex(),
-            wallet=subject.wallet.charter.name,
-            state=ticket.state,
-            expires_at_ms=ticket.expires_at_ms,
-            lines=list(describe(subject.spend, unusual.replaces)),
-            warnings=list(unusual.lines()),
-            why=list(lines),
-            reasons=list(ticket.judgement.reasons),
-            decision=Decision(ticket.judgement.decision).name.lower(),
-            codes=list(ticket.judgement.codes),
-            number=ticket.judgement.number,
-            unlocked=ticket.judgement.unlocked,
-            client=self._node.roster.name_of(subject.client),
-            note=subject.note,
-            match_words=request_words(subject.request_id),
-            sent_sats=subject.spend.sent_sats,
-            fee_sats=subject.spend.fee_sats,
-            change_sats=subject.spend.change_sats,
-            payments=named_payments(subject),
-            invoices=app_views.invoices_of(subject.spend) or None,
-            requester_says=requester_says(subject),
-            approvals=None if now is None else approvals_at_node(self._node, ticket, now.wall_ms),
-            txid=subject.spend.txid_hex,
-        )
-        grounds = {} if now is None else grounds_at_node(self._judge, ticket, now)
-        return replace(shown, **unusual.facts(), **grounds)
-
-    def _trace(self, trace: TicketTrace) -> RequestShown:
-        """Describe a finished signing request from its in-memory summary, which has no payment details."""
-        return RequestShown(
-            id=trace.request_id.hex(),
-            wallet=self._node.keygen.wallets[trace.wallet_id].charter.name,
-            state=trace.state,
-            expires_at_ms=trace.expires_at_ms,
-            lines=[],
-            why=[],
-            reasons=[],
-            decision=trace.decision.name.lower(),
-            codes=list(trace.judged),
-            client=self._node.roster.name_of(trace.client),
-        )
+        if isinstance(ticket, TicketTrace):
+            return ended_request(self._node, ticket)
+        return request_shown(self._node, self._judge, ticket, now, lines)

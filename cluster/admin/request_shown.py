@@ -1,0 +1,70 @@
+"""Describes a node's signing requests for its owner."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from cluster.admin.app_views import invoices_of
+from cluster.admin.node_facts import replaced_here
+from cluster.admin.pending import RequestShown
+from cluster.admin.request_details import approvals_at_node, grounds_at_node, named_payments, requester_says
+from cluster.judge.judgement import Judge
+from cluster.machine.step import Now
+from cluster.messages.kinds import Decision
+from cluster.node.node import Node
+from cluster.node.ticket import Ticket, TicketTrace
+from cluster.requests.match_words import request_words
+from policy.profile.spend_words import Unusual, describe
+
+__all__ = ["ended_request", "request_shown"]
+
+
+def request_shown(
+    node: Node, judge: Judge, ticket: Ticket, now: Now | None, lines: tuple[str, ...] = ()
+) -> RequestShown:
+    """Describe a signing request. With `now`, also say who has answered it and why this node asks."""
+    subject = ticket.subject
+    unusual = Unusual.of(subject.spend, replaced_here(judge, subject))
+    shown = RequestShown(
+        id=subject.request_id.hex(),
+        wallet=subject.wallet.charter.name,
+        state=ticket.state,
+        expires_at_ms=ticket.expires_at_ms,
+        lines=list(describe(subject.spend, unusual.replaces)),
+        warnings=list(unusual.lines()),
+        why=list(lines),
+        reasons=list(ticket.judgement.reasons),
+        decision=Decision(ticket.judgement.decision).name.lower(),
+        codes=list(ticket.judgement.codes),
+        number=ticket.judgement.number,
+        unlocked=ticket.judgement.unlocked,
+        client=node.roster.name_of(subject.client),
+        note=subject.note,
+        match_words=request_words(subject.request_id),
+        sent_sats=subject.spend.sent_sats,
+        fee_sats=subject.spend.fee_sats,
+        change_sats=subject.spend.change_sats,
+        payments=named_payments(subject),
+        invoices=invoices_of(subject.spend) or None,
+        requester_says=requester_says(subject),
+        approvals=None if now is None else approvals_at_node(node, ticket, now.wall_ms),
+        txid=subject.spend.txid_hex,
+    )
+    grounds = {} if now is None else grounds_at_node(judge, ticket, now)
+    return replace(shown, **unusual.facts(), **grounds)
+
+
+def ended_request(node: Node, trace: TicketTrace) -> RequestShown:
+    """Describe a finished signing request from its in-memory summary, which has no payment details."""
+    return RequestShown(
+        id=trace.request_id.hex(),
+        wallet=node.keygen.wallets[trace.wallet_id].charter.name,
+        state=trace.state,
+        expires_at_ms=trace.expires_at_ms,
+        lines=[],
+        why=[],
+        reasons=[],
+        decision=trace.decision.name.lower(),
+        codes=list(trace.judged),
+        client=node.roster.name_of(trace.client),
+    )
