@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from itertools import islice
 from typing import Literal
@@ -104,6 +104,13 @@ class Answered:
     def has_signature(self, asked: Asked) -> bool:
         """Return True if the device signed a request's transaction, or saw it signed and did not refuse it."""
         return asked.spend_id in self._signed or (asked.is_final and not self.refused_by(asked))
+
+    def signed_spends(self, wallet: Wallet, parts: Collection[bytes]) -> Iterator[tuple[Asked, Spend]]:
+        """Yield a wallet's signed requests that contain one of these scripts or txids, newest first."""
+        for asked in self.newest():
+            is_wanted = self.has_signature(asked) and asked.mentions(parts)
+            if is_wanted and (spend := asked.spend({wallet.wallet_id: wallet})) is not None:
+                yield asked, spend
 
     def has_paid(self, subject: Subject, payee: bytes, wallets: Mapping[bytes, Wallet]) -> bool:
         """Return True if the device approved another transaction of this wallet that pays `payee`."""

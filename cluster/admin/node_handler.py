@@ -109,6 +109,11 @@ class NodeHandler:
             from cluster.admin.limit_verbs import answer_request  # imported late: only the page asks these
 
             return answer_request(self._node, self._judge, request, now), None
+        if request.get("do") in ("weigh-draft", "payee", "find-psbt"):
+            from cluster.admin import draft_verbs  # imported late: only the dashboard asks
+
+            answered = partial(self._view.answered, now)
+            return draft_verbs.answer_request(self._node, self._judge, request, now, answered), None
         request_type = self.verbs.get(str(request.get("do")))
         if request_type is None:
             raise UsageError(

@@ -114,14 +114,20 @@ class NodeQueries:
         return answer_query(self._node, self._judge, request, now, self._records)
 
     def refusals(self, now: Now) -> Struct:
-        """Answer `cluster.admin.refusals.ListRefusals`. The log is read again only if it has grown."""
-        from cluster.admin.answered import Answered  # imported late: only the dashboard asks
-        from cluster.admin.overruled import WATCHED_MS, own_view
+        """Answer `cluster.admin.refusals.ListRefusals`."""
+        from cluster.admin.overruled import own_view  # imported late: only the dashboard asks
+
+        return own_view(self.answered(now), self._node.keygen.wallets, now.wall_ms)
+
+    def answered(self, now: Now) -> Answered:
+        """Return the index of the node's recent requests. The log is read again only if it has grown."""
+        from cluster.admin.answered import Answered
+        from cluster.admin.overruled import WATCHED_MS
 
         answered = self._answered = self._answered or Answered(self._node.me)
         if answered.count != self._node.head.height:
             answered.add(islice(self._records(), answered.count, None), since_ms=now.wall_ms - WATCHED_MS)
-        return own_view(answered, self._node.keygen.wallets, now.wall_ms)
+        return answered
 
     def _status(self, request: requests.GetStatus, now: Now) -> replies.NodeStatus:
         node, roster, counts = self._node, self._node.roster, self._node.signing.tickets.counts()

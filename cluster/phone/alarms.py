@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import dataclass
 
 from msgspec import Struct, msgpack
 from msgspec.structs import replace
@@ -15,12 +16,13 @@ from cluster.admin.overruled import alarms_of, own_view, reported, shown_alarm
 from cluster.admin.refusals import Overruled, OwnView, Transfer
 from cluster.errors import ClusterError
 from cluster.phone.first_device import Facts, FirstDevice
+from cluster.phone.host import Journal
 from cluster.phone.person import PhonePerson
 from cluster.requests.phone_requests import MAX_HISTORY
 from cluster.requests.wallet_payloads import GetPayments, PaymentList, PaymentShown
 from cluster.wallets.wallet import Wallet
 
-__all__ = ["Alarms"]
+__all__ = ["Alarms", "StoredAlarms"]
 
 ALARMS = "alarms"
 """The storage key of the `AlarmsRecord`."""
@@ -42,19 +44,18 @@ class Alarms:
     """Compares this phone's refusals with its own records and with what the first device reports."""
 
     def __init__(self, first: FirstDevice) -> None:
-        self._first, self._running, self._journal = first, first.running, first.journal
+        self._first, self._running, self._stored = first, first.running, StoredAlarms(first.journal)
         self._view: tuple[int, OwnView] | None = None
         self._payments: dict[bytes, tuple[frozenset[str], Sequence[PaymentShown]]] = {}
 
     async def shown(self) -> Facts:
         """Return the alarms that are not dismissed, newest first. The first device is not asked."""
         await self._raise_new()
-        return {"alarms": [shown_alarm(alarm) for alarm in reversed(self._stored().shown)]}
+        return self._stored.shown()
 
     async def dismiss(self, txid: str) -> Facts:
         """Stop showing an alarm."""
-        stored = self._stored()
-        await self._store(replace(stored, shown=tuple(a for a in stored.shown if a.signed.txid != txid)))
+        await self._stored.dismiss(txid)
         return {}
 
     async def after_refresh(self, wallet: Wallet) -> None:
@@ -85,9 +86,29 @@ class Alarms:
         return signed
 
     async def _raise_new(self, fetched: Wallet | None = None) -> bool:
+        own = self._own()
+        return await self._stored.raise_new(own, self._reported(own, fetched))
+
+
+@dataclass(frozen=True, slots=True)
+class StoredAlarms:
+    """The alarms in a device's storage."""
+
+    journal: Journal
+
+    def shown(self) -> Facts:
+        """Return the alarms that are not dismissed, newest first."""
+        return {"alarms": [shown_alarm(alarm) for alarm in reversed(self._stored().shown)]}
+
+    async def dismiss(self, txid: str) -> None:
+        """Stop showing an alarm."""
+        stored = self._stored()
+        await self._store(replace(stored, shown=tuple(a for a in stored.shown if a.signed.txid != txid)))
+
+    async def raise_new(self, own: OwnView, signed: Sequence[Transfer]) -> bool:
         """Store the alarms that were not raised before, and return True if there are any."""
-        own, stored = self._own(), self._stored()
-        new = [a for a in alarms_of(own, self._reported(own, fetched)) if a.signed.txid not in stored.seen]
+        stored = self._stored()
+        new = [a for a in alarms_of(own, signed) if a.signed.txid not in stored.seen]
         if not new:
             return False
         shown = list(stored.shown)
@@ -99,11 +120,11 @@ class Alarms:
         return True
 
     def _stored(self) -> AlarmsRecord:
-        raw = self._journal.things.get(ALARMS)
+        raw = self.journal.things.get(ALARMS)
         return msgpack.decode(raw, type=AlarmsRecord) if raw else AlarmsRecord()
 
     async def _store(self, record: AlarmsRecord) -> None:
-        await self._journal.commit(things={ALARMS: msgpack.encode(record)})
+        await self.journal.commit(things={ALARMS: msgpack.encode(record)})
 
 
 def _is_replaced(old: Transfer, new: Transfer) -> bool:

@@ -35,7 +35,7 @@ from cluster.requests.wallet_payloads import (
 from cluster.wallets.wallet import Wallet
 from taproot import Spend, SpendOutput
 
-__all__ = ["Drafting", "Shown"]
+__all__ = ["SPEEDS", "Drafting", "Shown", "about", "repeat_facts"]
 
 SPEEDS = (2, 6, 144)
 """The confirmation targets, in blocks, that the owner can choose from."""
@@ -141,7 +141,7 @@ class Drafting:
         try:
             shown = await self._fetch_draft(wallet, wish)
         except AlreadyPaid as error:
-            return _repeat_facts(error, again=again)
+            return repeat_facts(error, again=again)
         except ClusterError as error:
             self._note_refusal(wallet, error)
             raise
@@ -160,7 +160,7 @@ class Drafting:
         self._shown = None
         wallet = called(name, self.running.wallets)
         client, drafted = await self._first.ask_newer(wallet, DraftBump(payment_id), Drafted)
-        payment = _about(drafted, payment_id)
+        payment = about(drafted, payment_id)
         subject = read_draft(wallet, drafted.psbt, client)
         earlier = self._signed_spend(subject, payment.txid)
         is_sweep = earlier.txid in OwnPayments(self.journal, wallet.wallet_id).stored.sweeps
@@ -173,7 +173,7 @@ class Drafting:
         self._shown = None
         wallet = called(name, self.running.wallets)
         client, drafted = await self._first.ask_newer(wallet, DraftCancel(payment_id), Drafted)
-        _about(drafted, payment_id)
+        about(drafted, payment_id)
         subject = read_draft(wallet, drafted.psbt, client) if drafted.psbt else None
         if subject is not None:
             check_cancel(subject.spend)
@@ -207,13 +207,9 @@ class Drafting:
 
         An approval alone is not enough: a draft that was withdrawn and paid from other coins would be paid twice.
         """
-        answered, wallets = self.running.answered, {bump.wallet.wallet_id: bump.wallet}
         parents = {coin.outpoint.txid for coin in bump.spend.inputs}
-        for asked in answered.newest():
-            spend = (
-                asked.spend(wallets) if answered.has_signature(asked) and asked.mentions(parents) else None
-            )
-            if spend is not None and spend.txid_hex == txid:
+        for _, spend in self.running.answered.signed_spends(bump.wallet, parents):
+            if spend.txid_hex == txid:
                 return spend
         raise Refused(
             "this phone has not seen that transaction signed, so it cannot check a replacement; "
@@ -260,13 +256,14 @@ class Drafting:
             )
 
 
-def _about(drafted: Drafted, payment_id: str) -> PaymentShown:
+def about(drafted: Drafted, payment_id: str) -> PaymentShown:
+    """Return the payment that a draft would change. Raise PeerError if it is not the one that was asked for."""
     if drafted.payment is None or drafted.payment.id != payment_id:
         raise PeerError("the first device answered about another payment", code="malformed-reply")
     return drafted.payment
 
 
-def _repeat_facts(error: AlreadyPaid, *, again: bool) -> Facts:
+def repeat_facts(error: AlreadyPaid, *, again: bool) -> Facts:
     """Return the payment that a draft would repeat, so that the owner can ask for a second one."""
     earlier = error.facts.get("payment")
     if again or not isinstance(earlier, PaymentShown):

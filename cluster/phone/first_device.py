@@ -32,7 +32,7 @@ from cluster.requests.wallet_payloads import (
 )
 from cluster.wallets.wallet import Wallet
 
-__all__ = ["Facts", "FirstDevice", "OlderRelease", "payment_facts"]
+__all__ = ["Facts", "FirstDevice", "OlderRelease", "OverviewRecord", "overview_facts", "payment_facts"]
 
 HOLDINGS, OVERVIEW = "holdings/", "overview/"
 """The storage key prefixes for what a first device of release 3, or a later one, last said. The wallet id follows."""
@@ -109,7 +109,7 @@ class FirstDevice:
     def cached(self, wallet: Wallet) -> Facts:
         """Return the stored balance and history for the page, or {} if there are none."""
         if raw := self.journal.things.get(OVERVIEW + wallet.wallet_id.hex()):
-            return _overview_facts(decode(raw, OverviewRecord))
+            return overview_facts(decode(raw, OverviewRecord))
         if raw := self.journal.things.get(HOLDINGS + wallet.wallet_id.hex()):
             return _holdings_facts(decode(raw, HoldingsRecord))
         return {}
@@ -167,7 +167,8 @@ def payment_facts(payment: PaymentShown) -> Facts:
     }
 
 
-def _overview_facts(cached: OverviewRecord) -> Facts:
+def overview_facts(cached: OverviewRecord) -> Facts:
+    """Return a wallet's balance and history for the page."""
     said = cached.said
     payments = [payment_facts(payment) for payment in said.payments]
     return {**_fields(said), **_fields(said.funds), "payments": payments, "at_ms": cached.at_ms}

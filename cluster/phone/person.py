@@ -4,42 +4,32 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from msgspec import to_builtins
-
 from cluster.admin.answered import Answered
-from cluster.admin.app_views import invoices_of
 from cluster.admin.facts import called
-from cluster.admin.request_details import approvals_at_approver, named_payments, requester_says
+from cluster.admin.request_details import approvals_at_approver
 from cluster.admin.request_fields import text_of
 from cluster.admin.requests import FreezeWallet
-from cluster.admin.wallet_facts import wallet_facts
 from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.person import Person
-from cluster.devices.person_requests import RequestView
-from cluster.devices.replaced import approved_before
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
 from cluster.members.board import Board
-from cluster.messages.kinds import Decision
 from cluster.phone.backup import Papers
 from cluster.phone.device import coordinator_of
 from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.own_freezes import OwnFreezes
+from cluster.phone.person_views import ApproverViews
 from cluster.phone.running import Running
-from cluster.requests.match_words import request_words
 from cluster.roster.roster import Roster, digest
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.wallet import Wallet
-from policy.profile.spend_words import Unusual, describe
 from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["PhonePerson"]
 
 LOOK_EVERY_MS = 5_000
 """The interval for polling open requests, which the coordinator does not push."""
-
-_ENDED = frozenset({"final", "expired", "closed", "rejected", "refused"})
 
 
 class PhonePerson:
@@ -119,13 +109,6 @@ class PhonePerson:
         ]
         return views, len(self.person.wallets), len(self.person.unread)
 
-    def _others(self, view: RequestView) -> dict[str, str]:
-        verdicts = {node: reply.verdict for node, reply in view.nodes.items() if reply.verdict is not None}
-        return {
-            self.roster.name_of(node): Decision(reply.decision).name.lower()
-            for node, reply in verdicts.items()
-        }
-
     @property
     def wallets(self) -> list[Wallet]:
         """The wallets that this approver knows."""
@@ -142,37 +125,22 @@ class PhonePerson:
         """Handle a request from the page, such as `status`. To approve a payment, pass `seed`, which is then wiped."""
         is_proven = seed is not None and self._is_mine(seed)
         match request.get("do"):
-            case "status":
-                return self._status()
-            case "wallets":
-                return {"wallets": self._status()["wallets"]}
-            case "pending":
-                return {"pending": [self._describe(view) for view in self._open()]}
-            case "open":
-                return {
-                    "open": [
-                        self._describe(view)
-                        for view in self.person.views.values()
-                        if view.state not in _ENDED
-                    ]
-                }
-            case "others":
-                view = self.person.views.get(bytes.fromhex(text_of(request, "id")))
-                return {"others": {} if view is None else self._others(view)}
-            case "find":
-                prefix = text_of(request, "prefix")
-                matches = [view for one, view in self.person.views.items() if one.hex().startswith(prefix)]
-                return {"found": [self._describe(view) for view in matches]}
             case "answer":
                 return await self._answer(
                     text_of(request, "id"), yes=request.get("yes") is True, is_proven=is_proven
                 )
             case "freeze":
                 return await self._freeze(FreezeWallet.from_json(request))
-            case _:
-                raise UsageError(
-                    "an approver's device does not support this command, because it has no key share and no policy"
-                )
+        if (reply := self._views.read(request)) is None:
+            raise UsageError(
+                "an approver's device does not support this command, because it has no key share and no policy"
+            )
+        return reply
+
+    @property
+    def _views(self) -> ApproverViews:
+        records, now_ms = self._journal.records, self._world.now().wall_ms
+        return ApproverViews(self.person, records, self.answered, self._freezes, now_ms)
 
     def _is_mine(self, seed: Seed) -> bool:
         public = seed.keys(self.roster.network).identity().public
@@ -193,7 +161,7 @@ class PhonePerson:
                 raise StateError(f"{error}; no reply was sent") from None
 
         await self.running.do(act)
-        return {"answered": yes, "about": self._describe(view)}
+        return {"answered": yes, "about": self._views.describe(view)}
 
     async def _freeze(self, request: FreezeWallet) -> dict[str, object]:
         """Ask every node to freeze a wallet. Freezing cannot release funds, so it needs no passkey."""
@@ -204,64 +172,4 @@ class PhonePerson:
             lambda now, entropy: self.person.freeze(wallet, request.everywhere_ms, now, entropy)[1]
         )
         await self._store_freezes()
-        return {"wallet": wallet.charter.name, **self._freeze_facts(wallet)}
-
-    def _freeze_facts(self, wallet: Wallet) -> dict[str, object]:
-        return self._freezes.facts(self.person, wallet.wallet_id, self._world.now().wall_ms)
-
-    def _open(self) -> list[RequestView]:
-        """Return the open requests that this approver has not answered."""
-        return [view for view in self.person.views.values() if view.state not in _ENDED and view.said is None]
-
-    def _status(self) -> dict[str, object]:
-        return {
-            "role": "person",
-            "name": self.roster.name_of(self.identity.public),
-            "network": self.roster.network,
-            "records": len(self._journal.records),
-            "wallets": [
-                to_builtins(wallet_facts(wallet, "complete")) | self._freeze_facts(wallet)
-                for wallet in self.wallets
-            ],
-            "pending": len(self._open()),
-            "unread": {one.hex(): code for one, code in self.person.unread.items()},
-            "trouble": self.person.trouble,
-        }
-
-    def _describe(self, view: RequestView) -> dict[str, object]:
-        """Return a signing request's details for the page, including which nodes have stored this approver's reply."""
-        subject, spend = view.subject, view.subject.spend
-        unusual = Unusual.of(spend, approved_before(self._journal.records, self.person.wallets, spend))
-        return {
-            "kind": "request",
-            "id": subject.request_id.hex(),
-            "wallet": subject.wallet.charter.name,
-            "state": view.state if view.state in _ENDED else "open",
-            "match_words": request_words(subject.request_id),
-            "expires_at_ms": view.expires_at_ms,
-            "lines": list(describe(spend, unusual.replaces)),
-            "warnings": list(unusual.lines()),
-            "why": [],
-            "reasons": [],
-            "decision": "ask",
-            "codes": list(view.codes),
-            "number": False,
-            "client": self.roster.name_of(subject.client),
-            "note": subject.note,
-            "requester_says": to_builtins(requester_says(subject)),
-            "approvals": to_builtins(approvals_at_approver(self.person, view)),
-            "sent_sats": spend.sent_sats,
-            "fee_sats": spend.fee_sats,
-            "change_sats": spend.change_sats,
-            "payments": to_builtins(
-                named_payments(
-                    subject, lambda payee: self.answered.has_paid(subject, payee, self.person.wallets)
-                )
-            ),
-            "txid": spend.txid_hex,
-            "asked_because": [{"why": "people"}],
-            "invoices": to_builtins(invoices_of(spend)),
-            "said": None if view.body is None else view.body.yes,
-            "kept_by": sorted(self.roster.name_of(node) for node in view.acknowledged_nodes()),
-            **unusual.facts(),
-        }
+        return {"wallet": wallet.charter.name, **self._views.freeze_facts(wallet)}

@@ -1,0 +1,132 @@
+"""The read-only requests with which the dashboard asks its node about a draft. Only they load this module."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any
+
+from msgspec import Struct
+
+from cluster.admin.answered import Answered
+from cluster.admin.draft_facts import known_payees, needs_of
+from cluster.admin.facts import called
+from cluster.admin.request_fields import Flag, Hex, Id, Json, Text
+from cluster.admin.requests import Request, by_verb
+from cluster.errors import Refused
+from cluster.judge.judgement import NO_REPLIES, Judge
+from cluster.judge.policy_judge import PolicyJudge
+from cluster.machine.step import Now
+from cluster.node.node import Node
+from cluster.requests.draft_checks import check_bump, read_draft
+from cluster.requests.subject import Subject
+from taproot import Spend
+
+__all__ = ["DraftWeighed", "FindPsbt", "GetPayee", "WeighDraft", "answer_request"]
+
+
+class DraftWeighed(Struct, frozen=True):
+    """What a node's policy and records say about a draft.
+
+    Attributes:
+        paid_before: the draft's payees that the node has paid before, in hex.
+        signed_s: when the node signed the same payment from other coins, or 0.
+        earlier_fee_sats: the fee of the transaction that a fee bump replaces.
+    """
+
+    needs: dict[str, Any]
+    paid_before: list[str]
+    is_frozen: bool
+    signed_s: int
+    earlier_fee_sats: int
+
+
+class PayeeKnown(Struct, frozen=True):
+    """Whether the node has paid a payee, and the addresses in its policy as `known_payees` lists them."""
+
+    has_paid: bool
+    listed: list[dict[str, Any]]
+
+
+class RequestIds(Struct, frozen=True):
+    """The ids of signing requests."""
+
+    ids: list[str]
+
+
+class WeighDraft(Request[DraftWeighed], frozen=True, tag="weigh-draft"):
+    """Judge a PSBT without storing it. Unless `bumps` is empty, it must only raise the fee of that txid."""
+
+    wallet: Text
+    psbt: Hex
+    client: Id
+    bumps: Text
+    everything: Flag
+
+
+class GetPayee(Request[PayeeKnown], frozen=True, tag="payee"):
+    """Look up a payee's script, which may be empty."""
+
+    wallet: Text
+    script: Text
+
+
+class FindPsbt(Request[RequestIds], frozen=True, tag="find-psbt"):
+    """Find the live requests for the PSBT with this id."""
+
+    psbt_id: Id
+
+
+_VERBS = by_verb(WeighDraft, GetPayee, FindPsbt)
+
+
+def answer_request(
+    node: Node, judge: Judge, json: Json, now: Now, answered: Callable[[], Answered]
+) -> Struct:
+    """Parse and answer one of the requests above."""
+    request = _VERBS[str(json["do"])].from_json(json)
+    if isinstance(request, FindPsbt):
+        live = node.signing.tickets.live()
+        return RequestIds([ticket.request_id.hex() for ticket in live if ticket.psbt_id == request.psbt_id])
+    assert isinstance(request, WeighDraft | GetPayee)
+    assert isinstance(judge, PolicyJudge)  # every running node has one
+    wallet = called(request.wallet, node.keygen.wallets.values())
+    book = judge.book_of(wallet.wallet_id)
+    if isinstance(request, GetPayee):
+        listed = known_payees((), judge.profiles.profile_for(wallet.wallet_id))
+        return PayeeKnown(book.paid_before(bytes.fromhex(request.script), b""), listed)
+    subject = read_draft(wallet, request.psbt, request.client)
+    spend, earlier_fee_sats = subject.spend, 0
+    if request.bumps:
+        earlier = _signed_spend(answered(), subject, request.bumps)
+        check_bump(spend, earlier, everything=request.everything)
+        earlier_fee_sats = earlier.fee_sats
+    return DraftWeighed(
+        needs_of(judge, subject, node.roster, node.me, now),
+        [output.payee.hex() for output in spend.outputs if book.paid_before(output.payee, b"")],
+        "policy-frozen" in judge.judge(subject, NO_REPLIES, now).codes,
+        _duplicate_signed_s(answered(), subject),
+        earlier_fee_sats,
+    )
+
+
+def _signed_spend(answered: Answered, bump: Subject, txid: str) -> Spend:
+    parents = {coin.outpoint.txid for coin in bump.spend.inputs}
+    for _, spend in answered.signed_spends(bump.wallet, parents):
+        if spend.txid_hex == txid:
+            return spend
+    raise Refused(
+        "this node has not seen that transaction signed, so it cannot check a replacement; "
+        "raise the fee on the first device",
+        code="bump-unverified",
+    )
+
+
+def _duplicate_signed_s(answered: Answered, subject: Subject) -> int:
+    """Return when the same payment was signed from other coins, so that both could confirm, or 0."""
+    coins = {coin.outpoint for coin in subject.spend.inputs}
+    paid = {(output.script_pubkey, output.amount_sats) for output in subject.spend.outputs_to_others}
+    for asked, spend in answered.signed_spends(subject.wallet, [script for script, _ in paid]):
+        is_same = any((output.script_pubkey, output.amount_sats) in paid for output in spend.outputs)
+        if is_same and coins.isdisjoint(coin.outpoint for coin in spend.inputs):
+            return asked.at_ms // 1000
+    return 0
