@@ -25,6 +25,7 @@ GROUPS = {
         "approve": Entry("approvals:approve", "Approve a payment or a proposed wallet."),
         "refuse": Entry("approvals:refuse", "Reject a payment or a proposed wallet."),
         "status": Entry("status:status", "Show the state of this device or of the cluster."),
+        "ui": Entry("ui:ui", "Open this device's dashboard in the browser."),
     },
     "Set up and run a device": {
         "demo": Entry("demo:demo", "Run a whole cluster on this machine with test coins."),
@@ -117,6 +118,7 @@ SYNONYMS = {
     **dict.fromkeys(("rbf", "bumpfee"), "bump"),
     **dict.fromkeys(("reject", "deny"), "refuse"),
     **dict.fromkeys(("create", "setup"), "start"),
+    **dict.fromkeys(("dashboard", "gui"), "ui"),
     "getnewaddress": "receive",
     "unfreeze": "thaw",
     "restore": "recover",

@@ -47,7 +47,7 @@ def build(inputs: Inputs, library: Path, page: Path) -> str:
     packed = _packed(inputs, library)
     with TemporaryDirectory() as folder:
         staging = Path(folder) / "page"
-        shutil.copytree(HERE.parent / "page", staging, ignore=shutil.ignore_patterns("*.md"))
+        shutil.copytree(HERE.parent / "page", staging, ignore=shutil.ignore_patterns("*.md", "desk"))
         (staging / "pyodide").mkdir()
         (staging / "wally").mkdir()
         for file in PYODIDE:

@@ -1,0 +1,212 @@
+"""Answers the page's acts for the member in one data directory: a node, an approver, a client or a viewer."""
+
+from __future__ import annotations
+
+import hashlib
+import time
+from contextlib import suppress
+from typing import Any, ClassVar
+
+from msgspec import json, to_builtins
+
+from assent._client.boards import known_board
+from assent._client.client_device import first_client
+from assent._client.records import wallets_of_client
+from assent.events import Event, Level, Progress
+from assent.phone.reports import HERE
+from assent.ui import acts
+from assent.ui.addresses import Addresses
+from assent.ui.history import History, fetch_books
+from assent.ui.holdings import Holdings
+from assent.ui.node_seat import NodeSeat
+from assent.ui.notes import Notes
+from assent.ui.own_service import OwnService
+from assent.ui.passphrase import Passphrases
+from assent.ui.paying import Paying
+from assent.ui.seats import ClientSeat, Facts, Seat, not_allowed
+from assent.ui.services import NodeRelay, Service
+from assent.ui.treasurer import Treasurer
+from cluster.admin.requests import GetAddress
+from cluster.errors import ClusterError, ConfigError
+from cluster.inputs.forms import error_reply
+from cluster.process.config import read_config
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
+
+__all__ = ["Dashboard"]
+
+_DAY_S = 86_400
+_Sending = acts.Draft | acts.GetFees | acts.DraftBump | acts.DraftCancel | acts.Pay
+_AboutAddresses = acts.Ask | acts.NewAddress | acts.PaymentLink | acts.ReadPayee | acts.GetPayees
+
+
+class ActFailed(Event, frozen=True):
+    """An act of the page has raised an error that no user causes."""
+
+    level: ClassVar[Level] = Level.WARNING
+    act: str
+    error: str
+
+    def describe(self) -> str:
+        """Return the error's type. Its text is left out, because it could hold what was typed."""
+        return f"internal error in the dashboard ({self.error} in {self.act}); please report it"
+
+
+class Dashboard:
+    """One device's dashboard. Any thread may call `act`."""
+
+    def __init__(self, datadir: DataDir, progress: Progress) -> None:
+        """Open a member's data directory. Raise ConfigError if it is only a coordinator's."""
+        self._config = config = read_config(datadir)
+        if config.role == "coordinator":
+            raise ConfigError(f"{datadir.path}: a coordinator has no wallet to show", code="wrong-role")
+        beside, notes = datadir.beside("client"), Notes(datadir)
+        has_client = config.role == "node" and beside.config_file.exists()
+        self._client = datadir if config.is_client_or_viewer else beside if has_client else None
+        self._node = node = NodeSeat(datadir) if config.role == "node" else None
+        self._treasurer = treasurer = Treasurer(datadir, notes) if config.role == "person" else None
+        self._seat: Seat = node or treasurer or ClientSeat(datadir)
+        own = None if self._client is None else OwnService(self._client, progress)
+        self._service: Service = own or treasurer or NodeRelay(datadir)
+        first = first_client(known_board(datadir).roster)
+        self._first_device = "" if first is None else first.name.removesuffix("-client")
+        self._may_send, self._progress = config.role in ("node", "client"), progress
+        device = None if not self._may_send else config.name if own is None else HERE
+        self._passphrases = Passphrases(datadir, beside if has_client else None)
+        self._holdings = Holdings(self._service, device, notes, self._seat.refusals)
+        self._history, self._addresses = History(self._service), Addresses(self._service, node, notes)
+        self._paying = Paying(self._service, node, notes, is_relayed=own is None)
+
+    def act(self, body: dict[str, Any]) -> Facts:
+        """Answer a call of the page with its `reply`, or with an `error` and its `code`."""
+        name = "a request"
+        try:
+            act = acts.read_act(body)
+            name = str(body["act"])
+            return {"reply": self._answer(act)}
+        except ClusterError as error:
+            return error_reply(error) | {key: error.facts[key] for key in ("wait_s",) if key in error.facts}
+        except Exception as error:
+            self._progress(ActFailed(name, type(error).__name__))
+            return {"error": "an internal error occurred; please report it", "code": "bug"}
+
+    def close(self) -> None:
+        """Disconnect."""
+        if self._treasurer is not None:
+            self._treasurer.lock()
+
+    def _answer(self, act: acts.Act) -> Facts:
+        match act:
+            case acts.State():
+                return self._state()
+            case acts.GetCondition():
+                return self._condition()
+            case acts.Prove():
+                return self._prove(act)
+            case acts.Live():
+                self._seat.connect(self._passphrases.use(act.secret))
+                return {"needs_secret": False}
+            case acts.Lock():
+                self.close()
+                return {}
+            case acts.Ask(request, secret) if request.get("do") != "receive":
+                return self._seat.ask(request, self._passphrases.use(secret) if secret else None)
+        if self._treasurer is not None:
+            self._treasurer.require_unlocked()  # also for what is cached
+        if isinstance(act, _Sending):
+            return self._send(act)
+        return self._use_address(act) if isinstance(act, _AboutAddresses) else self._read(act)
+
+    def _send(self, act: _Sending) -> Facts:
+        if not self._may_send:
+            raise not_allowed()
+        match act:
+            case acts.Draft():
+                return self._paying.draft(act)
+            case acts.GetFees():
+                return self._paying.fees(act)
+            case acts.DraftBump():
+                return self._paying.draft_bump(act.wallet, act.payment)
+            case acts.DraftCancel():
+                return self._paying.draft_cancel(act.wallet, act.payment)
+            case acts.Pay():
+                return self._paying.pay(act.spend, self._passphrases.use(act.secret))
+
+    def _use_address(self, act: _AboutAddresses) -> Facts:
+        if self._treasurer is not None:
+            raise not_allowed()
+        match act:
+            case acts.Ask():
+                return self._addresses.shown(GetAddress.from_json(act.request))
+            case acts.NewAddress():
+                return self._addresses.new(act.wallet)
+            case acts.PaymentLink():
+                return self._addresses.link(act)
+            case acts.ReadPayee():
+                return self._addresses.read_payee(act)
+            case acts.GetPayees():
+                return self._addresses.payees(act.wallet)
+
+    def _read(self, act: acts.Act) -> Facts:
+        holdings = self._holdings
+        match act:
+            case acts.GetHoldings():
+                return holdings.overview(act.wallet, fresh=act.fresh)
+            case acts.GetPayment():
+                return holdings.payment(act.wallet, act.payment)
+            case acts.GetPrice():
+                return holdings.price(fresh=act.fresh)
+            case acts.GetAlarms():
+                return holdings.alarms()
+            case acts.DismissAlarm():
+                return holdings.dismiss(act.id)
+            case acts.GetHistory(name):
+                return self._history.page(
+                    name, holdings.stamp(name), act.query, act.direction, act.period, act.skip
+                )
+            case acts.GetBalances(name, days):
+                from_s = int(time.time()) - days * _DAY_S if days else None
+                return self._history.balances(name, holdings.stamp(name), from_s)
+        assert isinstance(act, acts.Export)  # every other act is answered above
+        holdings.overview(act.wallet, fresh=True)  # like `assent export`, sync first
+        text = fetch_books(self._service, act.wallet, act.period, with_unpaid=act.with_unpaid)
+        return {"text": text, "name": f"{act.wallet}-{time.strftime('%Y-%m-%d')}.csv"}
+
+    def _state(self) -> Facts:
+        config = self._config
+        return {
+            "stage": "member",
+            "desk": True,
+            "role": "viewer" if config.is_client_or_viewer else config.role,
+            "name": config.name,
+            "network": config.network,
+            "first_device": self._first_device,
+            "may": {"send": self._may_send, "receive": self._treasurer is None},
+        }
+
+    def _condition(self) -> Facts:
+        """Return how the devices are, with a `stamp` that changes whenever the page should be drawn again."""
+        condition, wallets, matters, waiting = self._seat.condition(), [], [], 0
+        with suppress(ClusterError):  # the condition says why
+            listed: Any = self._seat.ask({"do": "wallets"}, None)["wallets"]
+            wallets = [wallet["name"] for wallet in listed if wallet["stage"] == "complete"]
+            pending: Any = self._seat.ask({"do": "pending"}, None)["pending"]
+            opens: Any = self._seat.ask({"do": "open"}, None)["open"]
+            matters, waiting = (
+                [(one["id"], one["state"], one.get("approvals")) for one in opens],
+                len(pending),
+            )
+        if not wallets and self._client is not None:
+            with opened(self._client, "client") as party:
+                wallets = sorted(wallets_of_client(party).wallets)
+        devices = [(device.name, device.state, device.is_frozen) for device in condition.devices]
+        state = json.encode([condition.line, condition.faults, devices, wallets, matters, waiting])
+        stamp = hashlib.sha256(state).hexdigest()[:16]
+        return {**to_builtins(condition), "wallets": wallets, "waiting": waiting, "stamp": stamp}
+
+    def _prove(self, act: acts.Prove) -> Facts:
+        proof, owner = self._passphrases.prove(act.passphrase)
+        if act.shown_ms is not None and self._node is not None:
+            with suppress(ClusterError):  # the action itself does not depend on the clock's confirmation
+                self._node.confirm_date(act.shown_ms, owner.keys.identity().sign)
+        return {"secret": proof}

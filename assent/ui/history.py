@@ -1,0 +1,240 @@
+"""The wallet's whole history for the dashboard: search, the balance over time, and the CSV export.
+
+All three come from the file that `assent export` writes, so they agree with it on every device.
+"""
+
+from __future__ import annotations
+
+import csv
+import hashlib
+import io
+import re
+import threading
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Literal
+
+from msgspec import Struct, to_builtins
+
+from assent._client.export import Period
+from assent.ui.services import Service, ask
+from cluster.errors import PeerError
+from cluster.requests.wallet_payloads import MAX_LISTED, BooksPart, GetBooks, GetOverview, Overview
+
+__all__ = ["Direction", "Entry", "History", "balance_points", "entries_of", "fetch_books", "search"]
+
+Direction = Literal["", "in", "out", "unpaid"]
+
+PAGE = 50
+_MAX_BOOKS_BYTES = 128 * 1024 * 1024
+_MOST_POINTS = 240
+
+_KEEP_S = 60.0
+"""How long the entries are reused although the overview is unchanged, since a label may have changed."""
+
+_APOSTROPHES = re.compile(r"(?:^|(?<=[;\t\r\n]))'")
+_GROUPED = re.compile(r"[0-9]{1,3}([\s_,][0-9]{3})+")
+
+
+class Entry(Struct, frozen=True):
+    """One row of the books. `sats` is 0 and `unpaid_sats` is set if no money has moved."""
+
+    at_s: int
+    txid: str
+    status: str
+    kind: str
+    sats: int
+    balance_sats: int
+    fee_sats: int = 0
+    unpaid_sats: int | None = None
+    payment_id: str = ""
+    name: str = ""
+    address: str = ""
+    note: str = ""
+    approvers: str = ""
+
+    @property
+    def direction(self) -> Direction:
+        """Whether money came in, went out, or did not move."""
+        return "unpaid" if self.unpaid_sats is not None else "in" if self.sats > 0 else "out"
+
+
+@dataclass(frozen=True, slots=True)
+class _Loaded:
+    entries: Sequence[Entry]
+    left_out: int
+    has_books: bool
+    stamp: object
+    at_s: float = field(default_factory=time.monotonic)
+
+
+@dataclass(slots=True)
+class History:
+    """Keeps each wallet's entries in memory, so that a search reads no database."""
+
+    service: Service
+    _loaded: dict[str, _Loaded] = field(default_factory=dict)
+    _loading: threading.Lock = field(default_factory=threading.Lock)
+
+    def page(
+        self, name: str, stamp: object, query: str, direction: Direction, period: Period, skip: int
+    ) -> dict[str, object]:
+        """Return one page of the entries that match, newest first, and the sums of all that do."""
+        loaded = self._load(name, stamp)
+        found = search(loaded.entries, query, direction, period)
+        return {
+            "entries": to_builtins(found[skip : skip + PAGE]),
+            "count": len(found),
+            "page_size": PAGE,
+            "received_sats": sum(entry.sats for entry in found if entry.sats > 0),
+            "sent_sats": -sum(entry.sats for entry in found if entry.sats < 0),
+            "fee_sats": sum(entry.fee_sats for entry in found),
+            "left_out": loaded.left_out,
+            "can_export": loaded.has_books,
+        }
+
+    def balances(self, name: str, stamp: object, from_s: int | None) -> dict[str, object]:
+        """Return the balance over time, as pairs of Unix time and sats."""
+        return {"points": balance_points(self._load(name, stamp).entries, from_s, int(time.time()))}
+
+    def _load(self, name: str, stamp: object) -> _Loaded:
+        """Return the entries, fetched anew if `stamp`, which changes with the wallet, has changed."""
+        with self._loading:
+            known = self._loaded.get(name)
+            if known is None or known.stamp != stamp or time.monotonic() - known.at_s > _KEEP_S:
+                try:
+                    known = self._loaded[name] = self._fetch(name, stamp)
+                except PeerError:
+                    if known is None:
+                        raise
+            return known
+
+    def _fetch(self, name: str, stamp: object) -> _Loaded:
+        try:
+            books = fetch_books(self.service, name, Period(), with_unpaid=True)
+        except PeerError as error:
+            if error.code != "upgrade-needed":
+                raise
+            said = ask(self.service, name, GetOverview(MAX_LISTED), Overview)
+            return _Loaded(list(_older_entries(said)), said.left_out, False, stamp)
+        return _Loaded(entries_of(books), 0, True, stamp)
+
+
+def fetch_books(service: Service, name: str, period: Period, *, with_unpaid: bool) -> str:
+    """Return the text of `assent export`. Raise PeerError if its parts do not make up one file."""
+    file = bytearray()
+    while True:
+        part = ask(service, name, GetBooks(period.from_s, period.until_s, with_unpaid, len(file)), BooksPart)
+        file += part.data
+        if not part.data or len(file) >= min(part.size, _MAX_BOOKS_BYTES):
+            break
+    if hashlib.sha256(file).digest() != part.digest:
+        raise PeerError("the history changed while it was fetched; try again", code="malformed-reply")
+    return file.decode(errors="replace")
+
+
+def entries_of(books: str) -> list[Entry]:
+    """Parse the books into entries, newest first. Raise PeerError if they are malformed."""
+    try:
+        entries = [_entry(row) for row in csv.DictReader(io.StringIO(books.lstrip("\ufeff"), newline=""))]
+    except (csv.Error, KeyError, TypeError, ValueError):
+        raise PeerError("the first device sent a malformed history", code="malformed-reply") from None
+    # Blocks are not in the order of their times, and each balance follows from the row before it.
+    latest_s, keys = 0, []
+    for entry in entries:
+        latest_s = latest_s if entry.unpaid_sats is not None else max(latest_s, entry.at_s)
+        keys.append(latest_s if entry.unpaid_sats is None else entry.at_s)
+    return [entries[at] for at in sorted(range(len(entries)), key=lambda at: (keys[at], at), reverse=True)]
+
+
+def search(entries: Iterable[Entry], query: str, direction: Direction, period: Period) -> list[Entry]:
+    """Return the entries that have every word of `query` in a name, note, address, id or amount."""
+    words = [re.sub("[^0-9]", "", query)] if _GROUPED.fullmatch(query) else query.casefold().split()
+    return [
+        entry
+        for entry in entries
+        if direction in ("", entry.direction) and period.has(entry.at_s) and _has_words(entry, words)
+    ]
+
+
+def balance_points(entries: Sequence[Entry], from_s: int | None, now_s: int) -> list[tuple[int, int]]:
+    """Return the balance at `from_s` or before the first entry, after the changes since, and now.
+
+    Of changes that lie too close together for a chart, only the last is kept.
+    """
+    moved = [entry for entry in reversed(entries) if entry.unpaid_sats is None]
+    if not moved:
+        return []
+    start_s = (
+        min(next((entry.at_s for entry in moved if entry.at_s), now_s), now_s) if from_s is None else from_s
+    )
+    step_s, at_s = (now_s - start_s) // _MOST_POINTS + 1, 0
+    opening, points = moved[0].balance_sats - moved[0].sats + moved[0].fee_sats, {}
+    for entry in moved:
+        at_s = min(max(at_s, entry.at_s), now_s)
+        if at_s < start_s:
+            opening = entry.balance_sats
+        else:
+            points[(at_s - start_s) // step_s] = at_s, entry.balance_sats
+    return [(start_s, opening), *points.values(), (now_s, moved[-1].balance_sats)]
+
+
+def _has_words(entry: Entry, words: Sequence[str]) -> bool:
+    if not words:
+        return True
+    sats = abs(entry.unpaid_sats or entry.sats)
+    text = f"{entry.name} {entry.note} {entry.approvers}".casefold()
+    ids = f"{entry.address.lower()} {entry.txid} {entry.payment_id}"
+    amounts = (str(sats), f"{sats // 10**8}.{sats % 10**8:08d}".rstrip("0"))
+    # A short word is part of many addresses and ids by chance.
+    return all(
+        word in text
+        or (word.rstrip("0") if "." in word else word) in amounts
+        or (len(word) > 5 and word in ids)
+        for word in words
+    )
+
+
+def _entry(row: dict[str, str]) -> Entry:
+    def text(column: str) -> str:
+        return _APOSTROPHES.sub("", row[column]) if "'" in row[column] else row[column]
+
+    return Entry(
+        at_s=int(datetime.fromisoformat(row["time"]).timestamp()) if row["time"] else 0,
+        txid=text("txid"),
+        status=text("status"),
+        kind=text("kind"),
+        sats=int(row["sats"]),
+        balance_sats=int(row["balance"]),
+        fee_sats=int(row["fee"] or 0),
+        unpaid_sats=int(row["unpaid_sats"]) if row["unpaid_sats"] else None,
+        payment_id="" if ":" in row["id"] else text("id"),
+        name=text("name"),
+        address=text("address"),
+        note=text("note"),
+        approvers=text("approvers"),
+    )
+
+
+def _older_entries(said: Overview) -> Iterator[Entry]:
+    """Yield the newest transactions, which is all that a first device of release 7 or older reports."""
+    balance_sats = said.funds.ready_sats + said.funds.waiting_sats
+    for shown in (shown for shown in said.history if shown.state != "reverted"):
+        fee_sats = (shown.fee_sats or 0) if shown.sats < 0 else 0
+        status = "confirmed" if shown.height else "signed" if shown.state == "signed" else "unconfirmed"
+        kind, sats = "deposit" if shown.sats > 0 else "pay", shown.sats + fee_sats
+        yield Entry(
+            shown.at_s,
+            shown.txid,
+            status,
+            kind,
+            sats,
+            balance_sats,
+            fee_sats,
+            None,
+            shown.payment_id,
+            note=shown.label,
+        )
+        balance_sats -= shown.sats

@@ -1,0 +1,149 @@
+"""Answers wallet requests from this device's own client or viewer, whether or not its wallet service runs."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, field
+
+from assent._calls import UnlockedKeys
+from assent._client import holdings
+from assent._client.addresses import NewAddress, new_address
+from assent._client.client_device import reject_viewer
+from assent._client.coordinator import require_coordinator
+from assent._client.payments.authority import Authority
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.other_clients import look_at_other_clients
+from assent._client.payments.plan import Plan
+from assent._client.payments.waiting import has_service
+from assent._client.records import wallet_of, wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet
+from assent._client.wallets import require_complete, shown_wallet
+from assent.events import Progress, ignore
+from assent.phone import reports
+from assent.phone.books import BooksParts
+from assent.phone.instructions import DeviceInstructions
+from assent.phone.reports import HERE
+from assent.ui.passphrase import Owner
+from cluster.errors import ClusterError, UsageError
+from cluster.process.party import Party, opened
+from cluster.requests import wallet_payloads as payloads
+from cluster.requests.phone_requests import Result, Wish
+from cluster.storage.datadir import DataDir
+from cluster.wallets.wallet import Wallet
+from taproot import RECEIVE, WalletPath
+
+__all__ = ["OwnService"]
+
+_DRIVE_S = 24 * 3600
+"""How long a payment is driven here if no wallet service runs, which is as long as it waits for approvals."""
+
+
+@dataclass(slots=True)
+class OwnService:
+    """The client or viewer in `datadir`. Its owner may cancel or speed up any of its payments."""
+
+    datadir: DataDir
+    progress: Progress
+    _instructions: DeviceInstructions = field(default_factory=DeviceInstructions)
+    _books: BooksParts = field(default_factory=BooksParts)
+    _instructing: threading.Lock = field(default_factory=threading.Lock)
+
+    def wallet(self, name: str) -> Wallet:
+        """Return a wallet from the client's records."""
+        return shown_wallet(self.datadir, name)[0]
+
+    def new_address(self, name: str) -> NewAddress:
+        """Hand out an address as `assent receive` does."""
+        return new_address(self.progress, self.datadir, name)
+
+    def address(self, name: str, index: int | None) -> tuple[str, int]:
+        """Return the receive address at an index from `new_address`, with that index. Without one, hand one out."""
+        index = self.new_address(name).index if index is None else index
+        with opened(self.datadir, "client") as party:
+            known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
+        if index >= known.used[RECEIVE]:
+            raise UsageError("that address has not been handed out", code="invalid-field")
+        return require_complete(known.wallet).public.address(WalletPath(RECEIVE, index)), index
+
+    def label_address(self, name: str, address: str, label: str) -> None:
+        """Store a label on an address."""
+        with self._opened(name) as (_, wallet):
+            wallet.labels.put("addr", address, label)
+
+    def call(self, name: str, wish: Wish, owner: Owner | None = None) -> tuple[bytes, Result]:
+        """Answer a request. Errors are raised, and not returned."""
+        # The terminal shows how a long sync goes. The page says all that concerns a payment.
+        progress = self.progress if isinstance(wish, payloads.GetOverview) else ignore
+        with self._opened(name, progress) as (party, wallet):
+            return party.part.identity, self._answer(party, wallet, wish, owner)
+
+    def _answer(self, party: Party, wallet: SyncedWallet, wish: Wish, owner: Owner | None) -> Result:
+        match wish:
+            case payloads.GetBooks():
+                return self._books.part(wallet, HERE, wish)
+            case payloads.GetPrice():
+                return reports.price(self.datadir)
+            case payloads.GetPayments():
+                if not has_service(wallet):  # otherwise it follows the chain while a payment is open
+                    wallet.sync()
+                return reports.payments(wallet, HERE, wish)
+            case payloads.GetOverview():
+                wallet.sync()
+                if wallet.source is not None and not has_service(wallet):
+                    holdings.resend(wallet)
+                return reports.overview(wallet, HERE, wish.limit)
+        reject_viewer(party, "make or change payments")
+        with self._instructing:
+            wallet.sync()
+            return self._instruct(party, wallet, wish, owner)
+
+    def _instruct(self, party: Party, wallet: SyncedWallet, wish: Wish, owner: Owner | None) -> Result:
+        match wish:
+            case payloads.DraftTransfer():
+                require_coordinator(party)
+                return self._instructions.draft_payment(wallet, HERE, wish)
+            case payloads.QuoteFees():
+                return self._instructions.quote_fees(wallet, HERE, wish)
+            case payloads.DraftBump():
+                return self._instructions.draft_bump(wallet, HERE, wish)
+            case payloads.DraftCancel():
+                return self._instructions.draft_cancel(wallet, HERE, wish)
+            case payloads.ConfirmDraft(token) if owner is not None:
+                return self._confirm(party, wallet, token, owner.client)
+        raise UsageError("the dashboard does not support this request", code="unknown-verb")
+
+    def _confirm(self, party: Party, wallet: SyncedWallet, token: bytes, keys: UnlockedKeys) -> Result:
+        client = _session(party, keys)
+        if party.need_roster().has_had_several_clients:
+            look_at_other_clients(client, wallet)
+        authority = Authority.of(client, wallet.ledger.wallet_id)
+        accepted = self._instructions.confirm(wallet, HERE, token, authority)
+        plan = self._instructions.stored_plan(wallet, HERE, token)
+        if not has_service(wallet):
+            wallet.locks.release(plan.payment.id)
+            name = wallet.known.wallet.charter.name
+            threading.Thread(target=self._drive, args=(name, plan, keys), daemon=True).start()
+        return accepted
+
+    def _drive(self, name: str, plan: Plan, keys: UnlockedKeys) -> None:
+        """Have a payment signed and broadcast as `assent pay` does. Its status says why if that fails."""
+        with suppress(ClusterError), self._opened(name) as (party, wallet):
+            client = _session(party, keys)
+            wallet.sync()
+            PaymentCommand(wallet, lambda: client, wait_s=_DRIVE_S).settle(plan, until_confirmed=False)
+
+    @contextmanager
+    def _opened(self, name: str, progress: Progress = ignore) -> Iterator[tuple[Party, SyncedWallet]]:
+        with opened(self.datadir, "client") as party:
+            known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
+            with open_wallet(progress, self.datadir, known, party) as wallet:
+                yield party, wallet
+
+
+def _session(party: Party, keys: UnlockedKeys) -> ClientSession:
+    client = ClientSession(ignore, party, keys, wallets_of_client(party))
+    party.leave()
+    return client

@@ -1,0 +1,243 @@
+"""An approver's computer in the dashboard. It runs no process, so the dashboard holds its connection."""
+
+from __future__ import annotations
+
+import asyncio
+import os
+import time
+from collections.abc import Callable, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, suppress
+from typing import TypeVar
+
+from msgspec import to_builtins
+from msgspec.structs import replace
+
+from assent._calls import UnlockedKeys
+from assent._client import approver
+from assent._client.cluster_status import node_report
+from assent._client.freezes import freeze_as_approver
+from assent.events import ignore
+from assent.ui.notes import Notes
+from assent.ui.passphrase import Owner
+from assent.ui.seats import Condition, Facts, devices_of, not_allowed
+from cluster.admin import requests
+from cluster.admin.answered import Answered
+from cluster.admin.facts import called
+from cluster.admin.member_views import members_shown
+from cluster.admin.overruled import own_view
+from cluster.admin.refusals import OwnView
+from cluster.devices.service_call import ServiceCall
+from cluster.errors import AuthenticationError, ClusterError, PeerError, StateError, UsageError
+from cluster.phone.own_freezes import OwnFreezes
+from cluster.phone.person_views import ApproverViews
+from cluster.process.device_connection import PersonConnection, now
+from cluster.process.party import Party, opened
+from cluster.records.log import Record
+from cluster.requests.phone_requests import PhoneRequest, Result, Wish, open_result, write_phone_request
+from cluster.storage.datadir import DataDir
+from cluster.wallets.wallet import Wallet
+from policy.reading.alarms import MAX_FREEZE_MS
+
+__all__ = ["Treasurer"]
+
+T = TypeVar("T")
+
+_LOOK_EVERY_S = 2.0
+_LOOK_S = 3.0
+_ANSWER_S = 60.0
+
+_RELAY_ERRORS = {"no-service": "service-not-running", "unreadable": "upgrade-needed"}
+
+
+class Treasurer:
+    """The `Seat` and the `Service` of an approver. It is locked until `connect`, and keeps its keys from then on.
+
+    One thread uses the connection. It locks the data directory only while it works, so commands still run.
+    """
+
+    def __init__(self, datadir: DataDir, notes: Notes) -> None:
+        self._datadir, self._notes, self._thread = datadir, notes, ThreadPoolExecutor(1)
+        self._keys: UnlockedKeys | None = None
+        self._link: _Link | None = None
+
+    def connect(self, owner: Owner) -> None:
+        """Keep the keys with which this device talks to the coordinators."""
+        self._keys = owner.keys
+
+    def lock(self) -> None:
+        """Forget the keys, and disconnect."""
+        self._keys = None
+        self._thread.submit(self._disconnect).result()
+
+    def require_unlocked(self) -> UnlockedKeys:
+        """Return the keys. Raise AuthenticationError if the owner has not typed the passphrase."""
+        if (keys := self._keys) is None:
+            raise AuthenticationError("the dashboard is locked", code="dashboard-locked")
+        return keys
+
+    def refusals(self) -> OwnView:
+        """Return what this approver has refused lately."""
+        return self._run(_Link.refusals)
+
+    def condition(self) -> Condition:
+        """Return how the nodes are, according to the coordinator."""
+        return Condition("locked") if self._keys is None else self._run(_Link.condition)
+
+    def ask(self, request: Mapping[str, object], owner: Owner | None) -> Facts:
+        """Answer a request as an approver's phone does."""
+        return self._run(lambda link: link.ask(request, is_proven=owner is not None))
+
+    def wallet(self, name: str) -> Wallet:
+        """Return a wallet that this device has verified."""
+        return self._run(lambda link: link.wallet(name))
+
+    def call(self, name: str, wish: Wish, owner: Owner | None = None) -> tuple[bytes, Result]:
+        """Send a request to the wallet service, which lets an approver only read."""
+        call, deadline_s = self._run(lambda link: link.start_call(name, wish)), time.monotonic() + _ANSWER_S
+        while (answer := self._run(lambda link: link.answer_to(call))) is None:
+            if time.monotonic() > deadline_s - (0 if call.replies else _ANSWER_S - 2 * _LOOK_S):
+                raise PeerError("the first device does not answer", code="first-device-unreachable")
+        return answer
+
+    def _run(self, task: Callable[[_Link], T]) -> T:
+        return self._thread.submit(self._work, task).result()
+
+    def _work(self, task: Callable[[_Link], T]) -> T:
+        keys = self.require_unlocked()
+        if self._link is not None and self._link.person.next_roster is not None:
+            self._disconnect()
+        link = self._link = self._link or _Link(self._datadir, keys, self._notes)
+        try:
+            return task(link)
+        except StateError as error:
+            if error.code != "request-closed":  # the state machine may be ahead of the stored records
+                self._disconnect()
+            raise
+        finally:
+            link.party.leave()
+
+    def _disconnect(self) -> None:
+        link, self._link = self._link, None
+        if link is not None:
+            link.resources.close()
+
+
+class _Link:
+    """One connection to the coordinators, with what it has fetched."""
+
+    def __init__(self, datadir: DataDir, keys: UnlockedKeys, notes: Notes) -> None:
+        with ExitStack() as stack:
+            with opened(datadir, "person") as party:
+                self.connection = stack.enter_context(PersonConnection(party, keys))
+            stack.callback(party.close)
+            self.resources = stack.pop_all()
+        self.party: Party = party
+        self.person, self._keys = self.connection.person, keys
+        self._records: list[Record] = []
+        self._answered, self._freezes = Answered(party.part.identity), OwnFreezes(notes)
+        self._freezes.restore(self.person, now().wall_ms)
+        self._looked_s, self._fault = -_LOOK_EVERY_S, ""
+
+    def refusals(self) -> OwnView:
+        self._look()
+        signed = {view.subject.spend.txid_hex for view in self.person.views.values() if view.state == "final"}
+        transfers = own_view(self._views.answered, self.person.wallets, now().wall_ms).transfers
+        return OwnView([replace(one, is_signed=one.is_signed or one.txid in signed) for one in transfers])
+
+    @property
+    def _views(self) -> ApproverViews:
+        answered = self._answered.catch_up(self._records)
+        return ApproverViews(self.person, self._records, answered, self._freezes, now().wall_ms)
+
+    def _catch_up(self) -> None:
+        """Read the records that this connection or a command has added, and store the state of the freezes."""
+        self.party.enter()
+        self._records += self.party.store.read(len(self._records))
+        asyncio.run(self._freezes.store(self.person, now().wall_ms))
+
+    def condition(self) -> Condition:
+        self._look()
+        if self._fault:
+            return Condition("down", faults=(self._fault,))
+        name_of, wall_ms = self.person.roster.name_of, now().wall_ms
+        reports = (node_report(name_of(key), node, wall_ms) for key, node in self.person.nodes.items())
+        return Condition("up", devices_of(reports))
+
+    def ask(self, request: Mapping[str, object], *, is_proven: bool) -> Facts:
+        self._look()
+        match request.get("do"):
+            case "answer":
+                return self._answer(requests.Decide.from_json(request), is_proven=is_proven)
+            case "freeze":
+                return self._freeze(requests.FreezeWallet.from_json(request))
+            case "members":
+                return dict(to_builtins(members_shown(self.person.board, self.person.members)))
+        if (reply := self._views.read(request)) is None:
+            raise not_allowed()
+        return reply
+
+    def wallet(self, name: str) -> Wallet:
+        self._look()
+        return called(name, self.person.wallets.values())
+
+    def start_call(self, name: str, wish: Wish) -> ServiceCall:
+        request = PhoneRequest(self.wallet(name).wallet_id, os.urandom(16), wish)
+        if self._fault:
+            raise PeerError("the first device does not answer", code="first-device-unreachable")
+        if not self.person.relays:
+            raise PeerError("this needs a newer release on the first device", code="upgrade-needed")
+        signed = write_phone_request(request, self._keys.identity(), self.person.roster)
+        call, step = self.person.call_service(signed, now(), os.urandom(32))
+        self.connection.send(step)
+        return call
+
+    def answer_to(self, call: ServiceCall) -> tuple[bytes, Result] | None:
+        """Wait a moment, and return the verified answer if it has come. Raise PeerError if none will."""
+        self.connection.wait(lambda: call.is_over, 0.2)
+        for reply in call.replies.values():
+            with suppress(PeerError):
+                return open_result(reply.answer, call.request, self.person.roster)
+        if not call.is_over:
+            return None
+        state = next(iter(call.replies.values())).state
+        raise PeerError("the wallet service does not answer", code=_RELAY_ERRORS.get(state, "service-busy"))
+
+    def _look(self) -> None:
+        """Fetch the open requests from each coordinator, unless that was just done."""
+        if time.monotonic() - self._looked_s < _LOOK_EVERY_S:
+            return
+        connection, person = self.connection, self.person
+        try:
+            for _ in connection.rounds():
+                connection.send(person.look(None, now(), os.urandom(32)))
+                # Once the coordinator is known to be away, the page must not wait for it again and again.
+                connection.wait(lambda: person.is_loaded, 0.2 if self._fault else _LOOK_S)
+            self._fault = "" if person.listed is not None else "coordinator-unreachable"
+            connection.send(person.look_at_nodes(now(), os.urandom(32)))
+        except ClusterError as error:
+            if isinstance(error, StateError):
+                raise
+            self._fault = error.code
+        self._catch_up()
+        self._looked_s = time.monotonic()
+
+    def _answer(self, decision: requests.Decide, *, is_proven: bool) -> Facts:
+        if (view := self.person.views.get(decision.id)) is None:
+            raise StateError("this request is no longer open", code="request-closed")
+        if decision.yes and not is_proven:
+            raise AuthenticationError("this needs the device's passphrase", code="passphrase-required")
+        approver.send_reply(self.connection, view, ignore, approve=decision.yes)
+        self._catch_up()
+        if view.fault:
+            approver.check_delivered(view, self.person.roster, approve=decision.yes)
+        return {"answered": decision.yes, "about": self._views.describe(view)}
+
+    def _freeze(self, request: requests.FreezeWallet) -> Facts:
+        if not 0 < request.everywhere_ms <= MAX_FREEZE_MS:
+            raise UsageError("everywhere_ms must be above 0 and at most 30 days", code="invalid-field")
+        frozen = freeze_as_approver(
+            self.connection, self.person.roster, request.wallet, request.everywhere_ms
+        )
+        self._catch_up()
+        return {"wallet": frozen.wallet, **self._views.freeze_facts(self.wallet(frozen.wallet))}

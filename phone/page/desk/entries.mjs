@@ -1,0 +1,67 @@
+// Rows of the books as a table, and the details of one that has no payment screen.
+import { hideable, isHidden } from "../amounts.mjs";
+import { address, amount, card, el, facts } from "../dom.mjs";
+import { has, t } from "../text.mjs";
+import { moment, names, visible } from "../words.mjs";
+
+const isUnpaid = (entry) => entry.unpaid_sats !== null;
+const known = (key, fallback) => t(has(key) ? key : fallback);
+const kindOf = (entry) => known(`desk.kind.${entry.kind}`, "desk.kind.other");
+const when = (entry) => (entry.at_s ? moment(entry.at_s * 1000) : t("desk.entry.undated"));
+const statusOf = (entry) => known(`desk.status.${entry.status}`, "desk.status.unknown");
+const TONES = { confirmed: "good", failed: "bad", reverted: "bad", withdrawn: "off", cancelled: "off" };
+
+export const pill = (tone, text) => el("span", { class: `pill ${tone}` }, text);
+
+// A payment that has moved no money has no sign, so that it does not look like a debit.
+function sum(entry) {
+  if (isUnpaid(entry)) return [el("span", { class: "soft" }, hideable(entry.unpaid_sats)), el("small", {}, t(entry.kind === "deposit" ? "desk.entry.not-received" : "desk.entry.not-sent"))];
+  const sign = isHidden() || !entry.sats ? "" : entry.sats > 0 ? "+" : "−";
+  return [
+    el("span", { class: entry.sats > 0 && "gain" }, sign, hideable(Math.abs(entry.sats))),
+    entry.fee_sats > 0 && el("small", {}, t("desk.entry.fee", { amount: hideable(entry.fee_sats) })),
+  ];
+}
+
+function line(entry, open, hasBalance) {
+  const more = entry.note ? visible(entry.note) : entry.address && `${entry.address.slice(0, 12)}…${entry.address.slice(-6)}`;
+  return el("tr", { onclick: () => open(entry) },
+    el("td", { class: "when" }, when(entry)),
+    el("td", { class: "what" }, el("button", { type: "button", class: "bare" },
+      el("bdi", {}, entry.name ? visible(entry.name) : kindOf(entry)), " ", more && el("small", {}, el("bdi", {}, more)))),
+    el("td", { class: "how" }, pill(TONES[entry.status] ?? "wait", statusOf(entry))),
+    el("td", { class: "sum" }, sum(entry)),
+    hasBalance && el("td", { class: "sum rest soft" }, !isUnpaid(entry) && hideable(entry.balance_sats)));
+}
+
+export function entryTable(app, wallet, entries, { hasBalance = false } = {}) {
+  const open = (entry) => (entry.payment_id ? app.openPayment(wallet, entry.payment_id) : app.go("entry", { entry }));
+  const head = (kind, key) => el("th", { scope: "col", class: kind }, t(key));
+  return el("table", { class: "entries" },
+    el("thead", {}, el("tr", {},
+      head("when", "desk.column.date"), head("what", "desk.column.what"), head("how", "desk.column.status"), head("sum", "desk.column.amount"),
+      hasBalance && head("sum rest", "desk.column.balance"))),
+    el("tbody", {}, entries.map((entry) => line(entry, open, hasBalance))));
+}
+
+export function entry(app, { entry: shown }) {
+  const said = (text) => text && el("bdi", {}, visible(text));
+  const lead = isUnpaid(shown) ? "unpaid" : shown.status === "confirmed" ? "confirmed" : "unconfirmed";
+  return {
+    title: kindOf(shown),
+    lead: t(`desk.entry.${lead}`),
+    back: app.back,
+    body: [card(
+      amount(shown.unpaid_sats ?? Math.abs(shown.sats), { sign: shown.sats > 0 ? "+" : shown.sats < 0 ? "−" : "", mayHide: true }),
+      facts([
+        [t("desk.column.status"), statusOf(shown)],
+        [t("desk.column.date"), when(shown)],
+        [t("desk.entry.name"), said(shown.name)],
+        [t("desk.entry.note"), said(shown.note)],
+        [t("desk.entry.network-fee"), shown.fee_sats > 0 && hideable(shown.fee_sats)],
+        [t("desk.entry.approvers"), shown.approvers && said(names(shown.approvers.split(", ")))],
+        [t("desk.entry.address"), shown.address && address(visible(shown.address))],
+        [t("desk.entry.txid"), shown.txid && el("code", {}, visible(shown.txid))],
+      ]))],
+  };
+}

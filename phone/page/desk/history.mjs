@@ -1,0 +1,82 @@
+// The whole history: search, filters, pages, and the CSV export.
+import { hideable } from "../amounts.mjs";
+import { button, card, choice, clearFaults, el, field, notice, showFailure } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { grouped } from "../words.mjs";
+import { entryTable } from "./entries.mjs";
+
+const DIRECTIONS = ["", "in", "out", "unpaid"];
+
+// What was asked last, so that the way back from a payment finds the same page.
+const asked = { query: "", direction: "", first: "", last: "", skip: 0 };
+
+async function exportFile(app) {
+  const { first, last, direction } = asked;
+  const { text, name } = await app.phone.act("export-books", { wallet: app.wallet, first, last, with_unpaid: direction === "unpaid" });
+  const href = URL.createObjectURL(new Blob([text], { type: "text/csv" }));
+  el("a", { href, download: name }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}
+
+function pager(found, turn) {
+  const { skip } = asked, end = skip + found.entries.length;
+  const to = (label, target, isOff) => el("button", { type: "button", class: "quiet small", disabled: isOff, onclick: () => turn(target) }, t(label));
+  return found.count > found.page_size && el("div", { class: "pager" },
+    el("span", { class: "soft" }, t("desk.history.range", { first: grouped(skip + 1), last: grouped(end), count: grouped(found.count) })),
+    to("desk.history.newer", Math.max(0, skip - found.page_size), !skip), to("desk.history.older", end, end >= found.count));
+}
+
+function results(app, found, turn) {
+  const isFiltered = asked.query || asked.direction || asked.first || asked.last;
+  if (!found.count) return [el("p", { class: "empty" }, t(isFiltered ? "desk.history.no-match" : "desk.history.empty"))];
+  const total = (key, sats) => el("span", {}, el("span", { class: "soft" }, t(key)), " ", el("b", {}, hideable(sats)));
+  return [
+    el("div", { class: "totals" },
+      total("desk.history.received", found.received_sats), total("desk.history.sent", found.sent_sats), total("desk.history.fees", found.fee_sats)),
+    entryTable(app, app.wallet, found.entries, { hasBalance: true }),
+    pager(found, turn) || "",
+  ];
+}
+
+export async function history(app) {
+  const fetchPage = () => app.phone.act("history", { wallet: app.wallet, ...asked });
+  const list = card(), count = el("p", { class: "soft", role: "status" });
+  let looks = 0, timer;
+  const draw = (found) => {
+    count.textContent = t("desk.history.count", { count: found.count, number: grouped(found.count) });
+    list.replaceChildren(...results(app, found, async (skip) => { await update({ skip }); scrollTo(0, 0); }));
+  };
+  async function update(change) {
+    const look = ++looks;
+    Object.assign(asked, { skip: 0 }, change);
+    clearFaults(document);
+    try {
+      const found = await fetchPage();
+      if (look === looks) draw(found);
+    } catch (error) {
+      showFailure(error);
+    }
+  }
+  function changed({ target: { id, value } }) {
+    Object.assign(asked, { [id]: value.trim() });
+    clearTimeout(timer);
+    timer = setTimeout(update, 150);
+  }
+  if (asked.first > asked.last && asked.last) asked.last = "";
+  const found = await fetchPage();
+  draw(found);
+  return {
+    title: t("desk.nav.history"),
+    body: [
+      found.left_out > 0 && notice("info", t("desk.history.left-out", { count: found.left_out, first: app.firstDevice })),
+      el("div", { class: "filters", role: "search", oninput: changed },
+        field("query", t("desk.history.search"), "", { type: "search", value: asked.query, maxlength: 200, placeholder: t("desk.history.search.hint") }),
+        choice("direction", t("desk.history.show"), DIRECTIONS.map((one) => [one, t(`desk.history.show.${one || "all"}`)]), asked.direction),
+        field("first", t("desk.history.from"), "", { type: "date", value: asked.first }),
+        field("last", t("desk.history.to"), "", { type: "date", value: asked.last })),
+      count, list,
+      el("small", {}, t(found.can_export ? "desk.history.export.hint" : "desk.history.export.older", { first: app.firstDevice })),
+    ],
+    acts: [found.can_export && button(t("desk.history.export"), () => exportFile(app), "no")],
+  };
+}

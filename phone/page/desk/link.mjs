@@ -1,0 +1,41 @@
+// The page's connection to `assent ui`. It answers the same acts as the phone's worker.
+import { failure } from "../errors.mjs";
+
+const ENDED = new Set(["session-ended", "link-used"]);
+
+export class Link extends EventTarget {
+  // Exchange the link's one-time token for a session. That is kept for this tab only, so that a reload works.
+  async open() {
+    const token = new URLSearchParams(location.hash.slice(1)).get("t");
+    if (!token) return;
+    history.replaceState(null, "", "/");
+    try {
+      sessionStorage.session = (await this.#post("/session", { token })).session;
+    } catch (error) {
+      if (!sessionStorage.session) throw error;
+    }
+  }
+
+  async act(act, args = {}) {
+    try {
+      return (await this.#post("/act", { act, ...args })).reply;
+    } catch (error) {
+      if (ENDED.has(error.code)) this.dispatchEvent(new CustomEvent("ended", { detail: error }));
+      throw error;
+    }
+  }
+
+  // Requests and replies are those of a node's control socket. `secret` comes from the passphrase dialog.
+  ask(request, secret) {
+    return this.act("ask", secret ? { request, secret } : { request });
+  }
+
+  async #post(path, body) {
+    const headers = { "Content-Type": "application/json", Authorization: `Bearer ${sessionStorage.session ?? ""}` };
+    const said = await fetch(path, { method: "POST", headers, body: JSON.stringify(body) })
+      .then((response) => response.json())
+      .catch(() => ({ error: "", code: "dashboard-stopped" }));
+    if (said.error !== undefined) throw Object.assign(failure(said), { facts: said });
+    return said;
+  }
+}

@@ -1,0 +1,108 @@
+// The dashboard's entry point: the session, the side navigation, and the passphrase in place of the passkey.
+import { App } from "../app.mjs";
+import { button, command, show } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { SETTINGS_VIEWS } from "../views/settings-views.mjs";
+import { WALLET_VIEWS } from "../views/wallet-views.mjs";
+import { firstDevice } from "../words.mjs";
+import { members } from "./devices.mjs";
+import { entry } from "./entries.mjs";
+import { history } from "./history.mjs";
+import { Link } from "./link.mjs";
+import { drawNavigation } from "./navigation.mjs";
+import { overview } from "./overview.mjs";
+import { askPassphrase } from "./passphrase.mjs";
+
+const LOOK_EVERY_MS = 3_000;
+
+function locked(app) {
+  const unlock = async () => { await app.connect(t("desk.locked.unlock")); await app.home(); };
+  return { title: t("desk.locked"), lead: t("desk.locked.lead"), acts: [button(t("desk.locked.unlock"), unlock, "key")] };
+}
+
+class DeskApp extends App {
+  // The result of the act `condition`.
+  condition = { devices: [], faults: [], wallets: [], waiting: 0, checked_ms: null };
+  #hasEnded = false;
+
+  get firstDevice() {
+    return firstDevice();
+  }
+
+  get wallet() {
+    const { wallets } = this.condition;
+    return wallets.includes(localStorage.wallet) ? localStorage.wallet : (wallets[0] ?? "");
+  }
+
+  openPayment = (wallet, payment) => this.go("payment", { wallet, id: payment });
+
+  // The dialog is named after the button that opened it.
+  passkey() {
+    const shown = document.querySelector("main time[data-confirms]")?.dateTime;
+    return askPassphrase(this, document.querySelector("main button.busy")?.textContent ?? t("desk.passphrase.confirm"), shown && Date.parse(shown));
+  }
+
+  async connect(purpose) {
+    await this.phone.act("live", { secret: await askPassphrase(this, purpose) });
+    await this.look();
+  }
+
+  async lock() {
+    await this.phone.act("lock");
+    await this.look();
+  }
+
+  // Fetch the condition, and redraw if anything that it covers has changed.
+  async look() {
+    const before = this.condition;
+    this.condition = await this.phone.act("condition");
+    this.setConnection(this.condition.line);
+    drawNavigation(this);
+    if (this.condition.line === "locked") {
+      if (document.body.dataset.view !== "locked") await this.go("locked", {}, { replace: true });
+    } else if (before.stamp && before.stamp !== this.condition.stamp) {
+      this.chores.reset();
+      await (document.body.dataset.view === "locked" ? this.home() : this.refresh());
+    }
+  }
+
+  async #follow() {
+    await new Promise((resolve) => { setTimeout(resolve, LOOK_EVERY_MS); });
+    await this.look().catch((error) => error.code === "dashboard-stopped" && this.end(error));
+    if (!this.#hasEnded) this.#follow();
+  }
+
+  refresh() {
+    return this.#hasEnded ? undefined : super.refresh();
+  }
+
+  end({ code, message }) {
+    this.#hasEnded = true;
+    document.querySelector("dialog")?.close();
+    document.querySelector("nav").replaceChildren();
+    this.setConnection("down");
+    const again = command("assent ui", t(code === "dashboard-stopped" ? "desk.ended.start" : "desk.ended.link"));
+    show({ name: "ended", title: t("desk.ended"), lead: message, body: [again] });
+  }
+
+  async begin() {
+    this.phone.addEventListener("ended", ({ detail }) => this.end(detail));
+    await this.phone.open();
+    await this.known();
+    document.querySelector("#role").textContent = t(`desk.role.${this.state.role}`);
+    this.listen();
+    new MutationObserver(() => this.#hasEnded || drawNavigation(this)).observe(document.body, { attributeFilter: ["data-view"] });
+    await this.look();
+    if (this.condition.line !== "locked") await this.home();
+    this.#follow();
+  }
+}
+
+// The other settings are about a phone's own share, or need the dialogues of the terminal.
+const SHARED = ["backup", "change", "devices", "edit-limits", "frozen", "limits", "policy", "proposal", "review-rules", "safety", "signed"];
+
+const app = new DeskApp({
+  phone: new Link(),
+  views: { ...Object.fromEntries(SHARED.map((name) => [name, SETTINGS_VIEWS[name]])), ...WALLET_VIEWS, entry, history, home: overview, locked, members },
+});
+app.begin().catch((error) => app.end(error));

@@ -1,0 +1,61 @@
+// The side navigation, with only what this device can do.
+import { choice, el } from "../dom.mjs";
+import { svg } from "../icons.mjs";
+import { t } from "../text.mjs";
+
+const PATHS = {
+  home: "M4 4h7v9H4zM15 4h5v5h-5zM15 13h5v7h-5zM4 17h7v3H4z",
+  history: "M9 6h11M9 12h11M9 18h11M4.5 6v.1M4.5 12v.1M4.5 18v.1",
+  send: "M7 17L17 7M9 7h8v8",
+  receive: "M17 7L7 17M15 17H7V9",
+  members: "M9 5a3.2 3.2 0 100 6.4A3.2 3.2 0 009 5zM3 20a6 5.5 0 0112 0M16 5.3a3.2 3.2 0 010 5.8M18 15a6 5.5 0 013 5",
+  limits: "M4 18a9 9 0 1116 0M12 15l4-6",
+  freeze: "M12 3v18M4.2 7.5l15.6 9M4.2 16.5l15.6-9",
+  settings: "M4 7h9M17 7h3M4 17h3M11 17h9M15 5a2 2 0 100 4 2 2 0 000-4zM9 15a2 2 0 100 4 2 2 0 000-4z",
+  lock: "M6 11h12v9H6zM8.5 11V8a3.5 3.5 0 017 0v3",
+};
+
+function places(app) {
+  const { role, may } = app.state, { wallet } = app;
+  return [
+    ["home", "home"],
+    wallet && ["history", "history"],
+    wallet && may.send && ["send", "send"],
+    wallet && may.receive && ["receive", "receive"],
+    ["members", "members"],
+    wallet && role === "node" && ["limits", "limits"],
+    wallet && role !== "viewer" && ["freeze", "safety"],
+    ["settings", "settings"],
+  ].filter(Boolean);
+}
+
+const item = (name, props, ...more) =>
+  el("button", { type: "button", ...props },
+    svg("svg", { viewBox: "0 0 24 24", class: "icon", "aria-hidden": "true" }, svg("path", { d: PATHS[name] })), t(`desk.nav.${name}`), more);
+
+function walletChoice(app) {
+  const made = choice("wallet", t("desk.nav.wallet"), app.condition.wallets.map((name) => [name, name]), app.wallet);
+  made.addEventListener("change", ({ target }) => {
+    localStorage.wallet = target.value;
+    app.home();
+  });
+  return made;
+}
+
+let drawn;
+
+export function drawNavigation(app) {
+  const { line, wallets, waiting } = app.condition, { view } = document.body.dataset, nav = document.querySelector("nav");
+  const state = JSON.stringify([line === "locked", wallets, waiting, view]);
+  if (state === drawn) return; // a redraw would lose the keyboard focus
+  drawn = state;
+  nav.ariaLabel = t("desk.nav");
+  if (line === "locked") return nav.replaceChildren();
+  const count = waiting > 0 && el("span", { class: "count", role: "img", "aria-label": t("desk.nav.waiting", { count: waiting }) }, String(waiting));
+  return nav.replaceChildren(...[
+    wallets.length > 1 && walletChoice(app),
+    ...places(app).map(([name, target]) =>
+      item(name, { "aria-current": view === target && "page", onclick: () => app.go(target, { wallet: app.wallet }) }, name === "home" && count)),
+    app.state.role === "person" && item("lock", { onclick: () => app.lock() }),
+  ].filter(Boolean));
+}

@@ -1,0 +1,122 @@
+// The overview: what needs attention, the balance over time, open requests, devices, budgets and the last payments.
+import { cycleDisplay, fiat, hideable, isHidden, price } from "../amounts.mjs";
+import { amount, banner, button, card, command, el, icon, notice } from "../dom.mjs";
+import { has, t } from "../text.mjs";
+import { holdings, isKnown } from "../views/balance.mjs";
+import { deviceTroubles } from "../views/devices.mjs";
+import { alarmBanner, frozenBanner, waitingBanner } from "../views/home.mjs";
+import { ago, firstDevice } from "../words.mjs";
+import { budgetsCard } from "./budgets.mjs";
+import { chart } from "./chart.mjs";
+import { devicesCard } from "./devices.mjs";
+import { entryTable } from "./entries.mjs";
+import { requestsCard } from "./requests.mjs";
+
+const SPANS = [30, 90, 365, 0], LAST_PAYMENTS = 5;
+
+// What the first device last said of each wallet's books, so that the overview never waits for it.
+const books = new Map();
+
+let days = 0;
+
+function booksOf(app, wallet, held) {
+  const key = `${wallet} ${days}`;
+  const fetch = async () => books.set(key, {
+    ...(await app.phone.act("balances", { wallet, days })), ...(await app.phone.act("history", { wallet })),
+  });
+  const fault = isKnown(held) && app.chores.every(60_000, `books ${key} ${held.stamp}`, fetch);
+  return { ...books.get(key), fault };
+}
+
+function faultNotice(code) {
+  const first = firstDevice(), isStopped = code.endsWith("-stopped");
+  return has(`desk.fault.${code}`) && notice(isStopped ? "bad" : "warn",
+    el("b", {}, t(`desk.fault.${code}`, { first })), el("p", {}, t(`desk.fault.${code}.text`, { first })), isStopped && command("assent run", t("desk.fault.start")));
+}
+
+function faults(app, held) {
+  const codes = app.condition.faults, stopped = codes.find((code) => code.endsWith("-stopped")); // it explains the other faults
+  const shown = (stopped ? [stopped] : codes).map(faultNotice).filter(Boolean);
+  const old = held?.fault || (held?.trouble && t("error.backend-unreachable", { first: firstDevice() }));
+  return shown.length ? shown : old && notice("warn", t("history.old"), " ", old);
+}
+
+function spans(app) {
+  const choose = (span) => () => { days = span; app.refresh(); };
+  return el("div", { class: "spans", role: "group", "aria-label": t("desk.chart.span") }, SPANS.map((span) =>
+    el("button", { type: "button", "aria-pressed": String(span === days), onclick: choose(span) }, t(`desk.chart.span.${span}`))));
+}
+
+function picture({ points, fault }) {
+  if (isHidden()) return el("p", { class: "empty" }, t("desk.chart.hidden"));
+  if (!points) return el("p", { class: "empty" }, fault || t("desk.chart.loading"));
+  return points.length ? chart(points) : el("p", { class: "empty" }, t("desk.chart.empty"));
+}
+
+function balanceCard(app, held, known, rate) {
+  const title = el("h2", {}, t("desk.balance"));
+  if (!isKnown(held)) {
+    const isAway = held.fault || held.trouble;
+    return card(title, el("p", { class: "empty" }, t(isAway ? "balance.unknown" : "desk.balance.loading")));
+  }
+  const { available_sats: available, reserved_sats: reserved, frozen_sats: frozen } = held, total = available + reserved + frozen;
+  const part = (key, sats, sign = "") => sats > 0 && el("span", {}, t("desk.balance.part", { name: t(key), amount: `${sign}${hideable(sats)}` }));
+  const value = fiat(total, rate);
+  return card(
+    el("div", { class: "total" },
+      el("div", {}, title, el("button", { type: "button", class: "switch", title: t("balance.switch"), onclick: () => { cycleDisplay(); app.refresh(); } }, amount(total, { mayHide: true }))),
+      known.points?.length > 0 && !isHidden() && spans(app)),
+    el("p", { class: "parts" },
+      value && el("span", {}, value),
+      total !== available && el("span", {}, t("desk.balance.part", { name: t("balance.available"), amount: hideable(available) })),
+      part("balance.reserved", reserved), part("balance.frozen", frozen), part("balance.incoming", held.unconfirmed_sats, "+"), part("balance.in-swaps", held.in_swaps_sats),
+      el("span", {}, t("desk.balance.age", { ago: ago(held.at_ms) }))),
+    picture(known));
+}
+
+function lastCard(app, wallet, { entries }) {
+  const shown = entries?.filter((one) => one.status !== "awaiting_approval").slice(0, LAST_PAYMENTS);
+  return shown?.length > 0 && card(
+    el("div", { class: "line" }, el("h2", {}, t("home.last")), button(t("desk.all-history"), () => app.go("history"), "link small")),
+    entryTable(app, wallet, shown));
+}
+
+// A node that is not running answers nothing, and the overview then shows what is known without it.
+const orElse = (asked, fallback) => asked.catch((error) => {
+  if (error.code !== "not-running") throw error;
+  return fallback;
+});
+
+export async function overview(app) {
+  const { wallet } = app, { may } = app.state;
+  const [status, { pending }, { open }, members, { alarms }] = await Promise.all([
+    orElse(app.ask({ do: "status" }), { wallets: [] }), orElse(app.ask({ do: "pending" }), { pending: [] }), orElse(app.ask({ do: "open" }), {}),
+    app.ask({ do: "members" }), orElse(app.phone.act("alarms"), { alarms: [] }),
+  ]);
+  const facts = status.wallets.find(({ name }) => name === wallet), held = wallet && (await holdings(app, wallet, 15_000));
+  const known = held && booksOf(app, wallet, held), isPending = ({ id }) => pending.some((one) => one.id === id);
+  const changes = status.policy_changes?.filter((one) => one.can?.length && !isPending(one)) ?? [];
+  const to = (view) => () => app.go(view, { wallet });
+  return {
+    title: wallet || t("desk.nav.home"),
+    body: [
+      el("div", { class: "banners" },
+        alarms.map((one) => alarmBanner(app, one)),
+        faults(app, held),
+        [...pending, ...changes].filter((one) => one.kind !== "request" || one.wallet !== wallet).map((one) => waitingBanner(app, one)),
+        members.removed && notice("bad", t("desk.removed")),
+        members.changes.length > 0 && banner("wait", t("desk.members.changing"), t("desk.members.changing.text"), to("members")),
+        status.wallets.map((one) => frozenBanner(app, one)),
+        deviceTroubles(app, { ...status, trouble: "" }),
+        !wallet && open && app.connection === "up" && notice("wait", t("home.no-wallet.lead"))),
+      wallet && el("div", { class: "columns" },
+        el("div", {}, balanceCard(app, held, known, await price(app)), await requestsCard(app, held, open, isPending), lastCard(app, wallet, known)),
+        el("div", {}, devicesCard(app, members, facts), status.policies?.length > 0 && (await budgetsCard(app)))),
+    ],
+    acts: [
+      wallet && may.receive && button([icon("in"), t("home.receive")], to("receive"), "no"),
+      wallet && may.send && button([icon("out"), t("home.send")], to("send")),
+    ],
+  };
+}
+overview.live = true;

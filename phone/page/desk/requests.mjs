@@ -1,0 +1,47 @@
+// The payments that wait for approvals, with who has given theirs.
+import { hideable } from "../amounts.mjs";
+import { button, card, el } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { answerLines, answersIn, answersTo } from "../views/timeline.mjs";
+import { asker, visible } from "../words.mjs";
+
+function progress(answers) {
+  if (!answers?.nodes_needed) return t("desk.request.no-answers");
+  const approved = answers.approved.filter((name) => !answers.people.includes(name)).length, needed = answers.nodes_needed;
+  return [t("timeline.count", { count: Math.min(approved, needed), needed }), ...answerLines(answers)].join(" · ");
+}
+
+// `name` and `note` are the requester's own words, so they are shown as a quotation.
+function item({ sats, by, name, note, answers, act }) {
+  const said = [name, note].filter(Boolean).map(visible).join(", ");
+  return el("li", {},
+    el("span", { class: "lines" },
+      el("span", {}, el("b", {}, t("desk.request.by", { name: visible(by) })), " ", said && el("q", {}, el("bdi", {}, said))),
+      el("small", {}, progress(answers))),
+    el("b", {}, hideable(sats)),
+    act);
+}
+
+async function ofRequest(app, one, isAsked) {
+  const { id, wallet } = one, says = one.requester_says ?? {};
+  return item({
+    sats: one.sent_sats, by: says.origin || asker(one.client), name: one.payments?.[0]?.unverified_name, note: says.note, answers: await answersTo(app, one),
+    act: isAsked ? button(t("desk.request.review"), () => app.go("approval", { id }), "small") : button(t("desk.request.show"), () => app.go("payment", { wallet, request: id }), "quiet small"),
+  });
+}
+
+const ofPayment = (app, one) => item({
+  sats: one.sent_sats, by: one.device || app.firstDevice, name: one.outputs[0]?.name, note: one.note, answers: one.approvals.length > 0 && answersIn(one),
+  act: button(t("desk.request.show"), () => app.openPayment(app.wallet, one.id), "quiet small"),
+});
+
+// `open` has this device's own view of the requests. The first device adds those that this one does not have.
+export async function requestsCard(app, held, open, isPending) {
+  if (!open || (app.state.role === "viewer" && !app.state.may.send)) return false;
+  const requests = open.filter((one) => one.wallet === app.wallet).sort((one, other) => isPending(other) - isPending(one));
+  const isUnknown = (one) => ["queued", "awaiting_approval"].includes(one.status) && !requests.some(({ id }) => id === one.request_id);
+  const items = [...await Promise.all(requests.map((one) => ofRequest(app, one, isPending(one)))), ...held.payments.filter(isUnknown).map((one) => ofPayment(app, one))];
+  return card(
+    el("h2", {}, t("desk.requests")),
+    items.length ? el("ul", { class: "requests" }, items) : el("p", { class: "soft" }, t("desk.requests.none")));
+}

@@ -1,0 +1,126 @@
+"""The dashboard's history is the export: searched whole, fetched in parts, and never trusted to be well formed."""
+
+import hashlib
+import time
+
+import pytest
+
+from assent._client.books.cells import csv_line, escape
+from assent._client.export import COLUMNS, Period
+from assent.ui.history import PAGE, History, balance_points, entries_of, fetch_books
+from cluster.errors import PeerError
+from cluster.requests.wallet_payloads import BooksPart, Funds, GetBooks, Overview, TransactionShown
+
+START_S, DAY_S = 1_700_000_000, 86_400
+
+
+def books(*rows):
+    lines, balance = [csv_line(COLUMNS)], 0
+    for at, row in enumerate(rows):
+        balance += row["sats"] - row.get("fee", 0)
+        moment = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(START_S + row.get("day", at) * DAY_S))
+        cells = {"time": moment, "txid": f"{at:064x}", "balance": balance, "status": "confirmed", **row}
+        texts = (cells.get(column, "") for column in COLUMNS)
+        lines.append(
+            csv_line(
+                escape(text) if isinstance(text, str) and text != moment else str(text) for text in texts
+            )
+        )
+    return "\ufeff" + "".join(lines)
+
+
+class FirstDevice:
+    def __init__(self, text, digest=None):
+        self.file, self.calls = text.encode(), 0
+        self.digest = digest or hashlib.sha256(self.file).digest()
+
+    def call(self, name, wish, owner=None):
+        self.calls += 1
+        return b"", BooksPart(self.file[wish.offset : wish.offset + 100_000], len(self.file), self.digest)
+
+
+def found(history, query="", direction="", period=Period(), skip=0):  # noqa: B008
+    return history.page("savings", "stamp", query, direction, period, skip)
+
+
+def test_a_search_covers_ten_thousand_transactions_and_fetches_them_once():
+    rows = [{"sats": 1_000 + at, "name": f"order {at}"} for at in range(10_000)]
+    first = FirstDevice(books({"sats": 7, "name": "Zoë's oldest"}, *rows))
+    history = History(first)
+    assert [entry["sats"] for entry in found(history, "ZOË oldest")["entries"]] == [7]
+    calls, last = first.calls, found(history, skip=10_000)
+    assert (last["count"], len(last["entries"]), len(found(history)["entries"])) == (10_001, 1, PAGE)
+    assert first.calls == calls > 1
+    assert len(history.balances("savings", "stamp", None)["points"]) < 250
+
+
+@pytest.mark.parametrize(
+    ("query", "direction", "sats"),
+    [
+        ("acme", "", [0, -250_000]),
+        ("acme", "out", [-250_000]),
+        ("", "unpaid", [0]),
+        ("", "in", [1_000_000]),
+        ("250 000", "", [-250_000]),
+        ("0.0025", "", [-250_000]),
+        ("2026", "", [-250_000]),
+        ("bcrt1qpayee", "", [-250_000]),
+        ("q", "", []),
+    ],
+)
+def test_what_a_search_finds(query, direction, sats):
+    paid = {"sats": -250_000, "fee": 300, "name": "Acme", "note": "March 2026", "address": "bcrt1qpayee"}
+    text = books({"sats": 1_000_000}, paid, {"sats": 0, "unpaid_sats": 9_000, "name": "Acme"})
+    assert [entry["sats"] for entry in found(History(FirstDevice(text)), query, direction)["entries"]] == sats
+
+
+def test_the_sums_leave_out_what_was_not_sent_and_other_days():
+    text = books({"sats": 900}, {"sats": 500}, {"sats": -100, "fee": 7}, {"sats": 0, "unpaid_sats": 50})
+    page = found(History(FirstDevice(text)), period=Period(START_S + DAY_S))
+    assert (page["received_sats"], page["sent_sats"], page["fee_sats"]) == (500, 100, 7)
+
+
+def test_a_name_comes_back_as_it_was_typed():
+    name = '=cmd();\'+1, "x"'
+    assert entries_of(books({"sats": 1, "name": name}))[0].name == name
+
+
+def test_the_chart_follows_the_running_balance_although_block_times_go_back():
+    entries = entries_of(
+        books({"sats": 900, "day": 0}, {"sats": -100, "fee": 7, "day": 5}, {"sats": 50, "day": 4})
+    )
+    end_s = START_S + 10 * DAY_S
+    assert [entry.balance_sats for entry in entries] == [843, 793, 900]
+    assert balance_points(entries, None, end_s) == [
+        (START_S, 0),
+        (START_S, 900),
+        (START_S + 5 * DAY_S, 843),
+        (end_s, 843),
+    ]
+    assert balance_points(entries, START_S + DAY_S, end_s)[0] == (START_S + DAY_S, 900)
+
+
+@pytest.mark.parametrize(
+    "text", ["time,sats\r\n,1\r\n", books({"sats": 1}) + "x\r\n", books({"sats": 1}).replace("Z", "?")]
+)
+def test_malformed_books_get_an_error_code(text):
+    with pytest.raises(PeerError) as raised:
+        entries_of(text)
+    assert raised.value.code == "malformed-reply"
+
+
+def test_parts_of_different_files_are_not_exported():
+    with pytest.raises(PeerError):
+        fetch_books(FirstDevice(books({"sats": 1}), digest=bytes(32)), "", Period(), with_unpaid=False)
+
+
+def test_an_older_first_device_still_gives_its_newest_transactions():
+    class Older:
+        def call(self, name, wish, owner=None):
+            if isinstance(wish, GetBooks):
+                raise PeerError("unreadable", code="upgrade-needed")
+            paid = TransactionShown("aa", -107, 7, 5, START_S, "confirmed", "rent", "")
+            return b"", Overview(Funds(793, 0, 0, 0, 0, 793, 0), 5, 1, "", (), (paid,), 12)
+
+    page = found(History(Older()), "rent")
+    assert (page["sent_sats"], page["fee_sats"], page["left_out"], page["can_export"]) == (100, 7, 12, False)

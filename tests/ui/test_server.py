@@ -1,0 +1,145 @@
+"""Only the page that opened a one-time link reaches the dashboard's acts."""
+
+import os
+import stat
+import threading
+from pathlib import Path
+from urllib.parse import urlsplit
+
+import pytest
+from worlds.desks import call, eventually
+
+from assent.ui.access import LINK_LIFE_S, SESSION_IDLE_S, Access
+from assent.ui.opening import Opener
+from assent.ui.server import MAX_BODY_BYTES, DashboardServer, page_files
+from cluster.errors import StateError
+
+
+class Served:
+    """A server whose acts are only recorded, and a session of it."""
+
+    def __init__(self, server, acts):
+        self.server, self.port, self.acts = server, server.port, acts
+        self.session = self.exchange(self.token())[1]["session"]
+
+    def token(self):
+        return self.server.new_link().partition("#t=")[2]
+
+    def exchange(self, token, **headers):
+        return call(self.port, "/session", {"token": token}, **headers)
+
+    def act(self, body=b'{"act": "state"}', **headers):
+        return call(self.port, "/act", body, **{"Authorization": f"Bearer {self.session}", **headers})
+
+
+@pytest.fixture
+def served():
+    acts = []
+    with DashboardServer(0, page_files(), lambda body: acts.append(body) or {"reply": {}}) as server:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            yield Served(server, acts)
+        finally:
+            server.shutdown()
+
+
+def test_it_listens_on_loopback_and_answers_its_own_page(served):
+    assert served.server.socket.getsockname()[0] == "127.0.0.1"
+    assert served.act()[:2] == (200, {"reply": {}})
+    assert served.acts == [{"act": "state"}]
+
+
+def test_a_forwarded_port_works(served):
+    assert served.act(Host="localhost:9000", Origin="http://localhost:9000")[0] == 200
+
+
+@pytest.mark.parametrize(
+    ("headers", "code"),
+    [
+        ({"Host": "rebound.example:80", "Origin": "http://rebound.example:80"}, "wrong-host"),
+        ({"Host": "localhost.example", "Origin": "http://localhost.example"}, "wrong-host"),
+        ({"Host": None, "Origin": "http://"}, "wrong-host"),
+        ({"Origin": "https://elsewhere.example"}, "wrong-origin"),
+        ({"Origin": "http://127.0.0.1:1"}, "wrong-origin"),
+        ({"Origin": "null"}, "wrong-origin"),
+        ({"Origin": None}, "wrong-origin"),
+        ({"Authorization": None}, "session-ended"),
+        ({"Authorization": "Bearer "}, "session-ended"),
+        ({"Authorization": "Bearer guessed"}, "session-ended"),
+        ({"Content_Type": "text/plain"}, "malformed-request"),
+        ({"Content_Type": None}, "malformed-request"),
+        ({"Content_Length": str(MAX_BODY_BYTES + 1)}, "malformed-request"),
+        ({"Content_Length": "-1"}, "malformed-request"),
+    ],
+)
+def test_an_act_with_a_wrong_header_is_not_run(served, headers, code):
+    status, said, _ = served.act(**headers)
+    assert (status >= 400, said["code"], served.acts) == (True, code, [])
+
+
+@pytest.mark.parametrize("body", [b"[]", b"{", b"\xff", b'{"a": "\\ud800"}', b'{"a": NaN}', b"[" * 100_000])
+def test_a_body_that_is_no_json_object_is_not_run(served, body):
+    assert (served.act(body)[0], served.acts) == (400, [])
+
+
+def test_a_link_works_once_and_is_no_session(served):
+    token = served.token()
+    assert served.act(Authorization=f"Bearer {token}")[0] == 401
+    assert served.exchange(token, Origin="https://elsewhere.example")[0] == 403
+    assert served.exchange(token)[0] == 200
+    assert served.exchange(token)[1]["code"] == "link-used"
+    assert served.exchange(served.session)[0] == served.exchange(None)[0] == 401
+
+
+def test_a_new_link_ends_the_old_one_but_no_session(served):
+    old, new = served.token(), served.token()
+    assert (served.exchange(old)[0], served.exchange(new)[0], served.act()[0]) == (401, 200, 200)
+
+
+def test_links_and_idle_sessions_expire():
+    now = [1.0]
+    access = Access(lambda: now[0])
+    session, token = access.exchange(access.new_token()), access.new_token()
+    now[0] += LINK_LIFE_S + 1
+    assert access.exchange(token) is None
+    assert access.admits(session)
+    now[0] += SESSION_IDLE_S + 1
+    assert not access.admits(session)
+
+
+def test_every_reply_forbids_frames_caches_and_other_origins(served):
+    replies = call(served.port, "/"), served.act(), served.act(Origin=None), served.exchange(served.token())
+    for _, _, headers in replies:
+        assert "frame-ancestors 'none'" in headers["Content-Security-Policy"]
+        assert "default-src 'none'" in headers["Content-Security-Policy"]
+        assert (headers["Cache-Control"], headers["X-Content-Type-Options"]) == ("no-store", "nosniff")
+        assert "Set-Cookie" not in headers and "Access-Control-Allow-Origin" not in headers
+
+
+def test_only_the_files_of_the_page_are_served(served):
+    assert b"/desk/main.mjs" in call(served.port, "/")[1]
+    assert call(served.port, "/desk/main.mjs")[2]["Content-Type"].startswith("text/javascript")
+    assert call(served.port, "/", Host="rebound.example")[0] == 403
+    for path in ("/../../pyproject.toml", "/ACTS.md", "/index.html", "/desk/", "/act"):
+        assert call(served.port, path)[0] == 404
+
+
+def test_a_port_in_use_gets_one_line(served):
+    with pytest.raises(StateError) as raised:
+        DashboardServer(served.port, {}, dict)
+    assert raised.value.code == "port-unavailable"
+
+
+def test_the_browser_gets_the_link_in_a_private_file_and_not_as_an_argument(tmp_path, monkeypatch):
+    browser, arguments = tmp_path / "browser", tmp_path / "arguments"
+    browser.write_text(f'#!/bin/sh\necho "$@" > {arguments}\n')
+    browser.chmod(0o700)
+    monkeypatch.setenv("BROWSER", str(browser))
+    opener = Opener()
+    assert opener.open("http://127.0.0.1:1/#t=one-time")
+    given = eventually(lambda: arguments.exists() and arguments.read_text().strip())
+    file = Path(urlsplit(given).path)
+    assert "one-time" not in given and "#t=one-time" in file.read_text()
+    assert [stat.S_IMODE(os.stat(path).st_mode) for path in (file, file.parent)] == [0o600, 0o700]
+    opener.clear()
+    assert not file.parent.exists()
