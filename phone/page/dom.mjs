@@ -32,7 +32,7 @@ export function amount(number, { sign = "", mayHide = false } = {}) {
 
 // A labelled input, with `beside` to its right. An error whose `field` is this id is shown below it.
 export const field = (id, label, hint, props, beside) =>
-  el("div", { class: "field" },
+  el("div", { class: "field", oninput: ({ currentTarget }) => clearFaults(currentTarget) },
     el("label", { for: id }, label),
     el("div", { class: "inputs" },
       el("input", { id, autocomplete: "off", autocapitalize: "off", spellcheck: "false", "aria-describedby": `${id}-fault ${id}-hint`, ...props }), beside),
@@ -109,7 +109,7 @@ async function pressed(made, act) {
   }
 }
 
-export function clearFaults(place) {
+function clearFaults(place) {
   for (const said of place.querySelectorAll(".fault, .field-fault")) said.textContent = "";
   for (const input of place.querySelectorAll("[aria-invalid]")) input.removeAttribute("aria-invalid");
 }

@@ -40,6 +40,12 @@ export function length(ms) {
   return hours ? both(t("time.hours", { count: hours }), "time.minutes", minutes % 60) : t("time.minutes", { count: minutes });
 }
 
+// The time until `ms`, without minutes if it is hours away.
+export function until(ms) {
+  const left = ms - Date.now();
+  return length(left > 3 * 3_600_000 ? Math.round(left / 3_600_000) * 3_600_000 : left);
+}
+
 // An age in its largest unit only.
 export function ago(ms) {
   const age = Date.now() - ms, step = [86_400_000, 3_600_000, 60_000].find((one) => age >= one);
@@ -76,7 +82,3 @@ export const short = (id) => id.slice(0, 16).match(/.{4}/g).join(" ");
 
 // What a network's coins are, for use inside a sentence.
 export const coins = (network) => (network === "mainnet" ? t("network.mainnet") : t("network.test", { network }));
-
-// TODO(remove): the views that are not in the catalogue yet use these.
-export const reason = (line) => plain(line.replace(/^[a-z-]+: /, ""));
-export const MONEY = { regtest: "money for trying", signet: "test money", testnet4: "test money", mainnet: "real money" };

@@ -115,6 +115,12 @@ class Phone:
         except AssertionError as late:
             raise AssertionError(f"not read: {text!r}\n{self.text}\n{self.faults()}") from late
 
+    def idle(self) -> None:
+        """Wait until the action of the last button has ended."""
+        self.run(
+            "new Promise((done) => setInterval(() => document.querySelector('[aria-busy]') || done(), 50))"
+        )
+
     def press(self, name: str) -> None:
         """Tap the button with this name."""
         self._do("press", name=name)

@@ -101,7 +101,7 @@ class Life:
         at = self.held.gives(*words)
         words = at.see(r"match words: ([a-z ]+)\n")[1]
         thousands = re.search(r"pay [\d.]+ BTC \((\d+),000 sat\)", at.screen)[1]
-        self.phone.press(f"{thousands}\u202f000")
+        self.phone.press(f"asks to send {thousands}\u202f000")
         self.phone.reads(words)
         return at
 
@@ -112,8 +112,8 @@ class Life:
         return self.asked("sign", str(file), "--tx", *more)
 
     def mined(self, at):
-        self.phone.sees("It is signed")
         self.chain.see(r"block \d+: " + at.see(r"broadcast: (\w+)\n")[1])
+        self.phone.reads("The payee has the money")
         self.phone.press("Done")
 
     def pays(self, amount):
@@ -122,16 +122,18 @@ class Life:
         self.mined(at)
 
     def drills(self):
+        self.phone.press("Settings")
         self.phone.press("Freeze and recover")
         self.phone.press("Take part in a drill")
-        self.phone.reads("Ready for")
+        self.phone.reads("is ready for")
         self.look("drill")
         at = self.held.gives("drill")
         assert at.end() == 0, at.screen
-        self.phone.run("history.back()")
+        self.phone.run("history.go(-2)")
 
     def approves_by_its_own_passkey_only(self):
         at = self.asked("pay", FRIEND, "21_000sat")
+        self.phone.unfold()
         self.phone.reads("Approved by")
         self.look("asked")
         for script, said in (
@@ -146,47 +148,53 @@ class Life:
         self.mined(at)
 
     def pays_what_was_typed(self):
-        self.phone.sees("Nothing waits for you")
-        self.phone.press("Pay")
+        self.phone.at("home")
+        self.phone.press("Send")
         self.phone.type("To", FRIEND[:-1])
-        self.phone.press("Show the payment")
+        self.phone.press("Continue")
         self.phone.reads("is not a Bitcoin address")
         self.phone.type("To", f"bitcoin:{FRIEND}?amount=0.00032")
         self.look("pay")
-        self.phone.press("Show the payment")
-        self.phone.sees("Pay this?")
-        assert f"32000sat0.00032BTCto{FRIEND}" in "".join(self.phone.text.split())
+        self.phone.press("Continue")
+        self.phone.sees("Send this payment?")
+        assert f"32000sat0.00032BTC{FRIEND}" in "".join(self.phone.text.split())
         self.look("pay-review")
-        self.phone.press("Pay with face")
+        self.phone.press("Send")
         txid = self.chain.see(r"block \d+: (\w+)\n")[1]
-        self.phone.sees("It is paid")
+        self.phone.reads("The payee has the money")
+        self.phone.unfold()
+        self.phone.reads(txid)
         self.look("paid")
         self.phone.press("Done")
         self.phone.press("History")
-        self.phone.reads(f"confirmed, {txid[:4]} {txid[4:8]}")
+        self.phone.reads("−32")
+        self.look("real-history")
+        self.phone.run("document.querySelector('#back').click()")
+        self.phone.at("home")
         ready = json.loads(self.held.devices.run("home", "balance", "--json").stdout)["available_sats"]
         assert f"{ready}sat" in "".join(self.phone.text.split())
-        self.look("money")
-        self.phone.run("document.querySelector('#back').click()")
-        self.phone.sees("Nothing waits for you")
         self.look("home-with-money")
 
     def refuses_and_freezes(self):
-        for answer, heading in (("Reject", "It was refused"), ("Something is wrong", "Rejected, and frozen")):
+        for answer, heading in (
+            ("Refuse", "You refused it"),
+            ("Something is wrong", "Frozen on this device"),
+        ):
             at = self.asked_to_sign(answer)
             self.phone.press(answer)
             self.phone.sees(heading)
             at.see("phone: refuses")
             at.kill()
             self.phone.press("Done")
+        self.phone.press("Settings")
         self.phone.press("Freeze and recover")
-        self.phone.press("Thaw with face")
+        self.phone.press("Unfreeze this device")
         self.phone.reads("Not frozen")
-        self.phone.run("history.back()")
+        self.phone.run("history.go(-2)")
 
     def lets_one_expire(self):
         at = self.asked_to_sign("late", "--expires", "30s")
-        self.phone.sees("It has ended")
+        self.phone.sees("The request has ended")
         assert at.end() != 0
 
     def stays_in_one_window(self):
@@ -206,7 +214,7 @@ class Life:
             self.phone.sees("You approved it")
         finally:
             os.kill(coordinator, signal.SIGKILL)
-        self.phone.reads("no connection")
+        self.phone.reads("Offline")
         self.held.devices.run("home", "stop")
         self.held.gives("run").see("running on this device")
         self.mined(at)
@@ -217,12 +225,15 @@ class Life:
 
     def goes_on(self, amount):
         """Resume a restored phone. With `offline` stopped, only its owner can vouch for it."""
-        self.phone.reads("its records are the newest")
+        self.phone.press("This device cannot sign yet")
         self.look("brought-back")
-        self.phone.press("Continue with face")
+        self.phone.press("Resume signing")
+        self.phone.idle()
+        self.phone.run("history.back()")
         self.pays(amount)
 
     def comes_back_without_its_storage(self):
+        self.phone.press("Settings")
         self.phone.press("Lock now")
         self.phone.sees("is locked")
         self.phone.run(CLEARED)
@@ -239,19 +250,19 @@ class Life:
         earlier, text = (invoice(int(time.time()), label=label) for label in ("earlier", "tea for two"))
         with Provider(lambda: height) as provider:
             assert run("home", "swap", "offer", earlier, "--provider", provider.url).returncode == 0
-            self.phone.sees("Nothing waits for you")
-            self.phone.press("Pay")
+            self.phone.at("home")
+            self.phone.press("Send")
             self.phone.run(
                 CAMERA % json.dumps([list(row) for row in segno.make(f"lightning:{text}".upper()).matrix])
             )
-            self.phone.press("Scan a QR code")
-            self.phone.press("Show the payment")
+            self.phone.press("Scan")
+            self.phone.press("Continue")
             self.phone.reads("tea for two")
         self.look("pay-invoice")
         self.phone.press("That is the right time")  # it has restarted, and `offline` is stopped
-        self.phone.press("Pay with face")
+        self.phone.press("Send")
         self.chain.see(r"block \d+: \w+\n")
-        self.phone.sees("The swap's coins are confirmed")
+        self.phone.sees("Sent, invoice not paid yet")
         self.phone.press("Done")
 
     def starts_with_its_host_off(self):

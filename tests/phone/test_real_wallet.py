@@ -16,7 +16,6 @@ from cluster.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 
 pytestmark = pytest.mark.slow
 
-IDLE = "new Promise((done) => setInterval(() => document.querySelector('main[aria-busy]') || done(), 50))"
 CLOCK = "((now, shift) => { Date.now = () => now() + shift; })(Date.now, %d - Date.now())"
 
 
@@ -78,7 +77,7 @@ def real(browser, tmp_path, monkeypatch, capsys):
 
 
 def fault(phone, field):
-    phone.run(IDLE)
+    phone.idle()
     return phone.run(f"document.getElementById('{field}-fault').textContent")
 
 

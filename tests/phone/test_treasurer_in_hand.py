@@ -28,10 +28,10 @@ def joined(devices, phone):
         at.type(words[at.see(ASKED)[1]])
     confirm_codes(phone, words)
     devices.addresses()
-    phone.reads("This phone holds no share")
+    phone.reads("holds no key share")
 
 
-def test_a_treasurer_says_yes_and_no(browser, host, tmp_path, looked):
+def test_a_treasurer_approves_refuses_and_freezes(browser, host, tmp_path, looked):
     with closing(Devices(tmp_path, names=("home", "office"), treasurers=("anna", "ben"))) as devices:
         home = devices.start(
             "--set-up", "company", "--phone", "--page", host.url, "--door", f"localhost:{free_port()}"
@@ -47,20 +47,25 @@ def test_a_treasurer_says_yes_and_no(browser, host, tmp_path, looked):
                 at = devices.begin("home", "sign", str(tmp_path / label), "--tx", "--note", "March | 0: Acme")
                 at.answer("Passphrase: ", "the passphrase of home")
                 request, words = at.see(r"request (\w+)\n  match words: ([a-z ]+)\n").groups()
-                phone.press("home asks to pay")
+                phone.press("home asks to send")
                 phone.reads(words)
                 return at, request
 
             at, request = asked("first")
-            phone.reads("The requester says: payee “Acme”")
+            phone.reads("To “Acme”")
             looked(phone, "treasurer-asked")
             phone.press("Approve")
             phone.sees("You approved it")
             looked(phone, "treasurer-approved")
             devices.begin("ben", "approve", request, "--yes").answer("Passphrase: ", "the passphrase of ben")
             assert at.end() == 0, at.screen
-            phone.sees("It is signed")
+            phone.sees("Signed, not sent yet")
             phone.press("Done")
             at, _ = asked("second")
-            phone.press("Reject")
+            phone.press("Something is wrong")
             at.see("refused by .*policy-person-no")
+            phone.press("Freeze on all devices")
+            phone.sees("The wallet is frozen")
+            looked(phone, "treasurer-frozen")
+            phone.press("Done")
+            phone.reads("is frozen")

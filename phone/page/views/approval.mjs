@@ -2,14 +2,12 @@
 import { amount, button, card, details, el, facts, field, typed } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
-import { asker, length, short } from "../words.mjs";
+import { asker, short, until } from "../words.mjs";
 import { carry } from "./carry.mjs";
 import { remember } from "./payment-facts.mjs";
 import { awaitedRoles, whyAsked } from "./reasons.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
 import { answerLines, answersTo } from "./timeline.mjs";
-
-const THREE_DAYS_MS = 3 * 86_400_000;
 
 const follow = (app, { wallet, id }) => app.go("payment", { wallet, request: id }, { replace: true });
 
@@ -26,14 +24,13 @@ async function approve(app, one, number) {
   await follow(app, one);
 }
 
-// A node freezes itself first, which its owner can undo. A treasurer can only ask all nodes.
+// A node freezes itself, which its owner can undo. The next view offers to freeze all nodes, which nobody can undo.
 async function freeze(app, wallet) {
-  await app.ask({ do: "freeze", wallet, everywhere_ms: app.state.role === "node" ? 0 : THREE_DAYS_MS });
+  if (app.state.role === "node") await app.ask({ do: "freeze", wallet });
   await app.go("frozen", { wallet }, { replace: true });
 }
 
-export const freezing = (app, wallet) =>
-  button(t(app.state.role === "node" ? "payment.freeze" : "payment.freeze-for-days"), () => freeze(app, wallet), "wrong");
+export const freezing = (app, wallet) => button(t("payment.freeze"), () => freeze(app, wallet), "wrong");
 
 function requesterSays(one) {
   const note = one.requester_says?.note, hasClaims = note || one.payments.some((paid) => paid.unverified_name) || one.invoices?.some((invoice) => invoice.words);
@@ -53,7 +50,7 @@ async function more(app, one) {
       ...detailRows(one),
       [t("approval.why"), [...whyAsked(one), awaitedRoles(one)].filter(Boolean).map((line) => el("div", {}, line))],
       [t("approval.answers"), answers && [t("approval.needed", { count: answers.nodes_needed }), ...answerLines(answers)].map((line) => el("div", {}, line))],
-      [t("approval.time-left"), length(one.expires_at_ms - Date.now())],
+      [t("approval.time-left"), until(one.expires_at_ms)],
       [t("payment.request"), el("code", {}, short(one.id))],
     ]),
     carry(app, one.id),
@@ -66,8 +63,7 @@ export async function approval(app, { id }, isOld) {
   const refuse = () => app.ask({ do: "answer", id, yes: false });
   const wrong = async () => {
     await refuse().catch(() => {}); // the request may have just ended; freeze anyway
-    // A treasurer's freeze cannot be ended early, so it takes a second tap.
-    await (app.state.role === "node" ? freeze(app, one.wallet) : app.go("frozen", { wallet: one.wallet }, { replace: true }));
+    await freeze(app, one.wallet);
   };
   return {
     title: t("approval.title", { name: asker(one.client) }),

@@ -3,7 +3,7 @@ import { hideable, price } from "../amounts.mjs";
 import { banner, button, el, icon, notice, row, rows } from "../dom.mjs";
 import { subscribe } from "../ringing.mjs";
 import { t } from "../text.mjs";
-import { asker, firstDevice, length } from "../words.mjs";
+import { asker, firstDevice, until } from "../words.mjs";
 import { alarmBanner } from "./alarm.mjs";
 import { balance, holdings, isKnown } from "./balance.mjs";
 import { tripRows } from "./carry.mjs";
@@ -20,7 +20,7 @@ export const chosenWallet = (wallets) => wallets.find((one) => one.name === loca
 export function waitingBanner(app, one) {
   if (one.kind !== "request") return proposalBanner(app, one);
   const title = t("home.asks", { name: asker(one.client), amount: hideable(one.sent_sats) });
-  return banner("asks", title, t("home.asks.lead", { length: length(one.expires_at_ms - Date.now()) }), () => app.go("approval", { id: one.id }));
+  return banner("asks", title, t("home.asks.lead", { length: until(one.expires_at_ms) }), () => app.go("approval", { id: one.id }));
 }
 
 export { alarmBanner };

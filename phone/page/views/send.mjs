@@ -1,6 +1,6 @@
 // The form for a payment. Python reads the payee and the amount; this only passes the texts on.
 import { hideable, unit } from "../amounts.mjs";
-import { button, card, clearFaults, el, field, folded, typed } from "../dom.mjs";
+import { button, card, el, field, folded, typed } from "../dom.mjs";
 import { Failure } from "../errors.mjs";
 import { scan } from "../scan.mjs";
 import { t } from "../text.mjs";
@@ -45,7 +45,6 @@ function payeeCard(app, { wallet, to }, known) {
     await readPayee(app, wallet, name);
   };
   const changed = () => {
-    clearFaults(document.querySelector("main"));
     readPayee(app, wallet).catch(() => {}); // Continue reports it
   };
   const choose = (one) => button([el("bdi", {}, visible(one.name)), " ", el("small", {}, abridged(one.to))], async () => {

@@ -1,7 +1,7 @@
 // The steps of a payment: requested, approved, signed, sent, confirmed. A payment that stopped ends where it did.
 import { el, icon } from "../dom.mjs";
 import { t } from "../text.mjs";
-import { length, moment, names } from "../words.mjs";
+import { moment, names, until } from "../words.mjs";
 import { toneOf } from "./stages.mjs";
 
 const GROUPS = { approve: "approved", refuse: "refused", wait: "delayed", ask: "missing" };
@@ -47,7 +47,7 @@ function approvalSteps({ answers, deadlineMs }, state) {
   const count = answers.approved.filter(isNode).length, needed = answers.nodes_needed, people = answerLines(answers, isPerson, isOpen);
   // Not every approval reaches this device, but a signature proves that there were enough.
   const title = t("timeline.count", { count: state === "done" ? needed : Math.min(count, needed), needed });
-  const left = isOpen && deadlineMs > Date.now() && t("timeline.time-left", { length: length(deadlineMs - Date.now()) });
+  const left = isOpen && deadlineMs > Date.now() && t("timeline.time-left", { length: until(deadlineMs) });
   const unseen = state === "done" && count > 0 && count < needed && t("answers.unseen", { count: needed - count });
   const [approved, ...rest] = answerLines(answers, isNode, isOpen);
   return [people.length > 0 && step(state, t("timeline.people"), people), step(state, title, [approved, unseen, ...rest, left])];

@@ -142,7 +142,6 @@ export default {
   "payment.sign-again": "Sign again",
   "payment.refuse": "Refuse it after all",
   "payment.freeze": "Freeze the wallet",
-  "payment.freeze-for-days": "Freeze the wallet for 3 days",
   "payment.freeze-others": "Freeze the other devices",
   "payment.delay-left": "The delay ends in {length}.",
   "payment.awaited-roles": "For another {length}, {names} must be among those who sign.",
