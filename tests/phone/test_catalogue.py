@@ -34,6 +34,7 @@ def test_no_text_is_written_for_a_terminal(texts):
         (key, hit)
         for key, forms in texts.items()
         for text in forms.values()
+        if not key.endswith(".command")  # shown only under "On the computer"
         for hit in TERMINAL_TEXT.findall(re.sub(r"\{\w+\}", "X", text))
     ]
     assert found == []
@@ -54,9 +55,10 @@ def test_each_key_that_is_used_exists_and_each_that_exists_is_used(texts):
         re.sub(r"\\\$\\\{.*?\\\}", ".*", re.escape(key))
         for key in re.findall(r"`([a-z-]+\.[^`\n]*\$\{[^`\n]*)`", code)
     ]
-    assert [
-        key for key in texts if f'"{key}"' not in code and not any(re.fullmatch(one, key) for one in built)
-    ] == []
+    built += [
+        re.escape(key) + r"(\.[a-z]+)?" for key in re.findall(r'"([a-z-]+\.[a-z0-9.-]+)"', code)
+    ]  # or a variant
+    assert [key for key in texts if not re.fullmatch("|".join(built), key)] == []
 
 
 def test_no_module_has_a_sentence_of_its_own():

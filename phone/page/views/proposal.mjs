@@ -21,7 +21,7 @@ export const ownChanges = (app, changes, wallet) =>
 const copy = (app, { wallet }) => ({
   title: t("backup.title", { wallet }),
   lead: t("backup.lead"),
-  body: [notice("info", t("backup.private")), notice("wait", t("proposal.copy.again")), app.state.desk && onComputer([t("proposal.copy.desk")])],
+  body: [notice("info", t("backup.private")), notice("wait", t("proposal.copy.again")), app.state.desk && onComputer([t("proposal.copy.command")])],
   acts: [
     button(t("backup.save"), () => keep(app, wallet), "no"),
     !app.state.desk && button(t("proposal.copy.have"), async () => { await app.proven({ do: "copy", wallet }); await app.home(); }, "key"),

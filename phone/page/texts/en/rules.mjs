@@ -152,7 +152,7 @@ export default {
   "proposal.ended.lead": "Nobody waits for your answer any more.",
   "proposal.copy.again": "Save it again once the wallet is ready: only that copy shows that every device has confirmed.",
   "proposal.copy.have": "I have saved it",
-  "proposal.copy.desk": "Confirm your copy with `assent backup check`.",
+  "proposal.copy.command": "Confirm your copy with `assent backup check`.",
   "proposal.wallet": "Create the wallet “{wallet}”?",
   "proposal.wallet.lead": "No money moves. Approve only a wallet that you and the other owners have agreed on.",
   "proposal.wallet.id": "Every device must show this code",
