@@ -16,6 +16,11 @@ OFFERED = """import('./release.mjs').then(({ installed }) => new Promise((done) 
 }))"""
 """Checks for updates repeatedly, since a check may join one in progress that read the old release."""
 
+NOTIFICATION = """new Promise((done) => setInterval(async () => {
+  const stored = await caches.match('notification', { cacheName: 'pinned' });
+  if (stored) done(stored.text());
+}, 100))"""
+
 
 def test_a_release_with_one_altered_byte_does_not_start(browser, host):
     data = bytearray((host.folder / "libassent.wasm").read_bytes())
@@ -30,6 +35,7 @@ def test_a_release_with_one_altered_byte_does_not_start(browser, host):
 def test_a_new_release_waits_for_a_yes_also_when_the_app_was_closed(browser, host, held_back):
     with closing(browser.phone(host.url)) as phone:
         phone.sees("Set up this phone")
+        assert phone.run(NOTIFICATION) == "Something is waiting for your answer."
         release = host.another_release(
             "texts/en/joining.mjs", "Set up this phone", "Another release", held_back=held_back
         )

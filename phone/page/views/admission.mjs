@@ -2,12 +2,12 @@
 import { address, button, card, details, el, facts, folded, notice, show } from "../dom.mjs";
 import { make, unlock } from "../passkey.mjs";
 import { t } from "../text.mjs";
-import { coins, names, sentence, short, visible } from "../words.mjs";
+import { coins, names, sentence, short } from "../words.mjs";
 import { approvers } from "./approvers.mjs";
 import { addressWarning, admissionSteps, codes, explained, forgetLink, waitingView } from "./joining.mjs";
 import { edit } from "./membership.mjs";
 import { firstPaper, missedPaper } from "./paper.mjs";
-import { prose } from "./plan.mjs";
+import { prose, source } from "./plan.mjs";
 import { accepted, terms, unreviewed } from "./shares.mjs";
 
 const ended = (text) => show({
@@ -105,8 +105,9 @@ function policy({ wallet, tables, lines, rescue, text }) {
     isSummarised
       ? tables.map((one) => [el("h2", {}, t("admit.rules-for", { wallet: one.wallet })), approvers(one.rows, { isOwn: true })])
       : card(el("h2", {}, wallet ? t("admit.rules-for", { wallet }) : t("admit.rules")), rules),
+    isSummarised && el("p", { class: "soft small" }, t("admit.table.note")),
     rescue.map((to) => card(el("h2", {}, t("plan.rescue.title")), el("p", {}, t("plan.rescue")), address(to))),
-    folded(t("admit.full-rules"), isSummarised && rules, prose(text.split("\n").filter((line) => line.trim()).map(visible), "foreign")),
+    folded(t("admit.full-rules"), isSummarised && rules, source(text.split("\n"))),
   ];
 }
 

@@ -8,11 +8,14 @@ import { PAIRING } from "./joining.mjs";
 
 export const prose = (lines, kind = "") => el("ul", { class: `prose ${kind}` }, lines.map((line) => el("li", {}, line)));
 
+// A policy's text, which another device wrote.
+export const source = (lines) => prose(lines.filter((line) => line.trim()).map(visible), "foreign source");
+
 const custom = ({ name, lines }) =>
   card(
     el("h2", {}, t("plan.rules-of", { name })),
     notice("bad", t("plan.custom")),
-    prose(lines.filter((line) => line.trim()).map(visible), "foreign"),
+    source(lines),
     el("label", { class: "choice" },
       el("input", { type: "checkbox", class: "read", id: `read-${name}`, "aria-describedby": `read-${name}-fault` }),
       el("span", {}, t("plan.custom.agreed", { name }))),
@@ -46,7 +49,7 @@ export function plan(found, yes, no) {
       people.length > 0 && el("p", {}, t("plan.people", { names: names(people) })),
       foreign.map(custom),
       trueThreshold(found),
-      found.risks.map((risk) => notice("warn", t(`plan.risk.${risk.code}`, { names: oneOf(risk.names), count: found.names.length }))),
+      found.risks.map((risk) => notice("warn", t(`plan.risk.${risk.code}`, { names: oneOf(risk.names) }))),
       found.rescue && card(el("h2", {}, t("plan.rescue.title")), el("p", {}, t("plan.rescue")), address(found.rescue)),
       known.length > 0 && details(known.map(ready)),
     ],

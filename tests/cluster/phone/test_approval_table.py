@@ -22,6 +22,7 @@ from policy.exposure.places import Place
 from policy.judging.facts import AgeFacts, OwnerSaid, PersonSaid
 from policy.judging.judge import judge
 from policy.linting.attempts import wallet_facts
+from policy.linting.membership import Membership, Signer
 from policy.quorum import Seat
 from policy.verdict import Outcome
 from taproot import OutPoint
@@ -150,3 +151,13 @@ def test_a_policy_with_other_conditions_gets_no_table(then):
     profile = profile_of_text(plan.plan.policies[0].replace("then: ask\n", f"{then}\n"))
     membership = membership_of(plan.roster, plan.charter, {"phone": profile})
     assert approval_table(membership, "phone", NOW_MS, with_lists=False) == ()
+
+
+@pytest.mark.parametrize("evil_nodes", [0, 1, 9])
+def test_an_inviters_policy_is_summarised_for_any_threshold(evil_nodes):
+    for text, (t, n) in product(READY.values(), [(1, 1), (1, 2), (2, 2), (2, 32), (32, 32)]):
+        profile = profile_of_text(f"evil_nodes: {evil_nodes}\n{text}")
+        nodes = tuple(Signer(f"n{at}", f"n{at}", None if at else profile) for at in range(n))
+        rows = approval_table(Membership(t, nodes, (), ()), "n0", NOW_MS, with_lists=False)
+        own = [row.signers[0].approval for row in rows]
+        assert own and all(approval.owner or approval.refuses for approval in own)
