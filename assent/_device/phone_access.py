@@ -1,6 +1,8 @@
-"""Find the link with which a phone joins this cluster, reconnects to it, or is restored."""
+"""Find this device's gateway, and the link with which a phone joins this cluster, reconnects to it, or is restored."""
 
 from __future__ import annotations
+
+from enum import Enum, auto
 
 from msgspec import Struct
 
@@ -10,9 +12,19 @@ from cluster.errors import ConfigError
 from cluster.gateway.phone_backups import PhoneBackups
 from cluster.joining.invitation import Invitation
 from cluster.process.config import read_config
+from cluster.process.control_socket import process_at
+from cluster.process.gateway_config import GatewayConfig
 from cluster.storage.datadir import DataDir
 
-__all__ = ["PhoneLink", "current_link"]
+__all__ = ["GatewayState", "PhoneLink", "current_link", "gateway_state", "need_gateway", "stored_gateway"]
+
+
+class GatewayState(Enum):
+    """Who has the gateway's port. While PAIRING, `assent start` has it, unless that command was interrupted."""
+
+    STOPPED = auto()
+    PAIRING = auto()
+    RUNNING = auto()
 
 
 class PhoneLink(Struct, frozen=True):
@@ -31,17 +43,35 @@ def current_link(coordinator: DataDir, phone: str = "") -> PhoneLink:
     Raises ConfigError if phone access (`door:` in config.yaml) is not configured, or if `phone` has no backup
     here.
     """
-    gateway = read_config(coordinator).door
-    if gateway is None:
-        raise ConfigError(
-            f"phones need a gateway, but {coordinator.config_file} has no `door:` section; "
-            "see `assent pages on-a-phone`",
-            code="no-gateway",
-        )
+    gateway = need_gateway(coordinator)
     invited = load_progress(coordinator, "coordinator", Invited)
     invitation = None if invited is None or phone else Invitation.read(invited.invitation)
     ticket = _ticket(coordinator, phone) if phone else b""
     return PhoneLink(link_of(gateway, invitation, ticket), joins=invitation is not None)
+
+
+def stored_gateway(coordinator: DataDir) -> GatewayConfig | None:
+    """Return the coordinator's gateway, or None if it has none or does not exist yet."""
+    return read_config(coordinator).door if coordinator.config_file.exists() else None
+
+
+def need_gateway(coordinator: DataDir) -> GatewayConfig:
+    """Return the coordinator's gateway. Raise ConfigError if it has none."""
+    if (gateway := read_config(coordinator).door) is None:
+        raise ConfigError(
+            f"phones need a gateway, but {coordinator.config_file} has no `door:` section; "
+            "run `assent phone setup` on the first device",
+            code="no-gateway",
+        )
+    return gateway
+
+
+def gateway_state(coordinator: DataDir) -> GatewayState:
+    """Return whether this device's gateway should be listening now."""
+    if process_at(coordinator.control_socket) and not coordinator.pending_file.exists():
+        return GatewayState.RUNNING
+    is_pairing = load_progress(coordinator, "coordinator", Invited) is not None
+    return GatewayState.PAIRING if is_pairing else GatewayState.STOPPED
 
 
 def _ticket(coordinator: DataDir, phone: str) -> bytes:

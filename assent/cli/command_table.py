@@ -38,7 +38,7 @@ GROUPS = {
         "metrics": Entry("monitoring:metrics", "Serve this device's metrics and health to Prometheus."),
         "chain": Entry("money.chain:chain", "Choose and test the chain backend."),
         "price": Entry("money.price:price", "Choose a price source, to show another currency too."),
-        "phone": Entry("phones:phone", "Export the phone app's files, or show its link."),
+        "phone": Entry("phones:phone", "Set up and test how phones connect, or show their link."),
         "offline": Entry("offline.commands:offline", "Use an air-gapped signer through files or QR codes."),
         "unlock": Entry("unlock:unlock", "Pay from this terminal without the passphrase for a time."),
         "lock": Entry("unlock:lock", "Require the passphrase again on every terminal."),

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import click
 
+from assent._device.joining.prepare import setup_datadir
 from assent._device.joining.start import DEFAULT_PORT, DEFAULT_WALLET, WalletOptions, start_wallet
+from assent._device.phone_access import stored_gateway
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.joining.phone_options import PhoneOptions, phone_options
 from assent.cli.joining.screen import show_wallet
@@ -103,6 +105,8 @@ def start(
 
     The command shows an invitation. Run `assent join` with that invitation on each other device.
 
+    With --phone, it asks how phones will reach this machine, tests the answer, and shows a link and QR code for them.
+
     On mainnet, the owner of each device must first type that the software is unaudited. No option skips that.
 
     If this command is interrupted, run it again to resume. You can also rerun it with different options, as
@@ -120,7 +124,8 @@ def start(
         set_up or "", wallet, devices or 0, threshold or 0, treasurers or 0, listen, bind, offline, rescue_to
     )
     options.check(network)  # before the phone options, which may prompt
-    gateway = phones.config(network)
+    coordinator = setup_datadir(call.datadir, network).beside("coordinator")
+    gateway = phones.choose(call.output, network, stored_gateway(coordinator))
     result = start_wallet(
         call.datadir, network, options, owner, call.output.report, gateway=gateway, kdf_memory_mib=kdf_memory
     )

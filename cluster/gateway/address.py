@@ -6,6 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from cluster.gateway.page import Page
+from cluster.gateway.probe import PROBE_PATH, ProbeEndpoint
 from cluster.gateway.server import OPEN_S, PAGE_S, Answer, GatewayServer, Handler, Tls
 
 __all__ = ["GatewayAddress"]
@@ -30,7 +31,7 @@ class GatewayAddress:
         return GatewayServer(
             self.host,
             self.port,
-            handlers=handlers,
+            handlers={PROBE_PATH: ProbeEndpoint(), **handlers},
             get=get,
             origins=self.origins,
             tls=self.tls,

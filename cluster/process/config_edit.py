@@ -7,6 +7,7 @@ from contextlib import suppress
 from dataclasses import replace
 
 from cluster.process.config import Config, parse_config, read_config, write_config
+from cluster.process.gateway_config import GatewayConfig, write_gateway
 from cluster.settings.reading import read_settings_text
 from cluster.settings.strict_yaml import SettingsError, parse_settings
 from cluster.storage.datadir import DataDir
@@ -14,7 +15,7 @@ from cluster.storage.files import write_private
 from cluster.walletdb.backend_config import BackendConfig, write_chain
 from policy.profile.tree import Mapping
 
-__all__ = ["store_allow_mainnet", "store_chain"]
+__all__ = ["store_allow_mainnet", "store_chain", "store_gateway"]
 
 
 def store_chain(datadir: DataDir, chain: Sequence[BackendConfig], socks: str) -> None:
@@ -23,6 +24,11 @@ def store_chain(datadir: DataDir, chain: Sequence[BackendConfig], socks: str) ->
     if socks != config.socks:
         sections["socks"] = [f'socks: "{socks}"'] if socks else []
     _store(datadir, replace(config, chain=tuple(chain), socks=socks), sections)
+
+
+def store_gateway(datadir: DataDir, gateway: GatewayConfig) -> None:
+    """Set the gateway for phones in a coordinator's config.yaml."""
+    _store(datadir, replace(read_config(datadir), door=gateway), {"door": write_gateway(gateway)})
 
 
 def store_allow_mainnet(datadir: DataDir) -> None:

@@ -47,6 +47,8 @@ class HttpConnection:
         """
         self._connect = connect
         self.address = address
+        self.content_type = ""
+        """The Content-Type of the last reply."""
         self._timeout_s = timeout_s
         self._connection: http.client.HTTPConnection | None = None
         self._tls: ssl.SSLContext | None = None
@@ -107,6 +109,7 @@ class HttpConnection:
         connection.response_class = _bounded_reply(deadline, max_reply + HEADER_BYTES)
         connection.request(method, self.address.path + path, body=body, headers=dict(headers))
         reply = connection.getresponse()
+        self.content_type = reply.getheader("Content-Type", "")
         try:
             data = _read_body(reply, max_reply)
         finally:

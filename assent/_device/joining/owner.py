@@ -39,6 +39,7 @@ class Invite:
     air_gapped: tuple[str, ...]
     phone_link: str = field(default="", repr=False)
     is_gateway_local: bool = False
+    valid_ms: int = 24 * 3600 * 1000
 
 
 @dataclass(frozen=True, slots=True)

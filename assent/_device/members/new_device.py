@@ -51,7 +51,7 @@ class EnterOptions:
     socks: str = ""
     bind: str = ""
     kdf_memory_mib: int | None = None
-    gateway: Callable[[str], GatewayConfig | None] = lambda network: None
+    gateway: Callable[[str], GatewayConfig | None] | None = None
     """Returns a new coordinator's gateway for phones on a network, if the owner wants one."""
 
 
@@ -69,12 +69,12 @@ class NewDevice:
         self._seats = ((seats[0], datadir), *((seat, datadir.beside(seat.kind)) for seat in seats[1:]))
         has_coordinator = seats[-1].kind == "coordinator"
         self._places = self._seats if has_coordinator else self._seats[:1]
-        self._gateway = options.gateway(datadir.network)
-        if self._gateway is not None and not has_coordinator:
+        if options.gateway is not None and not has_coordinator:
             raise UsageError(
                 "--phone sets up a coordinator's gateway, and this invitation has no coordinator; leave it out",
                 code="conflicting-options",
             )
+        self._gateway = None if options.gateway is None else options.gateway(datadir.network)
         if self._gateway is not None:
             from assent._device.gateway import gateway_address
 

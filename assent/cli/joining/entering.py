@@ -44,8 +44,7 @@ Do this now, or the delay is the long one. A phone with a share signs only after
 Once the change counts, {}run `assent phone link` here, and open the link on each phone."""
 
 _NO_GATEWAY = (
-    "give this coordinator a gateway, which it lacks: add `door:` to {} (see `assent pages on-a-phone`), and run "
-    "`assent stop` and `assent run`. Then "
+    "give it a gateway with `assent phone setup`, and restart it with `assent stop` and `assent run`. Then "
 )
 
 
@@ -79,7 +78,7 @@ def show_again(call: Call, datadir: DataDir) -> None:
 
 def _phone_steps(datadir: DataDir) -> str:
     place = datadir if read_config(datadir).role == "coordinator" else datadir.beside("coordinator")
-    return _PHONES.format("" if read_config(place).door else _NO_GATEWAY.format(place.config_file))
+    return _PHONES.format("" if read_config(place).door else _NO_GATEWAY)
 
 
 def _show(output: Output, applicant: Applicant) -> None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 import click
 
 from assent._device.joining.join import JoinOptions, join_wallet
@@ -65,7 +67,7 @@ def join(
     it. If this command is interrupted, run it again to resume. On a device that waits for the owners to approve it,
     this shows the fingerprint again.
 
-    A device that takes over a coordinator needs --phone and its options, as for `assent start`, to serve phones.
+    A device that takes over a coordinator needs --phone to serve phones. It asks the questions of `assent start`.
 
     \b
     Examples:
@@ -89,9 +91,8 @@ def join(
             invitation = TerminalOwner(call).invitation()
     if (to_cluster := MemberInvitation.read(invitation)) is not None:
         bind = bind and f"tcp://{bind.removeprefix('tcp://')}"
-        enter(
-            call, to_cluster, EnterOptions(call.datadir, call.network, socks, bind, kdf_memory, phones.config)
-        )
+        gateway = None if phones == PhoneOptions() else partial(phones.choose, call.output, has_phones=True)
+        enter(call, to_cluster, EnterOptions(call.datadir, call.network, socks, bind, kdf_memory, gateway))
         return
     options = JoinOptions(call.datadir, call.network, invitation, treasurer, socks, kdf_memory)
     show_wallet(call.output, join_wallet(options, TerminalOwner(call), call.output.report))

@@ -14,6 +14,7 @@ from typing import Any
 import click
 
 from assent._device.page_files import page_folder
+from assent.cli.output import Output
 from cluster.errors import UsageError
 from cluster.process.gateway_config import (
     TEST_NETWORKS,
@@ -37,19 +38,46 @@ class PhoneOptions:
     certificate: Path | None = None
     key: Path | None = None
 
+    def choose(
+        self, output: Output, network: str, earlier: GatewayConfig | None = None, *, has_phones: bool = False
+    ) -> GatewayConfig | None:
+        """Return the gateway's tested settings, or None if --phone was not given.
+
+        On a terminal and without --door, ask how phones will connect. `earlier` is from an interrupted run, and
+        `has_phones` says that the cluster may already have phones.
+        """
+        self._check()
+        if not self.wanted:
+            return None
+        from assent.cli.joining.phone_questions import Questions
+        from assent.cli.joining.phone_setup import ask_and_test, has_terminal, warn_if_unreachable
+
+        if self.door or not has_terminal():
+            gateway = self.config(network)
+            assert gateway is not None  # it is wanted
+            warn_if_unreachable(output, gateway, network)
+            return gateway
+        if not self.page and network in TEST_NETWORKS:
+            page_folder()  # raises ConfigError now, before any prompt or write
+        certificate, key = (file and file.absolute() for file in (self.certificate, self.key))
+        given = GatewayConfig(certificate=certificate, key=key, page=self.page and check_page(self.page))
+        return ask_and_test(Questions(output, network, given, has_phones), earlier)
+
+    def _check(self) -> None:
+        if not self.wanted and any((self.page, self.door, self.certificate, self.key)):
+            raise UsageError("--page, --door, --certificate and --key require --phone")
+        if (self.certificate is None) != (self.key is None):
+            raise UsageError("--certificate and --key must be given together")
+
     def config(self, network: str) -> GatewayConfig | None:
-        """Return the settings of the server that phones connect to, or None if --phone was not given.
+        """Return the gateway's settings as the options give them, or None if --phone was not given.
 
         If --page was omitted, prompt for the URL of the phone app. Test networks need no URL, because there
         this device serves the app itself.
         """
-        given = (self.page, self.door, self.certificate, self.key)
+        self._check()
         if not self.wanted:
-            if any(given):
-                raise UsageError("--page, --door, --certificate and --key require --phone")
             return None
-        if (self.certificate is None) != (self.key is None):
-            raise UsageError("--certificate and --key must be given together")
         page = self.page
         if not page and network in TEST_NETWORKS:
             page_folder()  # raises ConfigError now, before any prompt or write
@@ -95,8 +123,7 @@ def phone_options(command: Callable[..., None]) -> Callable[..., None]:
         default="",
         metavar="HOST:PORT",
         help=(
-            f"With --phone: address at which phones connect to this device (default: {GatewayConfig().where}, "
-            "reachable only from this machine)."
+            "With --phone: address at which phones connect to this device (default: ask, and test the answer)."
         ),
     )
     @click.option(

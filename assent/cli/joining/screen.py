@@ -19,12 +19,14 @@ from assent.events import Level
 from cluster.errors import one_line
 from cluster.joining.admission import steps
 from cluster.joining.approval_table import Approvers, Row, Scope
+from cluster.joining.gateway import GatewayLink
 from cluster.joining.mainnet import MAINNET
 from cluster.joining.pairing import Compare
 from cluster.joining.plan import ONE_OWNER
 from cluster.joining.summary import policy_words
+from cluster.process.gateway_config import host_of
 from cluster.wallets.backup import qr_text
-from policy.profile.wording import duration
+from policy.profile.wording import duration, remaining
 
 __all__ = [
     "MARK",
@@ -56,25 +58,60 @@ _RESCUE = (
 
 
 def invite_lines(invite: Invite) -> list[str]:
-    """Return the instructions for joining, with QR codes."""
+    """Return the instructions for joining, with a QR code."""
+    if invite.phone_link:
+        return _steps_with_phones(invite)
     invitation = invite.invitation
     others = "each other device" if invite.other_devices > 1 else "the other device"
-    lines = [f"\nRun this on {others} within 24 hours:\n\n    assent join {invitation}\n"]
-    lines.append(qr_text(f"assent:{invitation}"))
-    if invite.phone_link:
-        lines += [f"On a phone, scan or open this link instead:\n\n    {invite.phone_link}\n"]
-        lines.append(qr_text(invite.phone_link))
+    lines = [f"\nRun this on {others} within {_validity(invite)}:\n\n    assent join {invitation}\n"]
+    return [*lines, qr_text(f"assent:{invitation}"), *(f"{note}\n" for note in _invite_notes(invite))]
+
+
+def _steps_with_phones(invite: Invite) -> list[str]:
+    """Return numbered steps. They have one QR code, the phone's, so that nobody scans the wrong one."""
+    link = invite.phone_link
+    joining = ["On each other computer that joins, if any, run:", f"\n    assent join {invite.invitation}\n"]
+    steps = [
+        [
+            "Leave this command running. When all devices have joined, it asks for a",
+            "     code from another screen.",
+        ],
+        [*joining, *(f"     {note}" for note in _invite_notes(invite))],
+    ]
+    if host_of(GatewayLink.read(link).where).endswith(".ts.net"):
+        steps.append(["On the phone, switch Tailscale on, signed in to this machine's account."])
     if invite.is_gateway_local:
-        lines.append("That link works only on this machine. For real phones, use --door HOST:PORT.\n")
+        opening = [
+            "Open this link in a browser on this machine, and follow its steps. For a",
+            "     real phone, press Ctrl-C, start again, and choose another way to connect.",
+        ]
+    else:
+        opening = [
+            "On each phone, scan the QR code with the camera or open this link, and",
+            "     follow its steps:",
+        ]
+    steps.append([*opening, f"\n    {link}\n", qr_text(link)])
+    lines = ["\nWhat remains to do:\n"]
+    for number, (first, *rest) in enumerate(steps, 1):
+        lines += [f"  {number}. {first}", *rest]
+    return [*lines, f"The invitation is valid for {_validity(invite)}, while this command runs.\n"]
+
+
+def _invite_notes(invite: Invite) -> list[str]:
+    notes = []
     if invite.air_gapped:
-        lines.append(
-            f"For {', '.join(invite.air_gapped)}, run this in a second terminal here: assent offline export\n"
+        notes.append(
+            f"For {', '.join(invite.air_gapped)}, run this in a second terminal here: assent offline export"
         )
     if invite.has_treasurers:
-        lines.append("On each treasurer's device, add --treasurer.\n")
-    if invitation.where.startswith("127.0.0.1:"):
-        lines.append("Only this machine can reach that address. For others, use --listen HOST:PORT.\n")
-    return lines
+        notes.append("On each treasurer's device, add --treasurer.")
+    if invite.invitation.where.startswith("127.0.0.1:"):
+        notes.append("Only this machine can reach that address. For others, use --listen HOST:PORT.")
+    return notes
+
+
+def _validity(invite: Invite) -> str:
+    return remaining(max(1, invite.valid_ms)).removeprefix("about ")
 
 
 def custom_policy_lines(text: str) -> list[str]:

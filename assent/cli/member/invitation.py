@@ -7,11 +7,12 @@ import sys
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from assent._device.members.inviting import Inviting, phone_gateway
+from assent._device.members.inviting import Inviting
 from assent._device.members.reviewing import review
 from assent._device.members.voters import DELIVERY_S
 from assent.cli.call import Call
 from assent.cli.joining.codes import TerminalCodes
+from assent.cli.joining.phone_setup import gateway_for_newcomer
 from assent.cli.member.newcomer_options import NewcomerOptions
 from assent.cli.member.screens import show_review
 from assent.cli.member.voting import as_voter, is_interactive, report_outcome, with_offered_spares
@@ -36,8 +37,8 @@ _KNOWS_FOR_EVER = (
 )
 
 _FOR_PHONES = (
-    "If any member is a phone, add --phone there, with --door and --page as for `assent start`. --page must be the "
-    "address from which the phone has its app, because the browser keeps the phone's key under that address.\n"
+    "If any member is a phone, add --phone there. The app's address that it asks for must be the "
+    "one from which the phone has its app, because the browser keeps the phone's key under that address.\n"
 )
 
 
@@ -127,7 +128,7 @@ def invite(call: Call, vacancy_of: Callable[[MembersShown], Vacancy], options: N
 def _gateway(call: Call, vacancy: Vacancy, link: str) -> GatewayLink:
     if any(seat.kind != "person" for seat in vacancy.seats):
         raise UsageError("a phone can join only as a person or a node", code="conflicting-options")
-    return phone_gateway(call.locate(), link)
+    return gateway_for_newcomer(call, call.locate(), link)
 
 
 def next_steps(edits: Edits) -> str:

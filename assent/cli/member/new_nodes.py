@@ -9,13 +9,14 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from assent._device.members.inviting import Inviting, phone_gateway
+from assent._device.members.inviting import Inviting
 from assent._device.members.node_vacancies import NodeOptions, Offer
 from assent._device.members.reviewing import absent_nodes, review
 from assent._device.members.starting_policies import check_needs_no_clock, policy_lines
 from assent._device.members.voters import DELIVERY_S, Voter
 from assent._device.profile_files import read_profile_files
 from assent.cli.call import Call
+from assent.cli.joining.phone_setup import gateway_for_newcomer
 from assent.cli.member.invitation import TerminalHost, next_steps
 from assent.cli.member.new_words import absence_warning, finish_proposing, with_successor
 from assent.cli.member.newcomer_options import NewcomerOptions, refuse_given
@@ -66,7 +67,7 @@ def invite_nodes(
         for choice in offer.choices.values() if options.air_gapped else ():
             check_needs_no_clock(choice.policies)
         shown, board = voter.shown(), voter.board()
-        gateway = phone_gateway(datadir, options.phone_link) if options.is_phone else None
+        gateway = gateway_for_newcomer(call, datadir, options.phone_link) if options.is_phone else None
         vacancy = dataclasses.replace(offer.vacancy, spares=spare_keys(shown, options.spares))
         edits = _reviewed(call, voter, offer, vacancy)
         is_accepted = acknowledge(call, board, edits, is_given=options.accept_unreviewed)

@@ -1,0 +1,1 @@
+"""Tests that a phone can load the app and reach the gateway, by doing what its browser does."""
