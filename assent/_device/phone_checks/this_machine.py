@@ -19,7 +19,7 @@ FIRST_PORT = listening(GatewayConfig().listen)[1]
 def free_port(preferred: int = 0) -> int:
     """Return the preferred port or else the default one. If it is in use, as by another wallet, return a later one."""
     first = preferred or FIRST_PORT
-    for port in range(first, min(first + 20, 65_536)):
+    for port in range(first, min(first + 200, 65_536), 10):  # the next one is the port of `assent regtest`
         with suppress(OSError), socket.create_server(("127.0.0.1", port)):
             return port
     return first
