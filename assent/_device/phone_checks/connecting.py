@@ -8,9 +8,11 @@ import ssl
 import time
 from contextlib import closing
 
+from websockets.client import ClientProtocol
 from websockets.exceptions import InvalidStatus, WebSocketException
-from websockets.sync.client import connect
+from websockets.frames import Frame
 from websockets.typing import Origin
+from websockets.uri import parse_uri
 
 from chain.connector import Connector
 from cluster.errors import one_line
@@ -97,7 +99,7 @@ class PublicGateway:
         except InvalidStatus as error:
             raise Problem(self._refusal(error.response.status_code)) from None
         except (OSError, ValueError, WebSocketException):
-            raise Problem(f"{self._where} redirects or drops the WebSocket; {self._forward()}") from None
+            raise Problem(f"{self._where} drops the WebSocket; {self._forward()}") from None
         if not is_ours:
             raise Problem(f"{self._where} leads to another gateway or program; {self._forward()}")
         return "arrives at this gateway"
@@ -136,6 +138,10 @@ class PublicGateway:
             return (
                 f"{self._where} refuses the WebSocket ({status}); turn off any login in front of the gateway"
             )
+        if 300 <= status < 400:
+            return (
+                f"{self._where} redirects the WebSocket ({status}); give the final address, without a login"
+            )
         if status >= 500:
             return f"the proxy at {self._where} cannot reach the gateway ({status}); {self._forward()}"
         return f"{self._where} answers with a web page ({status}), not a WebSocket; {self._forward()}"
@@ -160,18 +166,29 @@ def _origin(gateway: GatewayConfig) -> Origin | None:
 def _mark(
     connection: socket.socket, where: str, tls: ssl.SSLContext | None, origin: Origin | None, timeout_s: float
 ) -> bytes:
+    """Open the probe's WebSocket, and return its first message.
+
+    The library's threaded client is not used, because it can hang for ever when its threads share a TLS socket.
+    """
     quiet = logging.getLogger(__name__)
     quiet.disabled = True  # its messages can contain untrusted input
-    with connect(
-        f"{'ws' if tls is None else 'wss'}://{where}{PROBE_PATH}",
-        sock=connection,
-        ssl=tls,
-        origin=origin,
-        proxy=None,
-        compression=None,
-        open_timeout=timeout_s,
-        close_timeout=1,
-        max_size=PROBE_BYTES,
-        logger=quiet,
-    ) as websocket:
-        return websocket.recv(timeout_s, decode=False)
+    uri = parse_uri(f"{'ws' if tls is None else 'wss'}://{where}{PROBE_PATH}")
+    protocol = ClientProtocol(uri, origin=origin, max_size=PROBE_BYTES, logger=quiet)
+    protocol.send_request(protocol.connect())
+    deadline = time.monotonic() + timeout_s
+    with connection if tls is None else tls.wrap_socket(connection, server_hostname=uri.host) as stream:
+        stream.sendall(b"".join(protocol.data_to_send()))
+        while (left_s := deadline - time.monotonic()) > 0:
+            stream.settimeout(left_s)
+            if data := stream.recv(4096):
+                protocol.receive_data(data)
+            else:
+                protocol.receive_eof()
+            if protocol.handshake_exc is not None:
+                raise protocol.handshake_exc
+            for event in protocol.events_received():
+                if isinstance(event, Frame):
+                    return bytes(event.data)
+            if not data or protocol.parser_exc is not None:
+                raise ConnectionError
+    raise TimeoutError

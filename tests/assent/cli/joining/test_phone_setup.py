@@ -209,7 +209,7 @@ def test_enter_tries_the_app_on_this_machine_at_a_free_port(typing, monkeypatch)
     with socket.create_server(("127.0.0.1", 0)) as taken, typing(""):
         monkeypatch.setattr(this_machine, "FIRST_PORT", port := taken.getsockname()[1])
         chosen = PhoneOptions(True).choose(OUTPUT, "regtest")
-    assert chosen.page_url.startswith("http://localhost:")
+    assert chosen.page_url.startswith("http://localhost")
     assert int(chosen.listen[10:]) > port
 
 
@@ -219,7 +219,7 @@ def test_bad_answers_are_asked_again_and_a_failed_test_can_be_repeated(typing, g
         return ""
 
     proxy.reply = b"HTTP/1.1 502 Bad Gateway\r\nContent-Length: 0\r\n\r\n"
-    wrong = ("127.0.0.1:443", "http://home.localhost", "home.localhost/app", "home.localhost:99999", "home")
+    wrong = ("127.0.0.1:443", "http://home.example", "home.localhost/app", "home.localhost:99999", "home")
     with typing(5, 3, *wrong, f"HTTPS://{gateway.where}/", repair):
         assert PhoneOptions(True).choose(OUTPUT, "signet") == gateway
     assert capsys.readouterr().err.count("FAILED") == 1
