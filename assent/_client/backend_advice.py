@@ -7,7 +7,7 @@ from pathlib import Path
 from chain.source import ChainFault
 from cluster.process.config import Config
 from cluster.storage.datadir import DataDir
-from cluster.walletdb.backend_config import ElectrumBackend
+from cluster.walletdb.backend_config import ElectrumBackend, NodeBackend
 
 __all__ = ["explain_fault", "private_chain_dir", "uses_private_chain"]
 
@@ -33,4 +33,6 @@ def explain_fault(datadir: DataDir, config: Config, fault: ChainFault) -> str:
         from assent._client.client_device import client_device
 
         return f"this device has none; use the wallet on {client_device(datadir)}, or run `assent chain use URL` here"
+    if config.network == "regtest" and len(config.chain) == 1 and isinstance(config.chain[0], NodeBackend):
+        return f"{fault}; for the chain of `assent regtest`, write tcp://{config.chain[0].where}"
     return str(fault)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections.abc import Mapping
 
 from msgspec import Struct
 
@@ -35,6 +36,7 @@ class NodeReport(Struct, frozen=True, kw_only=True, omit_defaults=True):
     records: int | None = None
     policies: dict[str, str] | None = None
     frozen: list[str] | None = None
+    frozen_names: list[str] | None = None
 
 
 class CoordinatorLink(Struct, frozen=True):
@@ -86,6 +88,7 @@ def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
         connection.wait(lambda: search.answered, WALLETS_TIMEOUT_S)
         roster, clocks = client.party.need_roster(), connection.client.clocks_apart(now())
         wall_ms, can_drill = now().wall_ms, not client.party.is_viewer
+        wallet_names = {key: wallet.charter.name for key, wallet in client.book.by_id.items()}
         status = ClusterStatus(
             role=client.party.config.role,
             name=client.party.config.name,
@@ -95,7 +98,7 @@ def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
                 CoordinatorLink(link.name, link.endpoint, link.state) for link in connection.coordinators()
             ],
             nodes=[
-                node_report(roster.name_of(identity), node, wall_ms - clocks.own_ms)
+                node_report(roster.name_of(identity), node, wall_ms - clocks.own_ms, wallet_names)
                 for identity, node in view.nodes.items()
                 if roster.node(identity) is not None
             ],
@@ -114,7 +117,9 @@ def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
     return status, str(clocks) if clocks.own_ms else ""
 
 
-def node_report(name: str, view: NodeView, wall_ms: int) -> NodeReport:
+def node_report(
+    name: str, view: NodeView, wall_ms: int, wallet_names: Mapping[bytes, str] | None = None
+) -> NodeReport:
     """Build a node's status entry from its latest heartbeat (periodic signed status message).
 
     The entry is marked `hidden` if the heartbeat is old or missing. Either the node is off, or the coordinator
@@ -122,6 +127,7 @@ def node_report(name: str, view: NodeView, wall_ms: int) -> NodeReport:
     """
     if view.beat is None:
         return NodeReport(name=name, reach=view.reach, heartbeat_s=None, hidden=True)
+    frozen = [wallet.wallet_id for wallet in view.beat.wallets if wallet.frozen]
     age_ms = wall_ms - view.beat.clock_ms
     return NodeReport(
         name=name,
@@ -131,5 +137,6 @@ def node_report(name: str, view: NodeView, wall_ms: int) -> NodeReport:
         hidden=age_ms > HIDDEN_AFTER_MS + CLOCK_SKEW_MS,
         records=view.beat.chain_height,
         policies={wallet.wallet_id.hex(): wallet.policy_digest.hex() for wallet in view.beat.wallets},
-        frozen=[wallet.wallet_id.hex() for wallet in view.beat.wallets if wallet.frozen],
+        frozen=[key.hex() for key in frozen],
+        frozen_names=[(wallet_names or {}).get(key, f"wallet {key.hex()[:8]}") for key in frozen],
     )

@@ -10,7 +10,7 @@ from cluster.admin.member_replies import MembersShown
 from cluster.errors import ClusterError
 from cluster.storage.datadir import DataDir
 
-__all__ = ["News", "member_news", "members_if_known", "older_releases"]
+__all__ = ["News", "member_news", "members_if_known", "older_releases", "unacknowledged_names"]
 
 
 class News(NamedTuple):
@@ -22,6 +22,12 @@ class News(NamedTuple):
 
     def __str__(self) -> str:
         return f"{self.text}; {self.do}"
+
+
+def unacknowledged_names(shown: MembersShown) -> str:
+    """Name the nodes that have not entered the epoch. One that took over a removed node's name is "the new NAME"."""
+    former = {member.name for member in shown.former}
+    return ", ".join(f"the new {name}" if name in former else name for name in shown.unacknowledged)
 
 
 def members_if_known(datadir: DataDir) -> MembersShown | None:
@@ -55,7 +61,7 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
     if shown.unacknowledged:
         text = (
             f"no acknowledgement of epoch {shown.epoch} has reached this device from "
-            f"{', '.join(shown.unacknowledged)}, which may still obey removed members"
+            f"{unacknowledged_names(shown)}, which may still obey removed members"
         )
         # A client's copy of the acknowledgements is only as new as its last exchange with a coordinator.
         advice = (

@@ -119,7 +119,7 @@ def _node_line(node: NodeReport) -> str:
         )
     elif node.heartbeat_s is not None:
         parts.append(f"signed heartbeat {node.heartbeat_s} s ago")
-    parts += ["FROZEN"] if node.frozen else []
+    parts += [f"FROZEN: {name}" for name in node.frozen_names or ()]
     if node.hidden and not off_ms:
         alternative = "" if node.records is not None else ", or the coordinator has just started"
         parts.append(f"HIDDEN: off, cut off, or kept from us by the coordinator{alternative}")

@@ -78,7 +78,7 @@ def nodes_of(
             raise ConfigError(f"config.yaml, chain: {error}") from None
     if not SEEDS[network]:
         raise ChainFault(
-            "no chain backend is set: run `assent chain use` with HOST:PORT or a URL, or `assent regtest`"
+            "no chain backend is set: run `assent regtest`, or `assent chain use tcp://HOST:PORT` if it already runs"
         )
     file = folder / "peers.sqlite3"
     create_private(file)

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+import time
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 from itertools import product
 
@@ -18,6 +19,7 @@ from cluster.admin.member_replies import MemberShown, MembersShown
 from cluster.admin.node_changes import node_change
 from cluster.admin.resharing_replies import NodeChange
 from cluster.errors import Refused
+from cluster.gateway.phone_backups import PhoneBackups
 from cluster.members.board import Board
 from cluster.members.describing import fingerprint, lines
 from cluster.members.holders import epoch_after
@@ -27,7 +29,21 @@ from cluster.node.member_rules import is_minor
 from cluster.process.device_connection import now
 from cluster.roster.roster import digest
 
-__all__ = ["Review", "absent_nodes", "check_fingerprint", "known_policies", "own_fingerprint", "review"]
+__all__ = [
+    "Review",
+    "absent_nodes",
+    "await_starting_nodes",
+    "check_fingerprint",
+    "known_policies",
+    "own_fingerprint",
+    "phones_of",
+    "review",
+]
+
+_RECENT_MS = 11_000
+"""A heartbeat is sent every five seconds and passed on with the next, so a running node's is younger than this."""
+
+_POLL_S = 0.25
 
 
 class Review(Struct, frozen=True):
@@ -101,6 +117,32 @@ def absent_nodes(voter: Voter, edits: Edits) -> tuple[str, ...]:
     spares = set(map(board.roster.name_of, (*edits.spares, *edits.removed)))
     absent = (peer.name for peer in status.heads.peers if peer.hidden or peer.heard_s is None)
     return tuple(name for name in absent if name not in spares)
+
+
+def await_starting_nodes(voter: Voter, absent: Collection[str], on_wait: Callable[[list[str]], None]) -> None:
+    """Wait some seconds for those `absent` nodes that send heartbeats but have echoed none yet, as after a start."""
+    if not isinstance(voter, NodeVoter):
+        return
+
+    def starting() -> list[str]:
+        unheard = (peer for peer in voter.node.status().heads.peers if peer.hidden or peer.heard_s is None)
+        recent = (
+            peer for peer in unheard if peer.clock_off_ms is not None and abs(peer.clock_off_ms) < _RECENT_MS
+        )
+        return [peer.name for peer in recent if peer.name in absent]
+
+    deadline = time.monotonic() + _RECENT_MS / 1000
+    if names := starting():
+        on_wait(names)
+        while starting() and time.monotonic() < deadline:
+            time.sleep(_POLL_S)
+
+
+def phones_of(voter: Voter) -> Collection[str]:
+    """Return the members that are known to be phones. Only the device with their gateway can tell."""
+    if not isinstance(voter, NodeVoter):
+        return ()
+    return PhoneBackups(voter.node.datadir.beside("coordinator").path).tickets().keys()
 
 
 def check_fingerprint(board: Board, proposal_id: bytes, typed: Mapping[int, str]) -> None:

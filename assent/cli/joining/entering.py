@@ -41,11 +41,9 @@ A phone cannot reach this coordinator until the change counts. If the change nee
   2. On the phone, load that file under Members, approve, and choose "Save this phone's file".
   3. On that node, run `assent member import` with the phone's file.
 Do this now, or the delay is the long one. A phone with a share signs only after the delay, so repeat it then.
-Once the change counts, {}run `assent phone link` here, and open the link on each phone."""
+Once the change counts, run `assent phone link` here, and open the link on each phone."""
 
-_NO_GATEWAY = (
-    "give it a gateway with `assent phone setup`, and restart it with `assent stop` and `assent run`. Then "
-)
+_NO_GATEWAY = "Only if a member is a phone: run `assent phone setup` here, and see `assent pages on-a-phone`."
 
 
 class TerminalNewcomer(TerminalOwner, TerminalCodes):
@@ -78,7 +76,7 @@ def show_again(call: Call, datadir: DataDir) -> None:
 
 def _phone_steps(datadir: DataDir) -> str:
     place = datadir if read_config(datadir).role == "coordinator" else datadir.beside("coordinator")
-    return _PHONES.format("" if read_config(place).door else _NO_GATEWAY)
+    return _PHONES if read_config(place).door else _NO_GATEWAY
 
 
 def _show(output: Output, applicant: Applicant) -> None:

@@ -115,7 +115,7 @@ def invite(call: Call, vacancy_of: Callable[[MembersShown], Vacancy], options: N
         if any(seat.kind == "viewer" for seat in vacancy.seats):
             call.output.talk(_KNOWS_FOR_EVER, Level.WARNING)
         if is_interactive(call, yes=False):
-            vacancy = dataclasses.replace(vacancy, spares=with_offered_spares(voter, edits).spares)
+            vacancy = dataclasses.replace(vacancy, spares=with_offered_spares(call, voter, edits).spares)
     call.output.interruption_advice = "`assent member list` shows whether the change was proposed"
     inviting = Inviting(datadir, board, vacancy, shown.older_coordinators, open_voter, call.unlock)
     plan = inviting.run(TerminalHost(call, gateway))

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from assent._device.members.inviting import Inviting
 from assent._device.members.node_vacancies import NodeOptions, Offer
-from assent._device.members.reviewing import absent_nodes, review
+from assent._device.members.reviewing import review
 from assent._device.members.starting_policies import check_needs_no_clock, policy_lines
 from assent._device.members.voters import DELIVERY_S, Voter
 from assent._device.profile_files import read_profile_files
@@ -24,6 +24,7 @@ from assent.cli.member.screens import show_review
 from assent.cli.member.voting import (
     acknowledge,
     as_voter,
+    disconnected_nodes,
     is_interactive,
     report_outcome,
     with_offered_spares,
@@ -129,10 +130,10 @@ def _reviewed(call: Call, voter: Voter, offer: Offer, vacancy: NodeVacancy) -> N
             talk(f"warning: {warning}", Level.WARNING)
     assert reviewed.nodes is not None  # these are edits of nodes
     show_review(call.output, replace(reviewed, nodes=replace(reviewed.nodes, newcomers=())))
-    if vacancy.own is not None and (absent := absent_nodes(voter, edits)):
+    if vacancy.own is not None and (absent := disconnected_nodes(call, voter, edits)):
         talk(absence_warning(voter.shown().me, absent), Level.WARNING)
     return (
-        replace(edits, spares=with_offered_spares(voter, edits).spares)
+        replace(edits, spares=with_offered_spares(call, voter, edits).spares)
         if is_interactive(call, yes=False)
         else edits
     )

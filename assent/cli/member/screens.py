@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from assent._client.member_news import older_releases
+from assent._client.member_news import older_releases, unacknowledged_names
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
@@ -36,9 +36,7 @@ def members_text(shown: MembersShown) -> str:
     if shown.removed:
         rows.append(f"  {shown.me} has been REMOVED from the cluster")
     if shown.unacknowledged:
-        rows.append(
-            f"  not acknowledged by {', '.join(shown.unacknowledged)}, which may obey removed members"
-        )
+        rows.append(f"  not acknowledged by {unacknowledged_names(shown)}, which may obey removed members")
     width = max(len(member.name) for member in (*shown.members, *shown.former))
     rows += [_member_row(member, width, is_me=member.name == shown.me) for member in shown.members]
     if shown.former:

@@ -11,7 +11,13 @@ import click
 from msgspec.structs import replace
 
 from assent._device.locating import RETIRED
-from assent._device.members.reviewing import absent_nodes, check_fingerprint, review
+from assent._device.members.reviewing import (
+    absent_nodes,
+    await_starting_nodes,
+    check_fingerprint,
+    phones_of,
+    review,
+)
 from assent._device.members.voters import Voter, open_voter
 from assent.cli.call import Call
 from assent.cli.member.options import spare_option
@@ -34,8 +40,8 @@ from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
 
 __all__ = [
-    "acknowledge", "as_voter", "compare_fingerprint", "is_interactive", "propose", "report_outcome", "spare_option",
-    "with_offered_spares",
+    "acknowledge", "as_voter", "compare_fingerprint", "disconnected_nodes", "is_interactive", "propose",
+    "report_outcome", "spare_option", "with_offered_spares",
 ]  # fmt: skip
 
 FINGERPRINT_WORDS = 12
@@ -81,18 +87,36 @@ def propose(call: Call, voter: Voter, edits: Edits, *, yes: bool, accept_unrevie
             Level.WARNING,
         )
     if is_interactive(call, yes=yes):
-        edits = with_offered_spares(voter, edits)
+        edits = with_offered_spares(call, voter, edits)
     voter.accepts_unreviewed = acknowledge(call, voter.board(), edits, is_given=accept_unreviewed)
     confirm(call, "Propose and approve this change?", "not proposed", skip=yes)
     report_outcome(call, voter, voter.propose(edits).hex(), "proposed")
 
 
-def with_offered_spares(voter: Voter, edits: Edits) -> Edits:
-    """Ask of each node that is not connected whether it is a spare, and return the edits with those that are."""
+def disconnected_nodes(call: Call, voter: Voter, edits: Edits) -> tuple[str, ...]:
+    """Return the nodes that a change would wait for, without those that are only just connecting."""
+    if absent := absent_nodes(voter, edits):
+        await_starting_nodes(
+            voter,
+            absent,
+            lambda names: call.output.talk(f"waiting some seconds to hear from {', '.join(names)}..."),
+        )
+    return absent and absent_nodes(voter, edits)
+
+
+def with_offered_spares(call: Call, voter: Voter, edits: Edits) -> Edits:
+    """Ask of each computer that is not connected whether it is a spare, and return the edits with those that are."""
     question = (
         "{} is not connected, which makes the delay long. Is it a spare that is switched off on purpose?"
     )
-    names = [name for name in absent_nodes(voter, edits) if click.confirm(question.format(name), err=True)]
+    names = []
+    for name in disconnected_nodes(call, voter, edits):
+        if name in phones_of(voter):
+            call.output.talk(
+                f"The app on {name} is closed. Open it once this is proposed, or the delay is long."
+            )
+        elif click.confirm(question.format(name), err=True):
+            names.append(name)
     return replace(edits, spares=(*edits.spares, *spare_keys(voter.shown(), names)))
 
 

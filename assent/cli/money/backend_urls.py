@@ -24,7 +24,7 @@ __all__ = ["Credentials", "backends_of"]
 
 _FORMS = (
     "write HOST:PORT for a Bitcoin node, http://127.0.0.1:8332 for Bitcoin Core's RPC, "
-    "or ssl://HOST:PORT for an Electrum server"
+    "ssl://HOST:PORT for an Electrum server, or tcp://HOST:PORT for one without TLS, such as `assent regtest`"
 )
 
 
@@ -79,7 +79,8 @@ def _backend(url: str, network: Network, credentials: Credentials) -> BackendCon
         if isinstance(backend, NodeBackend):
             parse_peer_address(backend.where, network)
     except ProfileError as error:
-        raise UsageError(f"{url[:100]}: {error.text if '://' in url else _FORMS}") from None
+        has_known_form = url.lower().startswith(("ssl://", "tcp://", "http://", "https://"))
+        raise UsageError(f"{url[:100]}: {error.text if has_known_form else _FORMS}") from None
     except (SettingsError, ValueError):
         raise UsageError(f"{url[:100]}: {_FORMS}") from None
     return backend
