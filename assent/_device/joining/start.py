@@ -27,7 +27,6 @@ from assent._device.joining.progress import (
 from assent._device.joining.ready import built_in_policy_texts
 from assent._device.joining.rescue_address import delete_rescue, load_rescue, parse_rescue, store_rescue
 from assent._device.joining.server import server_process
-from assent._device.phone_access import stored_gateway
 from assent._device.phone_link import link_of
 from assent.events import Progress as Report
 from cluster.errors import UsageError
@@ -120,7 +119,7 @@ def start_wallet(
         invited, progress = _reconcile(invited, progress, device)
         _store_request(coordinator, invited, rescue)
         progress = back_up_seed(device, progress, owner)
-        gateway = gateway or stored_gateway(coordinator)
+        gateway = gateway or (read_config(coordinator).door if coordinator.config_file.exists() else None)
         _make_other_parties(device, invited, is_approved=progress.agreed is not None)
         if gateway is not None:
             device.let_phones_in(gateway)
