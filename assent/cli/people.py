@@ -23,7 +23,7 @@ from cluster.requests.match_words import request_words
 from cluster.roster.roster import Roster
 from policy.profile.spend_words import Unusual, describe
 
-__all__ = ["answer", "as_person", "requests"]
+__all__ = ["answer", "as_person", "report_to_approver", "requests"]
 
 
 @click.command()
@@ -93,10 +93,13 @@ def as_person(call: Call, gatherer: str = "") -> AbstractContextManager[tuple[Pe
     During an emergency sweep, the device that runs `assent rescue --listen` can replace the coordinators. Pass
     its name and address as `gatherer` (NAME=tcp://HOST:PORT) to connect there instead.
     """
-    return approver.approver_connection(call.locate(), call.unlock, partial(_report, call.output), gatherer)
+    return approver.approver_connection(
+        call.locate(), call.unlock, partial(report_to_approver, call.output), gatherer
+    )
 
 
-def _report(output: Output, event: Event) -> None:
+def report_to_approver(output: Output, event: Event) -> None:
+    """Print an event, and the fingerprint of a wallet that is new on this device."""
     output.report(event)
     if isinstance(event, WalletFirstSeen):
         output.talk(words_table(event.fingerprint))

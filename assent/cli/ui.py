@@ -9,10 +9,12 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from functools import partial
 
 import click
 
 from assent.cli.call import Call, common
+from assent.cli.people import report_to_approver
 from assent.ui.access import LINK_LIFE_S
 from assent.ui.dashboard import Dashboard
 from assent.ui.opening import Opener
@@ -41,7 +43,7 @@ def ui(call: Call, *, port: int, no_open: bool) -> None:
     """
     conceal_process()
     output, opener = call.output, Opener()
-    dashboard = Dashboard(call.locate(), output.report)
+    dashboard = Dashboard(call.locate(), partial(report_to_approver, output))
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with closing(dashboard), DashboardServer(port, page_files(), dashboard.act, opener.clear) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()

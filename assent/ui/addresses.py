@@ -6,6 +6,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from assent._client.addresses import process_address
+from assent._client.boards import known_board
 from assent.ui import acts
 from assent.ui.node_seat import NodeSeat
 from assent.ui.notes import Notes
@@ -17,9 +18,11 @@ from cluster.admin.draft_verbs import GetPayee, PayeeKnown
 from cluster.admin.payment_links import payment_link
 from cluster.admin.requests import GetAddress
 from cluster.errors import ClusterError
+from cluster.members.thefts import deposit_warning
 from cluster.phone.own_payments import OwnPayments
 from cluster.phone.typed import Typed
 from cluster.requests.wallet_payloads import AddressTaken, GetToken, LabelAddress, TakeAddress, Token
+from cluster.storage.datadir import DataDir
 
 __all__ = ["Addresses"]
 
@@ -28,24 +31,27 @@ __all__ = ["Addresses"]
 class Addresses:
     """The acts about addresses."""
 
+    datadir: DataDir
     service: Service
     node: NodeSeat | None
     notes: Notes
 
     def new(self, name: str) -> Facts:
-        """Hand out a receive address, and return its index. `warning` is set if a stolen node has a share."""
+        """Hand out a receive address, and return its index. It `is_unsafe` if a stolen node has a share."""
         if isinstance(self.service, OwnService):
-            new = self.service.new_address(name)
-            return {"index": new.index, "is_reserved": True, "is_unsafe": bool(new.theft)}
-        token = ask(self.service, name, GetToken(), Token).token
-        return {"index": ask(self.service, name, TakeAddress(token), AddressTaken).index, "is_reserved": True}
+            index = self.service.new_address(name).index
+        else:
+            token = ask(self.service, name, GetToken(), Token).token
+            index = ask(self.service, name, TakeAddress(token), AddressTaken).index
+        theft = deposit_warning(known_board(self.datadir).history, self.service.wallet(name).first_charter)
+        return {"index": index, "is_reserved": True, "is_unsafe": bool(theft)}
 
     def shown(self, request: GetAddress) -> Facts:
         """Return a receive address with its QR code, as a node's `receive` does."""
         if isinstance(self.service, OwnService):
             address, index = self.service.address(request.wallet, request.index)
         elif self.node is not None:
-            address, index = process_address(self.node.datadir, request.wallet, request.index)
+            address, index = process_address(self.datadir, request.wallet, request.index)
         else:
             raise not_allowed()
         charter, rows = self.service.wallet(request.wallet).charter, payment_link(address, "", "")["qr"]

@@ -64,7 +64,7 @@ class Dashboard:
         has_client = config.role == "node" and beside.config_file.exists()
         self._client = datadir if config.is_client_or_viewer else beside if has_client else None
         self._node = node = NodeSeat(datadir) if config.role == "node" else None
-        self._treasurer = treasurer = Treasurer(datadir, notes) if config.role == "person" else None
+        self._treasurer = treasurer = Treasurer(datadir, notes, progress) if config.role == "person" else None
         self._seat: Seat = node or treasurer or ClientSeat(datadir)
         own = None if self._client is None else OwnService(self._client, progress)
         self._service: Service = own or treasurer or NodeRelay(datadir)
@@ -74,7 +74,10 @@ class Dashboard:
         device = None if not self._may_send else config.name if own is None else HERE
         self._passphrases = Passphrases(datadir, beside if has_client else None)
         self._holdings = Holdings(self._service, device, notes, self._seat.refusals)
-        self._history, self._addresses = History(self._service), Addresses(self._service, node, notes)
+        self._history, self._addresses = (
+            History(self._service),
+            Addresses(datadir, self._service, node, notes),
+        )
         self._paying = Paying(self._service, node, notes, is_relayed=own is None)
 
     def act(self, body: dict[str, Any]) -> Facts:

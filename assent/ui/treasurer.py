@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import os
+import threading
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack, contextmanager, suppress
 from typing import TypeVar
 
 from msgspec import to_builtins
@@ -17,7 +18,7 @@ from assent._calls import UnlockedKeys
 from assent._client import approver
 from assent._client.cluster_status import node_report
 from assent._client.freezes import freeze_as_approver
-from assent.events import ignore
+from assent.events import Progress, ignore
 from assent.ui.notes import Notes
 from assent.ui.passphrase import Owner
 from assent.ui.seats import Condition, Facts, devices_of, not_allowed
@@ -35,6 +36,7 @@ from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import Party, opened
 from cluster.records.log import Record
 from cluster.requests.phone_requests import PhoneRequest, Result, Wish, open_result, write_phone_request
+from cluster.roster.roster import match_words
 from cluster.storage.datadir import DataDir
 from cluster.wallets.wallet import Wallet
 from policy.reading.alarms import MAX_FREEZE_MS
@@ -42,6 +44,9 @@ from policy.reading.alarms import MAX_FREEZE_MS
 __all__ = ["Treasurer"]
 
 T = TypeVar("T")
+
+IDLE_S = 600
+"""How long the keys are kept after the last request. An open page makes one every few seconds."""
 
 _LOOK_EVERY_S = 2.0
 _LOOK_S = 3.0
@@ -51,19 +56,21 @@ _RELAY_ERRORS = {"no-service": "service-not-running", "unreadable": "upgrade-nee
 
 
 class Treasurer:
-    """The `Seat` and the `Service` of an approver. It is locked until `connect`, and keeps its keys from then on.
+    """The `Seat` and the `Service` of an approver. It is locked until `connect`, and again once no page is open.
 
     One thread uses the connection. It locks the data directory only while it works, so commands still run.
     """
 
-    def __init__(self, datadir: DataDir, notes: Notes) -> None:
+    def __init__(self, datadir: DataDir, notes: Notes, progress: Progress) -> None:
+        self._progress, self._used_s = progress, 0.0
         self._datadir, self._notes, self._thread = datadir, notes, ThreadPoolExecutor(1)
         self._keys: UnlockedKeys | None = None
         self._link: _Link | None = None
 
     def connect(self, owner: Owner) -> None:
         """Keep the keys with which this device talks to the coordinators."""
-        self._keys = owner.keys
+        self._keys, self._used_s = owner.keys, time.time()
+        threading.Thread(target=self._lock_when_idle, args=(owner.keys,), daemon=True).start()
 
     def lock(self) -> None:
         """Forget the keys, and disconnect."""
@@ -100,22 +107,31 @@ class Treasurer:
                 raise PeerError("the first device does not answer", code="first-device-unreachable")
         return answer
 
+    def _lock_when_idle(self, keys: UnlockedKeys) -> None:
+        while self._keys is keys:
+            if time.time() - self._used_s > IDLE_S:
+                return self.lock()
+            time.sleep(_LOOK_EVERY_S)
+        return None
+
     def _run(self, task: Callable[[_Link], T]) -> T:
+        if time.time() - self._used_s > IDLE_S:  # the computer has just woken up
+            self._keys = None
+        self._used_s = time.time()
         return self._thread.submit(self._work, task).result()
 
     def _work(self, task: Callable[[_Link], T]) -> T:
-        keys = self.require_unlocked()
-        if self._link is not None and self._link.person.next_roster is not None:
+        if self._link is not None and (self._keys is None or self._link.person.next_roster is not None):
             self._disconnect()
-        link = self._link = self._link or _Link(self._datadir, keys, self._notes)
+        keys = self.require_unlocked()
+        link = self._link = self._link or _Link(self._datadir, keys, self._notes, self._progress)
         try:
-            return task(link)
+            with link.unlocking():
+                return task(link)
         except StateError as error:
             if error.code != "request-closed":  # the state machine may be ahead of the stored records
                 self._disconnect()
             raise
-        finally:
-            link.party.leave()
 
     def _disconnect(self) -> None:
         link, self._link = self._link, None
@@ -126,7 +142,7 @@ class Treasurer:
 class _Link:
     """One connection to the coordinators, with what it has fetched."""
 
-    def __init__(self, datadir: DataDir, keys: UnlockedKeys, notes: Notes) -> None:
+    def __init__(self, datadir: DataDir, keys: UnlockedKeys, notes: Notes, progress: Progress) -> None:
         with ExitStack() as stack:
             with opened(datadir, "person") as party:
                 self.connection = stack.enter_context(PersonConnection(party, keys))
@@ -134,10 +150,19 @@ class _Link:
             self.resources = stack.pop_all()
         self.party: Party = party
         self.person, self._keys = self.connection.person, keys
+        self._progress, self._known = progress, set(self.person.wallets)
         self._records: list[Record] = []
         self._answered, self._freezes = Answered(party.part.identity), OwnFreezes(notes)
         self._freezes.restore(self.person, now().wall_ms)
         self._looked_s, self._fault = -_LOOK_EVERY_S, ""
+
+    @contextmanager
+    def unlocking(self) -> Iterator[None]:
+        """Leave the data directory to commands after the block."""
+        try:
+            yield
+        finally:
+            self.party.leave()
 
     def refusals(self) -> OwnView:
         self._look()
@@ -155,6 +180,14 @@ class _Link:
         self.party.enter()
         self._records += self.party.store.read(len(self._records))
         asyncio.run(self._freezes.store(self.person, now().wall_ms))
+        for wallet_id in self.person.wallets.keys() - self._known:
+            wallet = self.person.wallets[wallet_id]
+            title, words = (
+                approver.wallet_title(wallet, self.person.roster),
+                match_words("wallet", wallet.recovery_data),
+            )
+            self._progress(approver.WalletFirstSeen(title, tuple(words)))
+            self._known.add(wallet_id)
 
     def condition(self) -> Condition:
         self._look()

@@ -8,8 +8,10 @@ from worlds.desks import eventually
 from worlds.paper_money import Pocket, a_home
 from worlds.spends import payment
 
-from assent.ui import own_service
+from assent.ui import own_service, treasurer
 from assent.ui.dashboard import Dashboard
+from assent.ui.node_seat import NodeSeat
+from assent.ui.notes import Notes
 from assent.ui.passphrase import PROOF_LIFE_S, Passphrases
 from cluster.errors import ClusterError
 from cluster.requests.subject import request_number
@@ -106,6 +108,28 @@ def test_an_approval_needs_the_passphrase_and_the_number(node, asking):
     node.ask("answer", node.secret(), **{**answer, "number": ""})
     assert node.ask("find", prefix=answer["id"])["found"][0]["decision"] == "ask"
     assert node.ask("answer", node.secret(), **answer)["about"]["decision"] == "approve"
+
+
+def test_sending_approves_no_other_request(node, asking):
+    subject = asking.world.request(asking.wallet, payment(asking.wallet, label="own")).subject
+    asking.world.run(ms=1_000)
+    seat, (_, owner) = NodeSeat(asking.datadir), Passphrases(asking.datadir).prove(PASSPHRASE)
+
+    def decision():
+        return node.ask("find", prefix=subject.request_id.hex())["found"][0]["decision"]
+
+    assert (seat.approve_own(bytes(32), owner, lambda: False), decision()) == ("", "ask")
+    assert seat.approve_own(subject.psbt_id, owner, lambda: False) == subject.request_id.hex()
+    assert decision() == "approve"
+
+
+def test_a_treasurers_dashboard_locks_once_no_page_asks(asking, monkeypatch):
+    desk = treasurer.Treasurer(asking.datadir, Notes(asking.datadir), print)
+    desk.connect(Passphrases(asking.datadir).prove(PASSPHRASE)[1])
+    desk.require_unlocked()
+    monkeypatch.setattr(treasurer, "IDLE_S", -1)
+    eventually(lambda: desk._keys is None)
+    assert desk.condition().line == "locked"
 
 
 def test_freezing_is_free_and_each_unfreezing_needs_the_passphrase_anew(node):

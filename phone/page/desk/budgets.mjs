@@ -3,7 +3,7 @@ import { hideable } from "../amounts.mjs";
 import { button, card, el } from "../dom.mjs";
 import { svg } from "../icons.mjs";
 import { t } from "../text.mjs";
-import { labelOf, quantity, tierTitle } from "../views/limit-words.mjs";
+import { periodOf, quantity, tierTitle } from "../views/limit-words.mjs";
 import { asker, visible } from "../words.mjs";
 
 const MOST = 4;
@@ -11,7 +11,7 @@ const MOST = 4;
 function item({ tier, limit, usage: { whose, left, exhausted } }) {
   const shown = (number) => (["count", "recipients"].includes(limit.measure) ? quantity(limit, number) : hideable(number));
   return el("li", { class: (exhausted || left < limit.part / 5) && "spent" },
-    el("p", { class: "line" }, el("span", {}, tierTitle(tier.name)), el("small", {}, labelOf(limit), whose && [" · ", el("bdi", {}, visible(asker(whose)))])),
+    el("p", { class: "line" }, el("span", {}, tierTitle(tier.name)), el("small", {}, t(`desk.budget.${limit.measure}`, { period: periodOf(limit) }), whose && [" · ", el("bdi", {}, visible(asker(whose)))])),
     svg("svg", { viewBox: "0 0 100 1", preserveAspectRatio: "none", "aria-hidden": "true" }, svg("rect", { width: (100 * left) / Math.max(1, limit.part), height: 1 })),
     el("small", {}, t("desk.budget.left", { left: shown(left), part: shown(limit.part) })));
 }

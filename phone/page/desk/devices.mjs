@@ -66,7 +66,7 @@ export async function members(app) {
       shown.changes.map(changeNotice),
       el("div", { class: "groups" },
         group("nodes", nodes, check(app)), group("people", ofKind(shown, "person")), group("clients", payers), group("viewers", ofKind(shown, "viewer"))),
-      command("assent member --help", t("desk.members.how")),
+      app.state.role !== "viewer" && el("div", {}, el("p", { class: "soft" }, t("desk.members.how")), command("assent member --help")),
     ],
   };
 }

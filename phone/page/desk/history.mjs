@@ -1,6 +1,6 @@
 // The whole history: search, filters, pages, and the CSV export.
 import { hideable } from "../amounts.mjs";
-import { button, card, choice, clearFaults, el, field, notice, showFailure } from "../dom.mjs";
+import { button, card, choice, el, fault, field, notice, showFailure } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { grouped } from "../words.mjs";
 import { entryTable } from "./entries.mjs";
@@ -49,7 +49,7 @@ export async function history(app) {
   async function update(change) {
     const look = ++looks;
     Object.assign(asked, { skip: 0 }, change);
-    clearFaults(document);
+    fault("");
     try {
       const found = await fetchPage();
       if (look === looks) draw(found);

@@ -31,7 +31,7 @@ export class Link extends EventTarget {
   }
 
   async #post(path, body) {
-    const headers = { "Content-Type": "application/json", Authorization: `Bearer ${sessionStorage.session ?? ""}` };
+    const headers = { "Content-Type": "application/json", Authorization: ["Bearer", sessionStorage.session].join(" ") };
     const said = await fetch(path, { method: "POST", headers, body: JSON.stringify(body) })
       .then((response) => response.json())
       .catch(() => ({ error: "", code: "dashboard-stopped" }));

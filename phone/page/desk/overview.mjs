@@ -1,6 +1,6 @@
 // The overview: what needs attention, the balance over time, open requests, devices, budgets and the last payments.
 import { cycleDisplay, fiat, hideable, isHidden, price } from "../amounts.mjs";
-import { amount, banner, button, card, command, el, icon, notice } from "../dom.mjs";
+import { amount, banner, button, card, command, el, facts, icon, notice } from "../dom.mjs";
 import { has, t } from "../text.mjs";
 import { holdings, isKnown } from "../views/balance.mjs";
 import { deviceTroubles } from "../views/devices.mjs";
@@ -22,7 +22,9 @@ let days = 0;
 function booksOf(app, wallet, held) {
   const key = `${wallet} ${days}`;
   const fetch = async () => books.set(key, {
-    ...(await app.phone.act("balances", { wallet, days })), ...(await app.phone.act("history", { wallet })),
+    ...(await app.phone.act("balances", { wallet, days })),
+    ...(await app.phone.act("history", { wallet })),
+    month: await app.phone.act("history", { wallet, first: new Date(Date.now() - 29 * 86_400_000).toISOString().slice(0, 10) }),
   });
   const fault = isKnown(held) && app.chores.every(60_000, `books ${key} ${held.stamp}`, fetch);
   return { ...books.get(key), fault };
@@ -64,22 +66,26 @@ function balanceCard(app, held, known, rate) {
   const value = fiat(total, rate);
   return card(
     el("div", { class: "total" },
-      el("div", {}, title, el("button", { type: "button", class: "switch", title: t("balance.switch"), onclick: () => { cycleDisplay(); app.refresh(); } }, amount(total, { mayHide: true }))),
-      known.points?.length > 0 && !isHidden() && spans(app)),
+      el("div", { class: "named" }, title, el("small", {}, t("desk.balance.age", { ago: ago(held.at_ms) }))),
+      known.points?.length > 0 && !isHidden() && spans(app),
+      el("button", { type: "button", class: "switch", title: t("balance.switch"), onclick: () => { cycleDisplay(); app.refresh(); } }, amount(total, { mayHide: true }))),
     el("p", { class: "parts" },
       value && el("span", {}, value),
       total !== available && el("span", {}, t("desk.balance.part", { name: t("balance.available"), amount: hideable(available) })),
-      part("balance.reserved", reserved), part("balance.frozen", frozen), part("balance.incoming", held.unconfirmed_sats, "+"), part("balance.in-swaps", held.in_swaps_sats),
-      el("span", {}, t("desk.balance.age", { ago: ago(held.at_ms) }))),
+      part("balance.reserved", reserved), part("balance.frozen", frozen), part("balance.incoming", held.unconfirmed_sats, "+"), part("balance.in-swaps", held.in_swaps_sats)),
     picture(known));
 }
 
 function lastCard(app, wallet, { entries }) {
-  const shown = entries?.filter((one) => one.status !== "awaiting_approval").slice(0, LAST_PAYMENTS);
+  const shown = entries?.filter((one) => one.unpaid_sats === null).slice(0, LAST_PAYMENTS);
   return shown?.length > 0 && card(
     el("div", { class: "line" }, el("h2", {}, t("home.last")), button(t("desk.all-history"), () => app.go("history"), "link small")),
     entryTable(app, wallet, shown));
 }
+
+const monthCard = ({ month }) => month?.count > 0 && card(
+  el("h2", {}, t("desk.month")),
+  facts([["received", month.received_sats], ["sent", month.sent_sats], ["fees", month.fee_sats]].map(([key, sats]) => [t(`desk.history.${key}`), hideable(sats)])));
 
 // A node that is not running answers nothing, and the overview then shows what is known without it.
 const orElse = (asked, fallback) => asked.catch((error) => {
@@ -93,7 +99,7 @@ export async function overview(app) {
     orElse(app.ask({ do: "status" }), { wallets: [] }), orElse(app.ask({ do: "pending" }), { pending: [] }), orElse(app.ask({ do: "open" }), {}),
     app.ask({ do: "members" }), orElse(app.phone.act("alarms"), { alarms: [] }),
   ]);
-  const facts = status.wallets.find(({ name }) => name === wallet), held = wallet && (await holdings(app, wallet, 15_000));
+  const shown = status.wallets.find(({ name }) => name === wallet), held = wallet && (await holdings(app, wallet, 15_000));
   const known = held && booksOf(app, wallet, held), isPending = ({ id }) => pending.some((one) => one.id === id);
   const changes = status.policy_changes?.filter((one) => one.can?.length && !isPending(one)) ?? [];
   const to = (view) => () => app.go(view, { wallet });
@@ -111,7 +117,7 @@ export async function overview(app) {
         !wallet && open && app.connection === "up" && notice("wait", t("home.no-wallet.lead"))),
       wallet && el("div", { class: "columns" },
         el("div", {}, balanceCard(app, held, known, await price(app)), await requestsCard(app, held, open, isPending), lastCard(app, wallet, known)),
-        el("div", {}, devicesCard(app, members, facts), status.policies?.length > 0 && (await budgetsCard(app)))),
+        el("div", {}, devicesCard(app, members, shown), status.policies?.length > 0 && (await budgetsCard(app)), monthCard(known))),
     ],
     acts: [
       wallet && may.receive && button([icon("in"), t("home.receive")], to("receive"), "no"),

@@ -23,7 +23,7 @@ export function askPassphrase(app, purpose, shownMs) {
     const onkeydown = ({ key }) => key === "Enter" && confirm.click();
     const dialog = el("dialog", { "aria-labelledby": "passphrase-title" },
       el("h2", { id: "passphrase-title" }, purpose),
-      field("passphrase", t("desk.passphrase.label", { name: app.state.name }), t("desk.passphrase.hint"), { type: "password", onkeydown }),
+      field("passphrase", t("desk.passphrase.label", { name: app.state.name }), t(app.condition.line === "locked" ? "desk.passphrase.hint.unlock" : "desk.passphrase.hint"), { type: "password", onkeydown }),
       el("div", { class: "pair even" }, button(t("do.cancel"), () => dialog.close(), "no"), confirm));
     dialog.addEventListener("close", () => {
       dialog.remove();

@@ -5,19 +5,23 @@ import { t } from "../text.mjs";
 import { answerLines, answersIn, answersTo } from "../views/timeline.mjs";
 import { asker, visible } from "../words.mjs";
 
-function progress(answers) {
+// The devices give no approval before the treasurers have, so they are named only then.
+function progress(answers, isAsked) {
   if (!answers?.nodes_needed) return t("desk.request.no-answers");
-  const approved = answers.approved.filter((name) => !answers.people.includes(name)).length, needed = answers.nodes_needed;
-  return [t("timeline.count", { count: Math.min(approved, needed), needed }), ...answerLines(answers)].join(" · ");
+  const isPerson = (name) => answers.people.includes(name), needed = answers.nodes_needed;
+  const count = Math.min(answers.approved.filter((name) => !isPerson(name)).length, needed);
+  const waitsForPeople = !count && [...answers.missing, ...answers.unknown].some(isPerson);
+  const lines = answerLines(answers, (name) => !waitsForPeople || isPerson(name) || answers.refused.includes(name));
+  return [isAsked && t("desk.request.yours"), !waitsForPeople && t("timeline.count", { count, needed }), ...lines].filter(Boolean).join(" · ");
 }
 
 // `name` and `note` are the requester's own words, so they are shown as a quotation.
-function item({ sats, by, name, note, answers, act }) {
+function item({ sats, by, name, note, answers, isAsked, act }) {
   const said = [name, note].filter(Boolean).map(visible).join(", ");
   return el("li", {},
     el("span", { class: "lines" },
       el("span", {}, el("b", {}, t("desk.request.by", { name: visible(by) })), " ", said && el("q", {}, el("bdi", {}, said))),
-      el("small", {}, progress(answers))),
+      el("small", {}, progress(answers, isAsked))),
     el("b", {}, hideable(sats)),
     act);
 }
@@ -25,7 +29,7 @@ function item({ sats, by, name, note, answers, act }) {
 async function ofRequest(app, one, isAsked) {
   const { id, wallet } = one, says = one.requester_says ?? {};
   return item({
-    sats: one.sent_sats, by: says.origin || asker(one.client), name: one.payments?.[0]?.unverified_name, note: says.note, answers: await answersTo(app, one),
+    sats: one.sent_sats, by: says.origin || asker(one.client), name: one.payments?.[0]?.unverified_name, note: says.note, answers: await answersTo(app, one), isAsked,
     act: isAsked ? button(t("desk.request.review"), () => app.go("approval", { id }), "small") : button(t("desk.request.show"), () => app.go("payment", { wallet, request: id }), "quiet small"),
   });
 }

@@ -31,6 +31,7 @@ export default {
   "desk.ended": "This page is closed",
   "desk.ended.start": "Start the dashboard again in a terminal:",
   "desk.ended.link": "Press Enter in the terminal where the dashboard runs, or start it again:",
+  "receive.unsafe": "Do not use this address. A stolen device still has a key share of this wallet. Receive into the wallet that replaces it.",
   "desk.removed": "This device has been removed from the wallet's members. Use another one.",
 
   "desk.fault.start": "Start it in a terminal on this computer:",
@@ -71,18 +72,24 @@ export default {
   "desk.chart.loading": "Reading the history…",
   "desk.chart.hidden": "The chart is hidden with the amounts.",
   "desk.chart.empty": "No payments yet. Money that this wallet receives appears here.",
+  "desk.month": "Last 30 days",
   "desk.all-history": "All history",
 
   "desk.requests": "Open requests",
   "desk.requests.none": "No payment waits for an approval.",
   "desk.request.by": "From {name}",
   "desk.request.no-answers": "No device has answered yet",
+  "desk.request.yours": "Waits for you",
   "desk.request.review": "Review",
   "desk.request.show": "Show",
 
   "desk.budgets": "Budgets",
   "desk.budget.left": "{left} left of {part}",
-  "desk.budgets.part": "This is this device's part of the wallet's limits.",
+  "desk.budget.sum": "Amount {period}",
+  "desk.budget.fees": "Fees {period}",
+  "desk.budget.count": "Payments {period}",
+  "desk.budget.recipients": "Payees {period}",
+  "desk.budgets.part": "The part of each limit that this device may sign.",
   "desk.budgets.none": "This device's rules have no limit over time.",
 
   "desk.devices": "Devices",
@@ -116,7 +123,7 @@ export default {
   "desk.members.removes": "Would leave: {names}.",
   "desk.members.approved": "Approved by {names}.",
   "desk.members.answer": "It waits for your answer. This shows all its effects before it asks you:",
-  "desk.members.how": "Members are added, removed and suspended in a terminal:",
+  "desk.members.how": "Members are added, removed and suspended in a terminal.",
 
   "desk.history.search": "Search",
   "desk.history.search.hint": "Name, note, address, amount or transaction",
