@@ -75,10 +75,11 @@ import os, sys
 compiled = []
 sys.addaudithook(lambda event, given: event == "compile" and compiled.append(str(given[0])))
 import cluster.phone.browser
-print("dataclasses compiled:", sum("def __create_fn__" in source for source in compiled))
+count = lambda: sum("def __create_fn__" in source for source in compiled)
+print("dataclasses compiled:", count())
 print("files kept:", [path for path in ("/assent.zip", "/lib/python314.zip", "/assent/tzdata") if os.path.exists(path)])
 import dataclasses
-print(dataclasses.make_dataclass("Late", ["field"])(1))
+print(dataclasses.make_dataclass("Late", ["field"])(1), count())
 """
 
 
@@ -90,4 +91,4 @@ def test_the_built_page_starts_without_compiling_or_keeping_what_it_need_not(hos
         library.extract("pkgutil.py", tmp_path)  # for `runpy`
     command = pyodide.command("start", is_packed=True)
     said = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
-    assert said.splitlines() == ["dataclasses compiled: 0", "files kept: []", "Late(field=1)"]
+    assert said.splitlines() == ["dataclasses compiled: 0", "files kept: []", "Late(field=1) 1"]
