@@ -127,6 +127,8 @@ def named_in(module: ModuleType) -> Iterator[str]:
 def compiled(source: bytes, path: str) -> CodeType:
     """Compile a module with its docstrings emptied. Asserts are kept."""
     tree = ast.parse(source)
+    if (APP / path).exists():
+        drop_function_annotations(tree)
     kinds = (ast.Module, ast.ClassDef, ast.FunctionDef, ast.AsyncFunctionDef)
     for node in ast.walk(tree):
         if isinstance(node, kinds) and ast.get_docstring(node, clean=False) is not None:
@@ -135,6 +137,18 @@ def compiled(source: bytes, path: str) -> CodeType:
             # Without a docstring, `dataclasses` slowly makes one from the signature.
             node.body.insert(0, ast.copy_location(ast.Expr(ast.Constant(".")), node))
     return compile(ast.fix_missing_locations(tree), path, "exec", dont_inherit=True)
+
+
+def drop_function_annotations(tree: ast.Module) -> None:
+    """Remove the annotations of functions, for each of which Python would keep a second function.
+
+    Nothing in /app reads them. Those of fields stay, since they define messages and records.
+    """
+    for node in ast.walk(tree):
+        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+            node.returns = None
+        elif isinstance(node, ast.arg):
+            node.annotation = None
 
 
 def write_pyc(source: bytes, path: str, to: Path) -> None:

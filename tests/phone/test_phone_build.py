@@ -34,6 +34,11 @@ def test_the_library_exports_all_that_is_asked_of_it() -> None:
     assert set() < used(r"\blib\.(secp256k1_\w+)") <= set(exports)
 
 
+def test_nothing_reads_the_annotations_of_functions_which_the_page_lacks() -> None:
+    assert used(r"singledispatch|inspect\.signature|__annotations__|get_annotations") == set()
+    assert used(r"get_type_hints\((\w+)") == {"request_type"}  # a class
+
+
 @pytest.mark.parametrize("outside", ["../beside", "{tmp}/beside"])
 def test_an_archive_is_unpacked_into_its_folder_alone(tmp_path: Path, outside: str) -> None:
     with tarfile.open(tmp_path / "source.tar", "w") as archive:
