@@ -181,7 +181,6 @@ def test_a_new_phone_spends_a_coin_from_before_the_loss(browser, host, tmp_path,
         phone.go(host.url)
         unlock(phone)
         solo.reaches("done")
-        phone.reads("2 of 3 must approve")
         phone.reads("2\u202f000\u202f000")
         phone.faults()  # the gateway restarts with the new shares
         looked(phone, "new-node-home")
@@ -192,11 +191,11 @@ def test_a_new_phone_spends_a_coin_from_before_the_loss(browser, host, tmp_path,
         # The two computers' clients take turns at the indexes.
         assert address in (solo.result("home", "address", "--index", str(n))["address"] for n in range(1, 5))
         phone.run("document.querySelector('#back').click()")
-        phone.press("Pay")
+        phone.press("Send")
         phone.type("To", f"bitcoin:{FRIEND}?amount=0.00032")
-        phone.press("Show the payment")
-        phone.sees("Pay this?")
-        phone.press("Pay with face")
+        phone.press("Continue")
+        phone.sees("Send this payment?")
+        phone.press("Send")
         [txid] = solo.old.until(lambda: btcd("getrawmempool"), 120)
         btcd.mine(1)
 
@@ -210,8 +209,9 @@ def test_a_new_phone_spends_a_coin_from_before_the_loss(browser, host, tmp_path,
             1,
         )
         assert "phone" in solo.parcels
-        phone.sees("It is paid")
+        phone.sees("Paid")
         phone.press("Done")
+        phone.press("Settings")
         phone.press("Signed with this device")
         phone.reads("32\u202f000")
 

@@ -60,6 +60,29 @@ def test_a_change_is_approved_twice_and_a_member_is_suspended(handler, looked):
     looked(phone, "members")
 
 
+def test_a_devices_services_stand_under_its_name_and_are_suspended_with_it(handler, looked, monkeypatch):
+    def named(found):
+        for member in found.get("members", ()):
+            member["name"] = f"home-{member['kind']}" if member["kind"] != "node" else member["name"]
+        return found
+
+    monkeypatch.setattr("handset.standin.named", named)
+    at = handler()
+    phone = at.phone
+    phone.press("Settings")
+    phone.press("Members")
+    phone.at("members")
+    assert "home-" not in phone.text
+    looked(phone, "members-grouped")
+    phone.press("Suspend home")
+    phone.tick("Can ask for payments")
+    looked(phone, "members-suspend-device")
+    phone.press("Suspend home")
+    phone.reads("Suspended here")
+    members = at.worker.ask({"do": "members"})["members"]
+    assert {member["name"] for member in members if member["suspended"]} == {"home", "home-client"}
+
+
 def test_a_change_of_nodes_shows_the_holders_and_is_done_only_when_final(handler, looked, monkeypatch):
     monkeypatch.setattr("cluster.admin.node_changes.needs_acknowledgement", lambda board, edits: True)
     at = handler()
@@ -146,7 +169,7 @@ def test_a_newcomer_joins_in_the_built_page_and_votes_on_the_next_change(browser
         for name in ("ann", "eve", "office"):
             office.approves(name, {str(number): word for number, word in enumerate(words, 1)})
         unlock(phone)
-        phone.reads("This phone holds no share")
+        phone.reads("This device holds no key share")
 
         cluster.run("home", "member", "remove", "eve", "--yes", passphrase=True)
         phone.press("home wants to change the members")

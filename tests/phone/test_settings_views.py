@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-import json
 import re
+from contextlib import closing
 from functools import partial
 
 import pytest
+from handset.holding import Held
 from handset.viewer import SOLO
 from profiles.shipped import texts
 from worlds.members import DAY_MS
@@ -14,7 +15,7 @@ from worlds.pairings import READY
 from worlds.spends import STRANGER, payment
 
 from cluster.joining.earlier_policies import EARLIER_POLICIES
-from cluster.node.owner_commands import PolicyProposed
+from cluster.node.owner_commands import Answer, PolicyProposed
 from cluster.phone.upgrading import offered_upgrades
 from cluster.records.log import NO_WALLET
 
@@ -23,13 +24,18 @@ pytestmark = pytest.mark.slow
 SOON_LATER = "const now = Date.now; Date.now = () => now() + 31_000; 0"
 
 
-def opens(phone, view, **args):
-    """Show a view, as the row that leads to it does."""
-    entry = json.dumps({"name": view, "args": {"wallet": "savings", **args}})
-    phone.run(
-        f"history.pushState({entry}, ''); dispatchEvent(new PopStateEvent('popstate', {{state: {entry}}}))"
-    )
-    phone.at(view)
+def opens(phone, row):
+    """Open a row of Settings, from the home view of a new start."""
+    phone.reload()
+    phone.at("home")
+    phone.press("Settings")
+    phone.press(row)
+
+
+def answers(at, verb, **changed):
+    """Change some fields in the node's replies to one request."""
+    ask = at.worker.ask
+    at.worker.ask = lambda request, **how: ask(request, **how) | (changed if request["do"] == verb else {})
 
 
 def shown(phone):
@@ -51,7 +57,8 @@ def test_the_wallets_limit_stands_beside_this_devices_part_and_what_is_left(hand
         assert view.final is not None
 
     at.worker.goes_on(pay)
-    opens(phone, "limits")
+    opens(phone, "Limits")
+    phone.at("limits")
     [spend] = at.worker.ask({"do": "signed", "wallet": "savings"})["signed"]
     left = f"{350_000 - spend['fee_sats']:,}".replace(",", " ")
     assert (
@@ -61,7 +68,7 @@ def test_the_wallets_limit_stands_beside_this_devices_part_and_what_is_left(hand
     assert "A phone asks you about every payment" in shown(phone)
     assert "signs without asking" not in shown(phone)
     looked(phone, "limits")
-    opens(phone, "signed")
+    opens(phone, "Signed with this device")
     phone.reads("Fully signed")
     looked(phone, "signed-here")
 
@@ -69,7 +76,7 @@ def test_the_wallets_limit_stands_beside_this_devices_part_and_what_is_left(hand
 def test_a_lower_limit_is_typed_into_a_field_and_holds_at_once(handler, looked):
     at = handler()
     phone = at.phone
-    opens(phone, "limits")
+    opens(phone, "Limits")
     phone.press("Change limits")
     phone.at("edit-limits")
     phone.press("Review the change")
@@ -97,7 +104,7 @@ def test_a_higher_limit_in_btc_waits_and_is_approved_again(handler, looked):
     at = handler(script="localStorage.unit = 'btc'")
     phone = at.phone
     at.world.node("phone").policies.run_on_phone()
-    opens(phone, "limits")
+    opens(phone, "Limits")
     phone.press("Change limits")
     phone.type("Largest payment", "0.004")
     phone.press("Review the change")
@@ -126,11 +133,10 @@ def test_another_devices_looser_rules_are_read_and_stopped(handler, looked):
     at.worker.goes_on(
         lambda: (at.world.answer("home", PolicyProposed(looser, NO_WALLET)), at.world.run(ms=2_000))
     )
-    [change] = at.worker.ask({"do": "changes"})["changes"]
-    opens(at.phone, "proposal", id=change["id"])
+    at.phone.press("home wants looser rules")
     at.phone.sees("home wants looser rules")
     assert "From 200 000 sat to 900 000 sat" in shown(at.phone)
-    assert "2 000 sat/vB → 3 000 sat/vB" in shown(at.phone)
+    assert "Highest fee rate: 2 000 sat/vB → 3 000 sat/vB" in shown(at.phone)
     looked(at.phone, "rules-of-another")
     at.phone.press("Stop this change")
     at.phone.at("home")
@@ -142,10 +148,10 @@ def test_the_limits_of_every_shipped_policy_are_in_plain_words(handler, looked):
     for name in sorted({*READY, "home", "phone"} - {"solo"}):
         text = re.sub(r"(?m)^change:.*\n(  .*\n)*", "", texts(name).text)
         at.worker.goes_on(partial(at.world.adopt, "phone", text))
-        opens(at.phone, "limits")
+        opens(at.phone, "Limits")
         at.phone.sees("Limits")
         looked(at.phone, f"limits-{name}")
-        opens(at.phone, "policy")
+        at.phone.press("Advanced")
         at.phone.sees("All rules")
         assert at.phone.terminal_text() == []
 
@@ -153,7 +159,7 @@ def test_the_limits_of_every_shipped_policy_are_in_plain_words(handler, looked):
 def test_the_text_of_the_rules_is_edited_under_advanced(handler, looked):
     at = handler()
     phone, text = at.phone, SOLO.replace("max: 1_000_000sat", "max: 900_000sat")
-    opens(phone, "limits")
+    opens(phone, "Limits")
     phone.press("Advanced")
     phone.sees("All rules")
     looked(phone, "rules")
@@ -177,7 +183,7 @@ def test_the_limits_offer_an_upgrade(handler, looked):
     at = handler(EARLIER_POLICIES["solo"])
     node = at.world.node("phone")
     at.worker.acts["upgrades"] = lambda wallet: {"upgrades": offered_upgrades(node, wallet, READY)}
-    opens(at.phone, "limits")
+    opens(at.phone, "Limits")
     at.phone.press("Review the new rules")
     at.phone.reads("so it waits")
     looked(at.phone, "rules-upgrade")
@@ -192,9 +198,8 @@ def test_a_device_that_has_not_answered_is_first_checked_and_then_reported(handl
     at = handler()
     world, phone = at.world, at.phone
     at.worker.goes_on(lambda: (world.stop("offline"), world.restart("phone"), world.run(ms=21_000)))
-    phone.reload()
-    phone.at("home")
-    opens(phone, "devices")
+    opens(phone, "Devices")
+    phone.at("devices")
     assert "home Online offline Checking…" in shown(phone).replace(
         " Your first device. It connects the others.", ""
     )
@@ -208,18 +213,21 @@ def test_a_device_that_has_not_answered_is_first_checked_and_then_reported(handl
 def test_a_freeze_says_who_can_still_sign_and_when_it_is_over(handler, looked):
     at = handler()
     phone = at.phone
-    opens(phone, "safety")
+    at.worker.goes_on(lambda: at.world.run(ms=31_000))  # until the heartbeats are fresh
+    opens(phone, "Freeze and recover")
+    phone.at("safety")
     looked(phone, "safety")
     phone.press("Freeze on this device")
     phone.reads("Payments can still be signed without this device")
-    opens(phone, "frozen")
+    at.opens("frozen", wallet="savings")
     phone.sees("Frozen on this device only")
     assert "home Not frozen offline Not frozen" in shown(phone)
     looked(phone, "frozen-here")
     phone.press("Freeze on all devices")
     phone.sees("The wallet is frozen")
     looked(phone, "frozen-everywhere")
-    opens(phone, "safety")
+    opens(phone, "Freeze and recover")
+    phone.at("safety")
     looked(phone, "safety-frozen")
     at.worker.goes_on(lambda: (at.world.wait(3 * DAY_MS + 600_000), at.world.run(ms=21_000)))
     phone.reads("Payments can still be signed without this device")
@@ -229,3 +237,117 @@ def test_a_freeze_says_who_can_still_sign_and_when_it_is_over(handler, looked):
     phone.press("Save the backup")
     phone.at("backup")
     looked(phone, "backup")
+    phone.reload()
+    phone.at("home")
+    assert "frozen" not in phone.text
+
+
+def test_a_treasurer_freezes_all_devices_and_sees_who_has_answered(handler, looked):
+    at = handler()
+    phone, asked = at.phone, []
+    wallet = {
+        "name": "savings",
+        "stage": "complete",
+        "t": 2,
+        "n": 3,
+        "frozen_everywhere": None,
+        "blocks_signing": False,
+    }
+    status = {
+        "role": "person",
+        "name": "ann",
+        "network": "regtest",
+        "wallets": [wallet],
+        "unread": {},
+        "trouble": "",
+    }
+    ask, state = at.worker.ask, at.worker.acts["state"]
+    at.worker.acts["state"] = lambda: state() | {"role": "person", "name": "ann"}
+
+    def answered(*names):
+        taken = {name: {"code": "frozen", "left_ms": 3 * DAY_MS} for name in names}
+        silent = sorted({"home", "office", "shop"} - set(names))
+        wallet["frozen_everywhere"] = {"wanted_ms": 3 * DAY_MS, "taken": taken, "not_heard_of": silent}
+        wallet["blocks_signing"] = len(silent) < 2
+
+    def as_treasurer(request, **how):
+        if request["do"] == "freeze":
+            asked.append(request["everywhere_ms"])
+            answered("home")
+        return status if request["do"] in {"status", "freeze"} else ask(request, **how)
+
+    at.worker.ask = as_treasurer
+    opens(phone, "Freeze and recover")
+    phone.reads("You have not frozen it")
+    assert "on this device" not in phone.text
+    looked(phone, "safety-treasurer")
+    phone.press("Freeze on all devices")
+    phone.reads("Payments can still be signed")
+    assert asked == [3 * DAY_MS]
+    at.opens("frozen", wallet="savings")
+    phone.sees("Not frozen everywhere yet")
+    looked(phone, "frozen-treasurer")
+    answered("home", "office")
+    phone.sees("The wallet is frozen")
+    phone.reads("A stolen device ignores a freeze")
+    looked(phone, "frozen-treasurer-blocked")
+    status["unread"] = {"ab": "newer-version"}
+    phone.press("Done")
+    phone.press("A request cannot be read here")
+    phone.at("devices")
+    looked(phone, "devices-treasurer")
+
+
+def test_troubles_reach_home_but_a_wait_for_peers_only_after_the_first_moments(handler, looked):
+    at = handler()
+    phone, heads = at.phone, at.worker.ask({"do": "status"})["heads"]
+    waiting = heads | {"settled": False, "waits_for": 1, "waits_of": ["home", "offline"]}
+    answers(at, "status", heads=waiting, wrong_clocks={"offline": -7_200_000})
+    phone.reload()
+    phone.reads("The clock of offline is 2 hours behind")
+    assert "cannot sign yet" not in phone.text
+    phone.run(SOON_LATER)
+    at.worker.goes_on(lambda: None)
+    phone.press("This device cannot sign yet")
+    phone.reads("It waits for home or offline")
+    looked(phone, "devices-troubles")
+
+
+def test_a_new_wallet_is_approved_and_its_backup_asked_for(handler, looked):
+    at = handler()
+    world, phone, charter = at.world, at.phone, at.world.charter(1, "holidays")
+    at.worker.goes_on(lambda: (world.propose(charter), world.run(ms=2_000)))
+    phone.press("A new wallet is proposed")
+    phone.sees("Create the wallet “holidays”?")
+    phone.reads("Any 2 of these 3 can spend everything")
+    looked(phone, "wallet-proposed")
+    [matter] = at.worker.ask({"do": "pending"})["pending"]
+    phone.press("Approve")
+    phone.at("home")
+    for name in ("home", "offline"):
+        at.worker.goes_on(partial(world.answer, name, Answer(bytes.fromhex(matter["id"]), True)))
+    at.worker.goes_on(lambda: world.run(ms=10_000))
+    phone.press("Save the wallet's backup")
+    phone.sees("Save the backup of “holidays”")
+    looked(phone, "wallet-copy")
+
+
+@pytest.mark.patient
+def test_the_built_page_edits_a_limit_with_its_own_yaml_parser(browser, host, tmp_path, looked):
+    with closing(Held(tmp_path, browser, host.url)) as held:
+        held.join()
+        phone = held.phone
+        phone.press("Settings")
+        phone.press("Limits")
+        phone.press("Change limits")
+        phone.type("Wallet's limit in 24 hours", "600 000")
+        phone.press("Review the change")
+        phone.press("Change now")
+        phone.at("limits")
+        assert "Wallet's limit in 24 hours 600 000 sat This device's part 300 000 sat" in shown(phone)
+        phone.press("Back")
+        phone.press("Members")
+        phone.at("members")
+        assert "Apps and services" not in phone.text, "the first device's services stand under its name"
+        phone.faults()  # the gateway was briefly down after pairing
+        looked(phone, "members-of-three-devices")

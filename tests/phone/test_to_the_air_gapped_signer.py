@@ -1,6 +1,7 @@
 """The phone carries a bundle to the air-gapped signer and its answer back, in a simulated world."""
 
 import asyncio
+import json
 import shutil
 import subprocess
 from contextlib import closing
@@ -115,7 +116,7 @@ def test_an_answer_that_comes_too_late_has_ended(pocket):
 
 @pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("zbarimg"), reason="zbarimg is not installed")
-def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_path):
+def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_path, looked):
     acts = {name: partial(pocket.act, name) for name in round_trip_acts(None, {})}
     held = {"step": 0}  # pause the animation for each screenshot
     acts["frame"] = lambda **given: pocket.act("frame", **given | held)
@@ -126,11 +127,21 @@ def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_p
     acts = {name: partial(_in_turn, worker, act) for name, act in acts.items()}
     worker.acts |= acts
     with Server(worker) as server, closing(browser.phone(server.url)) as phone:
-        phone.sees("Nothing waits for you")
+        phone.at("home")
         _line(worker, phone, up=True)
-        phone.press("Under way")
+        subject = pocket.view.subject
+        at = json.dumps(
+            {
+                "name": "payment",
+                "args": {"wallet": subject.wallet.charter.name, "request": subject.request_id.hex()},
+            }
+        )
+        phone.run(f"void dispatchEvent(new PopStateEvent('popstate', {{ state: {at} }}))")
+        phone.at("payment")
+        phone.run("document.querySelectorAll('details').forEach((one) => { one.open = true; })")
         phone.press("Carry to the air-gapped signer")
         phone.reads("only for five minutes after your approval")
+        looked(phone, "carry-codes")
         _line(worker, phone, up=False)
         collector = Collector()
         for _ in range(30):
@@ -143,13 +154,16 @@ def test_the_codes_on_the_screen_lead_to_a_signed_payment(pocket, browser, tmp_p
             phone.run(NEXT_FRAMES)
         phone.press("Take its answer")
         phone.type("Or its text", armour.write(pocket.world.visit(collector.bundle())))
+        looked(phone, "carry-answer")
         phone.press("Take the file or text")
         phone.sees("The answer is on this phone")
+        looked(phone, "carry-held")
         assert pocket.view.final is None
         _line(worker, phone, up=True)
         phone.sees("The payment is signed")
+        looked(phone, "carry-signed")
         phone.press("Done")
-        phone.sees("Nothing waits for you")
+        phone.at("home")
         assert not any(pocket.things.values())
         assert phone.faults()[0] == []
         server.shutdown()
@@ -168,4 +182,4 @@ def _in_turn(worker, act, **given):
 
 def _line(worker, phone, *, up):
     worker.events.put({"event": "line", "up": up})
-    phone.reads("connected" if up else "no connection")
+    phone.reads("Connected" if up else "Offline")

@@ -53,7 +53,7 @@ export const deviceTroubles = (app, status) => troubles(app, status).map((one) =
 function presence(app, peer) {
   const heard = peer.heard_s !== null && t("devices.heard", { ago: ago(Date.now() - peer.heard_s * 1000) });
   if (app.connection === "down") return ["idle", t("devices.unknown"), heard];
-  if (peer.hidden || (!heard && !isChecking(app))) return ["idle", t("devices.silent"), heard, t("devices.silent.text")];
+  if (peer.hidden || (!heard && !isChecking(app))) return ["idle", t("devices.silent"), heard, t(peer.name === app.state.first_device ? "devices.silent.first" : "devices.silent.text")];
   return heard ? ["good", t("devices.online"), peer.heard_s >= 60 && heard] : ["idle", t("devices.checking")];
 }
 

@@ -25,7 +25,8 @@ export function waitingBanner(app, one) {
 
 export { alarmBanner };
 
-const isFrozen = (wallet) => Boolean(wallet.frozen) || Object.values(wallet.frozen_everywhere?.taken ?? {}).some((one) => one.left_ms > 0);
+// A node's receipts do not count down.
+const isFrozen = ({ frozen, frozen_everywhere: all }) => Boolean(frozen) || Object.values(all?.taken ?? {}).some((one) => one.left_ms > (all.age_ms ?? 0));
 
 export const frozenBanner = (app, wallet) =>
   isFrozen(wallet) && banner("frozen", t("home.frozen", { wallet: wallet.name }), t("home.frozen.lead"), () => app.go("safety"));

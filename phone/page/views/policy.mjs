@@ -13,13 +13,21 @@ function limitChange({ tier, before, after }) {
     after.part !== null && el("p", { class: "soft" }, t("rules.part", fromTo("part"))));
 }
 
+// The keys of the ready policies have names. The values, and any other difference, stay in the node's words.
+function difference({ path, text }) {
+  const [, tier, key = path] = path.match(/^tiers\.(.+)\.when\.(\w+)$/) ?? [];
+  const start = tier ? `tier \`${tier}\`: ${key} ` : `\`${key}\`: `;
+  if (!has(`rules.key.${key}`) || !text.startsWith(start)) return technical(text);
+  return [tier && el("p", { class: "soft" }, tierTitle(tier)), t(`rules.key.${key}`, { change: technical(text.slice(start.length)) })];
+}
+
 // Show a reply of `review-policy`. Loosening differences come first, so that tightening ones cannot hide them.
 export function differences({ limits, others }) {
   const sorted = others.toSorted((one, other) => (other.direction === "looser") - (one.direction === "looser"));
   return [
     limits.length > 0 && card(el("ul", { class: "list" }, limits.map(limitChange))),
     others.length > 0 && card(el("ul", { class: "changes" }, sorted.map((one) =>
-      el("li", { class: one.direction }, el("b", {}, t(`rules.way.${one.direction}`)), technical(one.text))))),
+      el("li", { class: one.direction }, el("b", {}, t(`rules.way.${one.direction}`)), difference(one))))),
   ];
 }
 
@@ -37,7 +45,7 @@ function effect(review) {
     review.asks_again && el("p", {}, t("rules.effect.again")));
 }
 
-// `steps` is the number of views to go back once the change is made.
+// `steps` is the number of views to go back once the change is made. It is 1 for a text that the owner has not seen.
 export async function reviewRules(app, { text, base, wallet, steps }) {
   const review = await app.ask({ do: "review-policy", text, base, wallet });
   if (review.direction === "same" && !review.limits.length && !review.others.length) {
@@ -57,7 +65,10 @@ export async function reviewRules(app, { text, base, wallet, steps }) {
       review.wallets.length > 1 && notice("info", t("rules.wallets", { wallets: names(review.wallets) })),
       review.replaces && notice("info", t("rules.replaces")),
     ],
-    acts: [button(t(waits(review) ? "rules.request" : "rules.apply"), set, "yes key")],
+    acts: [
+      button(t(waits(review) ? "rules.request" : "rules.apply"), set, "yes key"),
+      steps === 1 && button(t("rules.edit"), () => app.go("change", { wallet, typed: text }, { replace: true }), "quiet"),
+    ],
   };
 }
 

@@ -1,5 +1,5 @@
 // A node's other questions: a new wallet, a backup to save, or looser rules.
-import { banner, button, card, el, facts, notice } from "../dom.mjs";
+import { banner, button, card, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { length, names } from "../words.mjs";
 import { keep } from "./backup.mjs";
@@ -30,12 +30,16 @@ const copy = (app, { wallet }) => ({
 
 function newWallet({ wallet, lines, id }, answer) {
   const isWarning = (line) => line.startsWith("WARNING: ");
+  const [, needed, n, holders] = lines[0].match(/^make wallet [^:]+: (\d+) of (\d+) \((.*)\), \S+, \S+$/) ?? [];
+  const terms = lines.filter((line) => !isWarning(line)).map(technical);
   return {
     title: t("proposal.wallet", { wallet }),
     lead: t("proposal.wallet.lead"),
     body: [
       lines.filter(isWarning).map((line) => notice("bad", technical(line.replace("WARNING: ", "")))),
-      card(bullets(lines.filter((line) => !isWarning(line)).map(technical))),
+      // Lines besides the first and the last name further ways to spend, so they are never folded away.
+      card(holders && el("p", {}, el("b", {}, t("shares.any", { t: needed, n })), " ", names(holders.split(", "))),
+        holders && terms.length <= 2 ? details(bullets(terms)) : bullets(terms)),
       card(el("h2", {}, t("proposal.wallet.id")), el("code", {}, id.match(/.{8}/g).join(" ")), onComputer([t("proposal.wallet.command")])),
     ],
     acts: [button(t("do.approve"), answer(true), "yes key"), button(t("do.refuse"), answer(false), "no")],

@@ -17,7 +17,7 @@ function others(status, wallet) {
     const receipt = Object.hasOwn(taken, name) && taken[name], left = receipt ? receipt.left_ms - age : 0;
     if (left > 0) return [name, true, t("safety.device.until", { length: length(left) })];
     if (isHeard && peer.frozen?.includes(wallet.name)) return [name, true, t("safety.device.frozen")];
-    return [name, false, t(receipt || (isHeard && !silent.includes(name)) ? "safety.device.open" : "safety.device.silent")];
+    return [name, false, t(`safety.device.${silent.includes(name) ? "silent" : receipt || isHeard ? "open" : "unknown"}`)];
   });
 }
 
@@ -62,7 +62,7 @@ function walletCard(app, status, wallet) {
   const unfreeze = async () => { await app.proven({ do: "thaw", wallet: wallet.name }); await app.again(); };
   return card(
     el("h2", {}, wallet.name),
-    found.isBegun ? state(wallet, found) : el("p", {}, t("safety.open")),
+    found.isBegun ? state(wallet, found) : el("p", {}, t(status.heads ? "safety.open" : "safety.open.no-share")),
     status.heads && (wallet.frozen_by_owner ? button(t("safety.unfreeze"), unfreeze, "no key") : button(t("safety.here"), freeze(app, wallet, 0), "no")),
     app.state.role !== "viewer" && everywhere(app, wallet));
 }

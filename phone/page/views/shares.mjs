@@ -66,7 +66,8 @@ function summary(one) {
   if (one.failed || one.stage === "approving") return t(one.failed ? "shares.stage.failed" : "shares.stage.approving");
   if (one.stage === "receiving" && one.not_certified.length) return t("shares.stage.receiving", { names: names(one.not_certified) });
   if (!one.not_dealt.length) return t("shares.stage.working");
-  return t("shares.stage.dealing", { count: one.holders.t_before - one.dealt.length, names: names(one.not_dealt) });
+  const count = one.holders.t_before - one.dealt.length;
+  return t(count < one.not_dealt.length ? "shares.stage.dealing.some" : "shares.stage.dealing", { count, names: names(one.not_dealt) });
 }
 
 // The home view's way to the progress, which is a prompt if only this phone's unlock is missing.
