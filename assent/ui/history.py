@@ -31,8 +31,8 @@ PAGE = 50
 _MAX_BOOKS_BYTES = 128 * 1024 * 1024
 _MOST_POINTS = 240
 
-_KEEP_S = 60.0
-"""How long the entries are reused although the overview is unchanged, since a label may have changed."""
+_KEEP_S = 600.0
+"""How long the entries are reused although the overview is unchanged, since an old label may have changed."""
 
 _APOSTROPHES = re.compile(r"(?:^|(?<=[;\t\r\n]))'")
 _GROUPED = re.compile(r"[0-9]{1,3}([\s_,][0-9]{3})+")

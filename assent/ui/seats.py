@@ -11,6 +11,7 @@ from msgspec import Struct, to_builtins
 from assent._client.boards import known_members
 from assent._client.cluster_status import NodeReport, cluster_status
 from assent._client.coordinator import require_coordinator
+from assent._client.lane_request import fetch_lanes
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.events import ignore
@@ -110,10 +111,12 @@ class ClientSeat:
         raise not_allowed()
 
     def connect(self, owner: Owner) -> None:
-        """Ask the coordinator once how the nodes are."""
+        """Ask the coordinator once how the nodes are, and the first device for any address indexes that are missing."""
         with opened(self.datadir, "client") as party:
             require_coordinator(party)
-            status, _ = cluster_status(ClientSession(ignore, party, owner.keys, wallets_of_client(party)))
+            client = ClientSession(ignore, party, owner.keys, wallets_of_client(party))
+            fetch_lanes(client)
+            status, _ = cluster_status(client)
         self._checked = Condition("up", devices_of(status.nodes), checked_ms=now().wall_ms)
 
     def condition(self) -> Condition:

@@ -99,21 +99,26 @@ def test_a_link_opens_once_and_a_reload_keeps_the_session(company, pages):
 
 
 def test_the_viewer_receives_and_cannot_send(company, pages):
+    desk = company.desk("till")  # the first device may not have known it when it first asked for addresses
+    eventually(
+        lambda: desk("live", secret=desk.secret()) and "index" in desk("new-address", wallet="savings")
+    )
     till = pages("till")
     till.press("Receive")
+    till.reads("Give this address")
     till.press("Add an amount or label")
     till.type("Label", "Order 1041")
-    till.run("document.querySelector('main .acts button').click()")
+    till.press("Show the QR code")
     till.at("receive")
     company.btcd.give(till.run("document.querySelector('.address').textContent"), 2_000_000, 3)
     company.btcd.mine(1)
     till.reload()
-    till.reads("Order 1041")
+    till.reads("Last payments")
+    assert "Order 1041" in till.text
     confirms(till, "till")
     till.reads("Checked just now")
     look(till, "viewer")
     assert "Online" in till.text and "Send" not in till.run("document.querySelector('nav').innerText")
-    desk = company.desk("till")
     assert desk("draft", wallet="savings", to=FRIEND, amount="9000 sat")["code"] == "not-in-dashboard"
     assert desk.ask("freeze", desk.secret(), wallet="savings")["code"] == "not-in-dashboard"
 

@@ -42,20 +42,25 @@ function walletChoice(app) {
   return made;
 }
 
+function entries(app) {
+  const count = el("span", { class: "count", role: "img" });
+  return [
+    app.condition.wallets.length > 1 && walletChoice(app),
+    ...places(app).map(([name, view]) => item(name, { "data-to": view, onclick: () => app.go(view, { wallet: app.wallet }) }, name === "home" && count)),
+    app.state.role === "person" && item("lock", { onclick: () => app.lock() }),
+  ].filter(Boolean);
+}
+
 let drawn;
 
+// The buttons are replaced only if others are needed, because that would lose a click or the keyboard focus.
 export function drawNavigation(app) {
-  const { line, wallets, waiting } = app.condition, { view } = document.body.dataset, nav = document.querySelector("nav");
-  const state = JSON.stringify([line === "locked", wallets, waiting, view]);
-  if (state === drawn) return; // a redraw would lose the keyboard focus
-  drawn = state;
+  const { line, wallets, waiting } = app.condition, nav = document.querySelector("nav"), wanted = JSON.stringify([line === "locked", wallets]);
+  if (wanted !== drawn) nav.replaceChildren(...(line === "locked" ? [] : entries(app)));
+  drawn = wanted;
   nav.ariaLabel = t("desk.nav");
-  if (line === "locked") return nav.replaceChildren();
-  const count = waiting > 0 && el("span", { class: "count", role: "img", "aria-label": t("desk.nav.waiting", { count: waiting }) }, String(waiting));
-  return nav.replaceChildren(...[
-    wallets.length > 1 && walletChoice(app),
-    ...places(app).map(([name, target]) =>
-      item(name, { "aria-current": view === target && "page", onclick: () => app.go(target, { wallet: app.wallet }) }, name === "home" && count)),
-    app.state.role === "person" && item("lock", { onclick: () => app.lock() }),
-  ].filter(Boolean));
+  for (const one of nav.querySelectorAll("[data-to]")) one.ariaCurrent = one.dataset.to === document.body.dataset.view ? "page" : null;
+  for (const count of nav.querySelectorAll(".count")) {
+    Object.assign(count, { hidden: !waiting, textContent: waiting, ariaLabel: t("desk.nav.waiting", { count: waiting }) });
+  }
 }

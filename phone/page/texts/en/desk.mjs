@@ -201,6 +201,7 @@ export default {
   "error.not-running": "Assent is not running on this computer. The overview says how to start it.",
   "error.coordinator-not-running": "Assent is not running on this computer. The overview says how to start it.",
   "error.coordinator-unreachable": "Cannot reach {first}. Check that it is switched on and that you are online.",
+  "error.no-address-lane": "This device must first ask {first} for addresses. Press Check under Devices in the overview, and try again.",
   "error.invalid-period": "Choose two dates from 1970 on, the earlier one first.",
   "error.scan-unfinished": "The history is still being read from the Bitcoin network. Try again in a few minutes.",
 };
