@@ -134,6 +134,7 @@ def test_a_payment_needs_each_passphrase_and_the_number(company, pages):
     home.reads("not this device's passphrase")
     look(home, "wrong-passphrase")
     assert company("home", "payments")["payments"] == []
+    company.desk("home").secret()  # returns once the pause after the wrong try is over
     home.type("Passphrase of", "the passphrase of home")
     home.keys("Enter")
     home.sees("Waiting for approval")
