@@ -204,6 +204,9 @@ class _Link:
                 return self._answer(requests.Decide.from_json(request), is_proven=is_proven)
             case "freeze":
                 return self._freeze(requests.FreezeWallet.from_json(request))
+            case "pending":  # a receipt shows an answer from the terminal, or from before a restart
+                asked = (view for view in self._views.unanswered() if not view.receipts)
+                return {"pending": [self._views.describe(view) for view in asked]}
             case "members":
                 return dict(to_builtins(members_shown(self.person.board, self.person.members)))
         if (reply := self._views.read(request)) is None:

@@ -45,7 +45,7 @@ class ApproverViews:
             case "wallets":
                 return {"wallets": self._status()["wallets"]}
             case "pending":
-                return {"pending": [self.describe(view) for view in self._open()]}
+                return {"pending": [self.describe(view) for view in self.unanswered()]}
             case "open":
                 return {
                     "open": [
@@ -72,7 +72,7 @@ class ApproverViews:
         """Return the state of this approver's own freeze of a wallet."""
         return self.freezes.facts(self.person, wallet.wallet_id, self.now_ms)
 
-    def _open(self) -> list[RequestView]:
+    def unanswered(self) -> list[RequestView]:
         """Return the open requests that this approver has not answered."""
         return [view for view in self.person.views.values() if view.state not in _ENDED and view.said is None]
 
@@ -86,7 +86,7 @@ class ApproverViews:
                 to_builtins(wallet_facts(wallet, "complete")) | self.freeze_facts(wallet)
                 for wallet in self.person.wallets.values()
             ],
-            "pending": len(self._open()),
+            "pending": len(self.unanswered()),
             "unread": {one.hex(): code for one, code in self.person.unread.items()},
             "trouble": self.person.trouble,
         }

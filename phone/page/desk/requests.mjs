@@ -3,7 +3,7 @@ import { hideable } from "../amounts.mjs";
 import { button, card, el } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { answerLines, answersIn, answersTo } from "../views/timeline.mjs";
-import { asker, visible } from "../words.mjs";
+import { asker, quoted, visible } from "../words.mjs";
 
 // The devices give no approval before the treasurers have, so they are named only then.
 function progress(answers, isAsked) {
@@ -15,12 +15,12 @@ function progress(answers, isAsked) {
   return [isAsked && t("desk.request.yours"), !waitsForPeople && t("timeline.count", { count, needed }), ...lines].filter(Boolean).join(" · ");
 }
 
-// `name` and `note` are the requester's own words, so they are shown as a quotation.
-function item({ sats, by, name, note, answers, isAsked, act }) {
-  const said = [name, note].filter(Boolean).map(visible).join(", ");
+// Only `by` has signed the request. `origin`, `name` and `note` are its own words.
+function item({ sats, by, origin, name, note, answers, isAsked, act }) {
+  const said = [name, note].filter(Boolean).join(", ");
   return el("li", {},
     el("span", { class: "lines" },
-      el("span", {}, el("b", {}, t("desk.request.by", { name: visible(by) })), " ", said && el("q", {}, el("bdi", {}, said))),
+      el("span", {}, el("b", {}, t(origin ? "desk.request.through" : "desk.request.by", { name: visible(by), origin: visible((origin ?? "").slice(0, 32)) })), " ", said && el("bdi", {}, quoted(said))),
       el("small", {}, progress(answers, isAsked))),
     el("b", {}, hideable(sats)),
     act);
@@ -29,13 +29,13 @@ function item({ sats, by, name, note, answers, isAsked, act }) {
 async function ofRequest(app, one, isAsked) {
   const { id, wallet } = one, says = one.requester_says ?? {};
   return item({
-    sats: one.sent_sats, by: says.origin || asker(one.client), name: one.payments?.[0]?.unverified_name, note: says.note, answers: await answersTo(app, one), isAsked,
+    sats: one.sent_sats, by: asker(one.client), origin: says.origin, name: one.payments?.[0]?.unverified_name, note: says.note, answers: await answersTo(app, one), isAsked,
     act: isAsked ? button(t("desk.request.review"), () => app.go("approval", { id }), "small") : button(t("desk.request.show"), () => app.go("payment", { wallet, request: id }), "quiet small"),
   });
 }
 
 const ofPayment = (app, one) => item({
-  sats: one.sent_sats, by: one.device || app.firstDevice, name: one.outputs[0]?.name, note: one.note, answers: one.approvals.length > 0 && answersIn(one),
+  sats: one.sent_sats, by: app.firstDevice, origin: one.device, name: one.outputs[0]?.name, note: one.note, answers: one.approvals.length > 0 && answersIn(one),
   act: button(t("desk.request.show"), () => app.openPayment(app.wallet, one.id), "quiet small"),
 });
 

@@ -78,6 +78,7 @@ export default {
   "desk.requests": "Open requests",
   "desk.requests.none": "No payment waits for an approval.",
   "desk.request.by": "From {name}",
+  "desk.request.through": "From {name}, for {origin}",
   "desk.request.no-answers": "No device has answered yet",
   "desk.request.yours": "Waits for you",
   "desk.request.review": "Review",
