@@ -245,11 +245,13 @@ def test_the_page_says_what_is_not_running(company, pages):
     for page in (home, office):
         page.press("Overview")
     company("home", "stop")
-    home.reads("Assent is not running on this computer")
+    home.reads("cannot approve or sign until you start it")
     home.reads("Last payments")
     look(home, "node-stopped")
     office.reads("Cannot reach")
     look(office, "first-device-stopped")
+    company("office", "stop")
+    office.reads("cannot approve or sign until you start it")
     terminal = company.desk("home").terminal
     terminal.type("", end="\x03")
     assert terminal.end() == 0

@@ -5,7 +5,7 @@ import { t } from "../text.mjs";
 import { grouped } from "../words.mjs";
 import { entryTable } from "./entries.mjs";
 
-const DIRECTIONS = ["", "in", "out", "unpaid"];
+const DIRECTIONS = ["", "in", "out", "unpaid"], FOLLOW_EVERY_MS = 15_000;
 
 // What was asked last, so that the way back from a payment finds the same page.
 const asked = { query: "", direction: "", first: "", last: "", skip: 0 };
@@ -38,6 +38,21 @@ function results(app, found, turn) {
   ];
 }
 
+// Fetch the wallet's news for as long as `list` is shown, and call `changed` if there are any.
+async function follow(app, list, changed) {
+  let drawn;
+  do {
+    try {
+      const { stamp } = await app.phone.act("holdings", { wallet: app.wallet, fresh: true });
+      if (stamp !== drawn && list.isConnected) await changed();
+      drawn = stamp;
+    } catch (error) {
+      if (list.isConnected) fault(`${t("history.old")} ${error.message}`);
+    }
+    await new Promise((resolve) => { setTimeout(resolve, FOLLOW_EVERY_MS); });
+  } while (list.isConnected);
+}
+
 export async function history(app) {
   const fetchPage = () => app.phone.act("history", { wallet: app.wallet, ...asked });
   const list = card(), count = el("p", { class: "soft", role: "status" });
@@ -65,6 +80,7 @@ export async function history(app) {
   if (asked.first > asked.last && asked.last) asked.last = "";
   const found = await fetchPage();
   draw(found);
+  follow(app, list, () => update({ skip: asked.skip }));
   return {
     title: t("desk.nav.history"),
     body: [

@@ -97,7 +97,7 @@ export async function overview(app) {
   const { wallet } = app, { may } = app.state;
   const [status, { pending }, { open }, members, { alarms }] = await Promise.all([
     orElse(app.ask({ do: "status" }), { wallets: [] }), orElse(app.ask({ do: "pending" }), { pending: [] }), orElse(app.ask({ do: "open" }), {}),
-    app.ask({ do: "members" }), orElse(app.phone.act("alarms"), { alarms: [] }),
+    orElse(app.ask({ do: "members" }), { changes: [] }), orElse(app.phone.act("alarms"), { alarms: [] }),
   ]);
   const shown = status.wallets.find(({ name }) => name === wallet), held = wallet && (await holdings(app, wallet, 15_000));
   const known = held && booksOf(app, wallet, held), isPending = ({ id }) => pending.some((one) => one.id === id);
@@ -117,7 +117,7 @@ export async function overview(app) {
         !wallet && open && app.connection === "up" && notice("wait", t("home.no-wallet.lead"))),
       wallet && el("div", { class: "columns" },
         el("div", {}, balanceCard(app, held, known, await price(app)), await requestsCard(app, held, open, isPending), lastCard(app, wallet, known)),
-        el("div", {}, devicesCard(app, members, shown), status.policies?.length > 0 && (await budgetsCard(app)), monthCard(known))),
+        el("div", {}, members.members && devicesCard(app, members, shown), status.policies?.length > 0 && (await budgetsCard(app)), monthCard(known))),
     ],
     acts: [
       wallet && may.receive && button([icon("in"), t("home.receive")], to("receive"), "no"),
