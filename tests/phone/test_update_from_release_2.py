@@ -59,3 +59,4 @@ def takes_todays_page(held, host):
     phone.press("Take it")
     held.opens()
     assert phone.run(RUNNING) == new
+    phone.reads("49.999")  # the balance, from either release's first device
