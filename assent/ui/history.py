@@ -96,8 +96,12 @@ class History:
         }
 
     def balances(self, name: str, stamp: object, from_s: int | None) -> dict[str, object]:
-        """Return the balance over time, as pairs of Unix time and sats."""
-        return {"points": balance_points(self._load(name, stamp).entries, from_s, int(time.time()))}
+        """Return the balance over time, as pairs of Unix time and sats. It `is_old` if newer entries are missing."""
+        loaded = self._load(name, stamp)
+        return {
+            "points": balance_points(loaded.entries, from_s, int(time.time())),
+            "is_old": loaded.stamp != stamp,
+        }
 
     def _load(self, name: str, stamp: object) -> _Loaded:
         """Return the entries, fetched anew if `stamp`, which changes with the wallet, has changed."""

@@ -124,3 +124,11 @@ def test_an_older_first_device_still_gives_its_newest_transactions():
 
     page = found(History(Older()), "rent")
     assert (page["sent_sats"], page["fee_sats"], page["left_out"], page["can_export"]) == (100, 7, 12, False)
+
+
+def test_entries_that_could_not_be_renewed_are_called_old():
+    first = FirstDevice(books({"sats": 1}))
+    history = History(first)
+    assert not history.balances("savings", "before", None)["is_old"]
+    first.digest = bytes(32)
+    assert history.balances("savings", "after", None)["is_old"]

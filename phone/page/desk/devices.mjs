@@ -14,7 +14,7 @@ function health(app, name) {
       device.has_wrong_clock && pill("bad", t("desk.device.wrong-clock")),
       pill(TONES[device.state], t(`desk.device.${device.state}`)),
     ],
-    seen: device.state !== "online" && device.heard_ms ? t("desk.device.seen", { ago: ago(device.heard_ms) }) : "",
+    seen: device.state === "offline" && device.heard_ms ? t("desk.device.seen", { ago: ago(device.heard_ms) }) : "",
   };
 }
 

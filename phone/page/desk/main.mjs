@@ -1,6 +1,6 @@
 // The dashboard's entry point: the session, the side navigation, and the passphrase in place of the passkey.
 import { App } from "../app.mjs";
-import { button, command, show } from "../dom.mjs";
+import { button, command, el, show } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { SETTINGS_VIEWS } from "../views/settings-views.mjs";
 import { WALLET_VIEWS } from "../views/wallet-views.mjs";
@@ -81,8 +81,8 @@ class DeskApp extends App {
     document.querySelector("dialog")?.close();
     document.querySelector("nav").replaceChildren();
     this.setConnection("down");
-    const again = command("assent ui", t(code === "dashboard-stopped" ? "desk.ended.start" : "desk.ended.link"));
-    show({ name: "ended", title: t("desk.ended"), lead: message, body: [again] });
+    const next = el("p", {}, t(code === "dashboard-stopped" ? "desk.ended.start" : "desk.ended.link"));
+    show({ name: "ended", title: t("desk.ended"), lead: message, body: [next, command("assent ui")] });
   }
 
   async begin() {

@@ -73,7 +73,8 @@ function balanceCard(app, held, known, rate) {
       value && el("span", {}, value),
       total !== available && el("span", {}, t("desk.balance.part", { name: t("balance.available"), amount: hideable(available) })),
       part("balance.reserved", reserved), part("balance.frozen", frozen), part("balance.incoming", held.unconfirmed_sats, "+"), part("balance.in-swaps", held.in_swaps_sats)),
-    picture(known));
+    picture(known),
+    known.is_old && el("small", {}, t("desk.chart.old")));
 }
 
 function lastCard(app, wallet, { entries }) {

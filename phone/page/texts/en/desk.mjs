@@ -29,8 +29,8 @@ export default {
   "desk.locked.lead": "Unlock it to see the wallet and the payments that wait for you. Unlocking approves nothing.",
   "desk.locked.unlock": "Unlock",
   "desk.ended": "This page is closed",
-  "desk.ended.start": "Start the dashboard again in a terminal:",
-  "desk.ended.link": "Press Enter in the terminal where the dashboard runs, or start it again:",
+  "desk.ended.start": "To go on, start the dashboard again in a terminal.",
+  "desk.ended.link": "For a new link, press Enter in the terminal where the dashboard runs, or start it again.",
   "receive.unsafe": "Do not use this address. A stolen device still has a key share of this wallet. Receive into the wallet that replaces it.",
   "desk.removed": "This device has been removed from the wallet's members. Use another one.",
 
@@ -70,6 +70,7 @@ export default {
   "desk.chart.span.365": "1 year",
   "desk.chart.span.0": "All",
   "desk.chart.loading": "Reading the history…",
+  "desk.chart.old": "The newest payments could not be read, so the chart and the lists leave them out.",
   "desk.chart.hidden": "The chart is hidden with the amounts.",
   "desk.chart.empty": "No payments yet. Money that this wallet receives appears here.",
   "desk.month": "Last 30 days",
