@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from worlds.btcd import MINER
 from worlds.first_device import PAYMENT
 
-from cluster.phone.first_device import OverviewRecord, _overview_facts, payment_facts
+from cluster.phone.first_device import OverviewRecord, overview_facts, payment_facts
 from cluster.requests.wallet_payloads import (
     AttemptShown,
     Funds,
@@ -112,4 +112,4 @@ def shown(payment):
 def holdings(payments=(), history=(), funds=FUNDS):
     """Return an act that answers with this overview."""
     overview = Overview(funds, 110, NOW_S, "", tuple(payments), tuple(history), 0)
-    return lambda **_: _overview_facts(OverviewRecord(int(time.time() * 1000), overview))
+    return lambda **_: overview_facts(OverviewRecord(int(time.time() * 1000), overview))
