@@ -19,8 +19,9 @@ from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 from policy.profile.actions import Ask
 from policy.profile.profile import Profile
 from policy.profile.spend_words import Unusual
+from policy.profile.values import Destinations
 from policy.verdict import Judgement, Outcome
-from taproot import Spend, SpendOutput, payee_text, script_to_address
+from taproot import Spend, SpendOutput, address_to_script, payee_text, script_to_address
 
 __all__ = ["MAX_PAYEES", "known_payees", "needs_of", "payment_options", "spend_facts"]
 
@@ -104,10 +105,26 @@ def payment_options(payment: PaymentShown, wallet: Wallet, *, is_own: bool) -> F
 
 
 def known_payees(paid: Iterable[tuple[str, str, int]], profile: Profile | None) -> list[Facts]:
-    """Return the `paid` addresses with their names and times, which come newest first, then those of the policy."""
+    """Return the `paid` addresses with their names and times, which come newest first, then those of the policy.
+
+    An address that the policy blocks is left out: its lists may also name thieves.
+    """
     known: dict[str, Facts] = {to: {"to": to, "name": name, "last_ms": at_ms} for to, name, at_ms in paid}
     if profile is not None:
-        for script in nsmallest(2 * MAX_PAYEES, profile.listed_scripts):
+        blocked = _blocked(profile)
+        known = {
+            to: one for to, one in known.items() if address_to_script(to, profile.network) not in blocked
+        }
+        for script in nsmallest(2 * MAX_PAYEES, profile.listed_scripts - blocked):
             if to := script_to_address(script, profile.network):
                 known.setdefault(to, {"to": to, "name": "", "last_ms": 0})
     return list(known.values())[:MAX_PAYEES]
+
+
+def _blocked(profile: Profile) -> frozenset[bytes]:
+    """Return the scripts that a refusing rule names, or that another tier makes an exception of."""
+    clauses = [clause for rule in profile.deny for clause in rule.clauses]
+    for tier in profile.tiers:
+        clauses += tier.clauses if tier.then.refuse or tier.then.freeze else tier.unless
+    named = (clause.value.scripts for clause in clauses if isinstance(clause.value, Destinations))
+    return frozenset[bytes]().union(*named, () if profile.base is None else _blocked(profile.base))

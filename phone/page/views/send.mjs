@@ -23,12 +23,16 @@ function suggest(id, text) {
   if (!value || value === dataset.suggested) input(id).value = dataset.suggested = text;
 }
 
+// What was filled in is remembered for the way back from the review, or the next payee would inherit it.
+const suggestions = () => Object.fromEntries(["amount", "name", "note"].map((id) => [id, input(id).dataset.suggested]));
+
+// `name` is that of a known payee. A link's label is not filled in, because the field is saved as the owner's own word.
 async function readPayee(app, wallet, name = "") {
   const to = typed("to"), fill = (found) => Object.entries(found).forEach(([id, text]) => suggest(id, text));
   fill({ amount: "", name: "", note: "" });
   const found = to && (await app.phone.act("read-payee", { wallet, to }));
   if (!found || !input("to") || typed("to") !== to) return;
-  fill({ amount: found.sats && !found.is_invoice ? inTypedUnit(found.sats) : "", name: name || found.name || "", note: found.note ?? "" });
+  fill({ amount: found.sats && !found.is_invoice ? inTypedUnit(found.sats) : "", name, note: found.note ?? "" });
 }
 
 async function pasted() {
@@ -68,7 +72,7 @@ function amountCard(form, held) {
     input("amount").dataset.max = typedAmount();
     hint();
   };
-  const props = { inputmode: "decimal", value: form.amount, "data-max": form.max, oninput: hint };
+  const props = { inputmode: "decimal", value: form.amount, "data-max": form.max, "data-suggested": form.suggested?.amount, oninput: hint };
   const units = unitChoice(form.unit);
   units.addEventListener("change", () => {
     const { value, dataset } = input("amount");
@@ -84,7 +88,7 @@ export async function send(app, form) {
     if (!typed("to")) throw new Failure(t("send.to.empty"), { field: "to" });
     const texts = Object.fromEntries(["to", "amount", "unit", "name", "note"].map((id) => [id, typed(id)])), everything = isMax();
     const order = { wallet, to: texts.to, amount: everything ? "" : typedAmount(), everything, within: 6, name: texts.name, note: texts.note };
-    const kept = { wallet, ...texts, max: everything && typedAmount() };
+    const kept = { wallet, ...texts, max: everything && typedAmount(), suggested: suggestions() };
     const found = await app.phone.act("draft", order);
     history.replaceState({ name: "send", args: kept }, "");
     await app.go("review", { ...found, order });
@@ -96,8 +100,8 @@ export async function send(app, form) {
       payeeCard(app, form, payees),
       amountCard(form, held),
       card(
-        field("name", t("send.name"), t("send.name.hint"), { value: form.name, maxlength: 100, autocapitalize: "words" }),
-        field("note", t("send.note"), t("send.note.hint"), { value: form.note, maxlength: 200, autocapitalize: "sentences" })),
+        field("name", t("send.name"), t("send.name.hint"), { value: form.name, "data-suggested": form.suggested?.name, maxlength: 100, autocapitalize: "words" }),
+        field("note", t("send.note"), t("send.note.hint"), { value: form.note, "data-suggested": form.suggested?.note, maxlength: 200, autocapitalize: "sentences" })),
     ],
     acts: [button(t("do.continue"), draft)],
   };
