@@ -18,6 +18,7 @@ from cluster.errors import AuthenticationError
 from cluster.keys.seed import Seed
 from cluster.machine.step import Now, Step
 from cluster.members.board import Board
+from cluster.members.thefts import deposit_warning
 from cluster.messages.codec import decode, encode
 from cluster.messages.kinds import Kind
 from cluster.messages.types import Bytes32, SignedMessage
@@ -159,6 +160,10 @@ class PhoneNode:
         if seed is None:
             if request.get("do") == "others":
                 return {"others": self._others.of(text_of(request, "id"))}
+            if request.get("do") == "receive":
+                charter = called(text_of(request, "wallet"), self.wallets).first_charter
+                is_unsafe = bool(deposit_warning(self.board.history, charter))
+                return {**await self._answered(request), "is_unsafe": is_unsafe}
             if request.get("do") == "copy":
                 raise AuthenticationError(
                     "confirming a backup requires this phone's passkey", code="passkey-required"

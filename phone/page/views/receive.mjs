@@ -42,7 +42,7 @@ export async function receive(app, { wallet, taken, link }) {
     lead: found.network === "mainnet" ? t("receive.lead") : t("receive.lead.test", { network: found.network }),
     back: app.home,
     body: [
-      taken.is_unsafe && notice("bad", t("receive.unsafe")),
+      (taken.is_unsafe || found.is_unsafe) && notice("bad", t("receive.unsafe")),
       !taken.is_reserved && notice("warn", t("receive.shared", { first: firstDevice() })),
       el("section", { class: "card receiving" },
         link?.sats > 0 && el("b", {}, money(link.sats)),

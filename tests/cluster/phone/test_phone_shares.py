@@ -163,3 +163,16 @@ def test_an_approvers_phone_names_who_is_missing_until_the_change_is_final(seate
     world.restart("node1")
     world.settle(12_000)
     assert [shown["stage"] for shown in phone.asks("members")["resharings"]] == ["done"]
+
+
+def test_an_address_is_unsafe_once_a_holder_of_the_wallet_is_stolen(seated):
+    world, phone = seated()
+    assert not phone.asks("receive", wallet="")["is_unsafe"]
+    world.stop("node2")
+    change = due(
+        world, world.node_edits("node0", world.new_node("new2", replaces="node2"), node2=Exit.STOLEN)
+    )
+    phone.open()
+    approves(phone, change)
+    world.settle(6_000)
+    assert phone.asks("receive", wallet="")["is_unsafe"]
