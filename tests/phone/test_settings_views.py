@@ -143,6 +143,20 @@ def test_another_devices_looser_rules_are_read_and_stopped(handler, looked):
     assert not at.world.node("home").policies.own.pending
 
 
+def test_looser_rules_can_be_stopped_even_if_they_cannot_be_compared(handler):
+    policy = SOLO.replace("change: {cooldown", "change: {nodes: [role1], cooldown")
+    at = handler(policy)
+    ask, failed = at.worker.ask, {"error": {"text": "invalid", "code": "invalid-policy"}}
+    at.worker.ask = lambda request, **how: failed if request["do"] == "review-policy" else ask(request, **how)
+    looser = PolicyProposed(policy.replace("sent_up_to: 200_000sat", "sent_up_to: 900_000sat"), NO_WALLET)
+    at.worker.goes_on(lambda: (at.world.answer("home", looser), at.world.run(ms=2_000)))
+    at.phone.press("home wants looser rules")
+    at.phone.reads("They may allow anything")
+    at.phone.press("Stop this change")
+    at.phone.at("home")
+    assert not at.world.node("home").policies.own.pending
+
+
 def test_the_limits_of_every_shipped_policy_are_in_plain_words(handler, looked):
     at = handler()
     for name in sorted({*READY, "home", "phone"} - {"solo"}):

@@ -52,7 +52,8 @@ let last = {};
 async function reviewOf(app, { id, can, direction }) {
   if (direction === "unreadable") return undefined;
   const key = `${id} ${can}`;
-  if (last.key !== key) last = { key, review: await app.ask({ do: "review-policy", id }) };
+  // The other device wrote both texts, so a failure must not take away the button that stops the change.
+  if (last.key !== key) last = await app.ask({ do: "review-policy", id }).then((review) => ({ key, review }), () => ({}));
   return last.review;
 }
 
