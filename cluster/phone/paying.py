@@ -171,6 +171,8 @@ class Paying(Drafting):
         except ClusterError as error:
             if error.code != "outcome-unknown":
                 await approvals.drop(lambda kept: kept.psbt_id == subject.psbt_id)
+            if any(_requests_in(self.journal.records[since:], subject)):  # it may be signed already
+                raise _outcome_unknown(error) from None
             raise
         if shown.drafted.payment is None or subject.spend.outputs_to_others:  # a cancel outlives the stop
             await approvals.assign(subject.psbt_id, payment_id)
@@ -192,10 +194,7 @@ class Paying(Drafting):
                 return ""
             _, accepted = await self._first.ask(shown.wallet, ConfirmDraft(shown.drafted.token), Accepted)
         except PeerError as error:
-            raise PeerError(
-                f"{error}; it may have started anyway, so check the history before you try again",
-                code="outcome-unknown",
-            ) from None
+            raise _outcome_unknown(error) from None
         await self._forget_stopped([accepted.payment])
         return accepted.payment.id
 
@@ -227,6 +226,13 @@ class Paying(Drafting):
                 return request_ids[0]
             await self.world.pause(50)
         return b""
+
+
+def _outcome_unknown(error: ClusterError) -> ClusterError:
+    if error.code == "outcome-unknown" and isinstance(error, PeerError):
+        return error
+    advice = "it may have started anyway, so check the history before you try again"
+    return PeerError(f"{error}; {advice}", code="outcome-unknown")
 
 
 def _requests_in(records: Iterable[Record], shown: Subject) -> Iterator[bytes]:

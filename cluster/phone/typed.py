@@ -50,7 +50,7 @@ class Typed:
     @classmethod
     def payee(cls, text: str, network: Network) -> Typed:
         """Parse an invoice, address or `bitcoin:` URI. `sats` is 0 if it has no amount. Raise UsageError."""
-        text = without_marks(text).strip()
+        text = without_marks(text).strip().encode(errors="replace").decode()  # C code rejects lone surrogates
         with at_field("to"):
             if names_invoice(text):
                 invoice = parse_invoice(text, network)

@@ -1,14 +1,18 @@
 """The page's acts for paying, against the real wallet service and against a compromised or older one."""
 
+import asyncio
+
 import pytest
 from msgspec.structs import replace
 from worlds.btcd import MINER
 from worlds.pairings import raises_code
 from worlds.paper_money import POLICY
 from worlds.phone_app import PhoneApp
+from worlds.seated_phone import SECRET
 
 from assent._client.price import Price
-from cluster.errors import AuthenticationError, Refused
+from cluster.errors import AuthenticationError, PeerError, Refused
+from cluster.joining.gateway import DONE
 from cluster.requests import wallet_payloads as payloads
 from cluster.requests.draft_checks import read_draft
 from cluster.requests.phone_requests import open_result, read_phone_request, write_result
@@ -257,3 +261,28 @@ def test_a_draft_says_who_else_must_approve_and_what_the_policy_will_say(make):
         (3, [], 0, "approve"), (2, ["tess"], 1, "approve"), (2, [], 0, "wait"), (2, [], 0, "refuse"),
     ]  # fmt: skip
     assert needs[3]["own_codes"] == ["policy-tier-sent"]
+
+
+def test_an_error_after_the_signing_request_does_not_say_that_nothing_was_sent(app):
+    draft, honest, served = app.act("draft", **RENT), app.host.call, asyncio.Event()
+
+    async def call(where, path, question, **how):
+        await honest(where, path, question, **how)
+        await served.wait()
+        failed = payloads.Failed("Refused", "wallet-frozen", "nothing was started")
+        return DONE + write_result(failed, question, app.world.keys["client"].identity())
+
+    async def begin():
+        return asyncio.ensure_future(app.phone.pay(draft["spend"], SECRET))
+
+    app.host.call = call
+    paying = app.does(begin())
+    app.serve()
+    assert any(record.kind == "signed" for record in app.host.records)
+    served.set()
+    with raises_code(PeerError, "outcome-unknown"):
+        app.does(paying)
+
+
+def test_an_address_with_half_a_character_is_an_error_at_its_field(app):
+    assert app.act("read-payee", wallet="vault", to=f"{MINER}\ud800")["field"] == "to"

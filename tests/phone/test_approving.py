@@ -16,7 +16,9 @@ from random import Random
 import pytest
 from btclib.script import ScriptPubKey
 from btclib.tx import Tx
+from handset import reports
 from handset.viewer import SOLO, Viewer
+from msgspec.structs import replace
 from worlds.spends import STRANGER, payment
 
 from cluster.requests.match_words import request_words
@@ -127,6 +129,21 @@ def test_a_request_that_others_signed_or_that_expired_says_so(handler, looked):
     at.worker.goes_on(lambda: at.world.run(ms=120_000))
     at.phone.sees("The request has ended")
     looked(at.phone, "state-ended", everywhere=True)
+
+
+def test_the_first_device_cannot_make_a_signed_payment_look_unsent(handler, looked):
+    at = handler()
+    view = at.asks()
+    at.phone.press("Approve")
+    at.phone.sees("You approved it")
+    at.send("home", view)
+    at.phone.sees("Signed, not sent yet")
+    attempt = replace(reports.UNSIGNED, txid=view.subject.spend.txid_hex)
+    lie = replace(reports.STATES["expired"][0], final=True, attempts=(attempt,))
+    at.worker.acts |= {"holdings": reports.holdings([lie]), "payment": lambda **_: reports.shown(lie)}
+    at.phone.reads("this device signed it or saw it signed")
+    assert "no money has left" not in at.phone.text and "The status comes from “home”" in at.phone.text
+    looked(at.phone, "state-disputed")
 
 
 def test_the_number_is_typed_with_the_keyboard_alone_and_news_takes_nothing_away(handler, looked):

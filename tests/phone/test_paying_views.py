@@ -227,3 +227,40 @@ def test_each_address_comes_from_the_first_device(at, looked):
     at.phone.press("Show one that may be used")
     at.phone.reads("Another payer may get it too")
     looked(at.phone, "receive-unreserved")
+
+
+def test_another_payee_gets_nothing_that_was_filled_in_for_the_first(at):
+    link = {"to": MINER, "sats": 5_000, "name": "Landlord", "note": "May"}
+    at.worker.acts["read-payee"] = lambda to, **_: link if to == "link" else {"to": to}
+    at.worker.acts["payees"] = lambda **_: {"payees": [{"to": "known", "name": "Ann"}]}
+    at.phone.press("Send")
+    at.phone.unfold("Known payees")
+    at.phone.press("Ann")
+    for pasted in ("", "link", MINER):
+        if pasted:
+            at.phone.run(f"navigator.clipboard.writeText('{pasted}')")
+            at.phone.press("Paste")
+        at.phone.press("Continue")
+        at.phone.at("review")
+        at.phone.press("Back")
+        at.phone.at("send")
+    drafts = [(one["name"], one["amount"], one["note"]) for one in said(at, "draft")]
+    # The name is saved as the owner's own, so a link must not supply it.
+    assert drafts == [("Ann", "", ""), ("", "5000 sat", "May"), ("", "", "")]
+
+
+def test_pressing_send_again_after_a_lost_answer_does_not_say_that_nothing_was_sent(at):
+    codes = ["stale-draft", "outcome-unknown"]
+
+    def pay(**_):
+        raise PeerError("no answer", code=codes.pop())
+
+    at.worker.acts["pay"] = pay
+    at.phone.press("Send")
+    at.phone.type("To", MINER)
+    at.phone.press("Continue")
+    at.phone.at("review")
+    for text in ("may have started", "out of date"):
+        at.phone.press("Send")
+        at.phone.reads(text)
+        assert "look at the history" in at.phone.text and "nothing was sent" not in at.phone.text

@@ -48,6 +48,8 @@ def test_a_rejection_that_leaves_no_quorum_says_so(handler, looked):
     at.phone.press("Refuse")
     at.phone.reads("Too few devices are left")
     looked(at.phone, "state-blocked", everywhere=True)
+    at.phone.press("Freeze the wallet")  # a thief can refuse on one device, and sign with it later
+    at.phone.at("frozen")
 
 
 def test_an_older_coordinator_shows_verdicts_through_its_gateway(handler, monkeypatch):

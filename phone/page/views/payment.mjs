@@ -9,13 +9,22 @@ import { carry } from "./carry.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
 import { awaitedRoles, whyRefused } from "./reasons.mjs";
 import { claim } from "./spend.mjs";
-import { isRefusedHere, toneOf } from "./stages.mjs";
+import { isRefusedByOwner, isRefusedHere, stageOfRequest, toneOf } from "./stages.mjs";
 import { NO_ANSWERS, answerLines, timeline } from "./timeline.mjs";
 
 const MOST_PAYEES = 3;
 
 const isOthersTurn = (one) => ["waiting", "approved"].includes(one.stage);
 const maySignWithout = (one) => ["refused-here", "rules-refuse"].includes(one.stage);
+
+// That a request has stopped is only the word of others, who can refuse now and sign later.
+const offersFreeze = (one) => maySignWithout(one) || (toneOf(one.stage) === "stopped" && one.request && isRefusedByOwner(one.request));
+
+// The first device says that nobody was paid, although a signature of the payment exists.
+const isDisputed = ({ stage, request }) => ["withdrawn", "refused", "expired", "rejected", "failed"].includes(stage) &&
+  ["final", "may-be-signed"].includes(request?.state) && request.payments?.length !== 0;
+
+const isReported = ({ stage, request, isAsked }) => !request || stage !== stageOfRequest(request, isAsked);
 
 function nextStep(app, one) {
   const { answers, request } = one;
@@ -33,10 +42,10 @@ function nextStep(app, one) {
 }
 
 // A payment that was given up stays valid for whoever holds its signatures, until its coins are spent.
-function mayStillConfirm({ stage, payment, request }) {
+function mayStillConfirm({ stage, payment, request, isLive }) {
   if (toneOf(stage) !== "stopped" || !payment || ["cancelled", "swap-refunded"].includes(stage)) return false;
   const wasSigned = request?.state === "final" || payment.attempts.some((one) => one.signed);
-  return !payment.final && t(wasSigned ? "payment.was-signed" : "payment.not-final");
+  return (!payment.final || isLive) && t(wasSigned ? "payment.was-signed" : "payment.not-final");
 }
 
 function summary(one, value) {
@@ -115,16 +124,17 @@ export async function payment(app, args) {
   const one = await paymentFacts(app, args), { stage } = one;
   if (!stage) return unknown(app, one);
   const lead = [t(`stage.${stage}.lead`, { first: firstDevice() }), ...nextStep(app, one)].filter(Boolean).join(" ");
-  const isElsewhere = one.payment?.can_cancel === false && stage === "broadcast", caveat = mayStillConfirm(one);
+  const dispute = isDisputed(one) && notice("bad", t("payment.disputed.lead", { first: firstDevice() }));
+  const isElsewhere = one.payment?.can_cancel === false && stage === "broadcast", caveat = !dispute && mayStillConfirm(one);
   // A fee bump or a cancellation of a signed payment needs approvals of its own.
   const awaitsChange = one.payment?.request_id && one.isSigned && toneOf(stage) !== "stopped";
   return {
-    title: t(`stage.${stage}.title`),
+    title: t(dispute ? "payment.disputed" : `stage.${stage}.title`),
     back: app.back,
     body: [
       await alarmOf(app, one),
-      maySignWithout(one) || stage === "swap-refund-due" ? notice("warn", lead) : el("p", { class: "lead" }, lead),
-      maySignWithout(one) && freezeButton(app, one),
+      dispute || (maySignWithout(one) || stage === "swap-refund-due" ? notice("warn", lead) : el("p", { class: "lead" }, lead)),
+      offersFreeze(one) && freezeButton(app, one),
       awaitsChange && notice("wait", [t(stage === "cancelling" ? "payment.cancel-waits" : "payment.bump-waits"), ...answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
       one.fault && one.payment && notice("warn", t("history.old"), " ", one.fault),
       one.payment?.number && (isOthersTurn(one) || awaitsChange) && numberCard(one.payment.number),
@@ -132,6 +142,7 @@ export async function payment(app, args) {
       timeline(awaitsChange ? { ...one, answers: undefined } : one),
       caveat && el("small", {}, caveat),
       isElsewhere && el("small", {}, t("payment.elsewhere", { name: one.payment.device ? quoted(one.payment.device) : firstDevice() })),
+      isReported(one) && !app.state.desk && el("small", {}, t("payment.reported", { first: firstDevice() })),
       more(app, one),
     ],
     acts: acts(app, one),
