@@ -3,17 +3,18 @@ import { banner, button, card, details, el, facts, notice, row, rows } from "../
 import { has, t } from "../text.mjs";
 import { ago, firstDevice, length, names, oneOf, withoutCommands } from "../words.mjs";
 
-const CHECKING_MS = 30_000;
+// A node that is on answers a new connection within seconds, but its heartbeat can take longer.
+const ANSWERED_MS = 12_000, CHECKING_MS = 30_000;
 
 let watched, connectedAt = 0;
 
 // Return true in the first moments of a connection, before the other devices can have answered.
-function isChecking(app) {
+function isChecking(app, ms = CHECKING_MS) {
   if (watched !== app.phone) {
     [watched, connectedAt] = [app.phone, Date.now()];
     app.phone.addEventListener("line", ({ detail }) => { if (detail.up) connectedAt = Date.now(); });
   }
-  return app.connection === "connecting" || (app.connection !== "down" && Date.now() - connectedAt < CHECKING_MS);
+  return app.connection === "connecting" || (app.connection !== "down" && Date.now() - connectedAt < ms);
 }
 
 const skew = (key, ms, name) => t(`${key}.${ms > 0 ? "ahead" : "behind"}`, { name, length: length(Math.abs(ms)) });
@@ -25,7 +26,7 @@ function troubles(app, status) {
   const { heads, wrong_clocks: clocks = {} } = status, checking = isChecking(app);
   const resume = () => [el("p", {}, t("devices.resume.why")), trust(app, t("devices.resume"), "")];
   const isWaiting = heads && !heads.quarantine && !heads.settled && heads.waits_for > 0;
-  const isOverdue = isWaiting && (!checking || heads.peers.some((peer) => peer.hidden && heads.waits_of.includes(peer.name)));
+  const isOverdue = isWaiting && (!isChecking(app, ANSWERED_MS) || heads.peers.some((peer) => peer.hidden && heads.waits_of.includes(peer.name)));
   const awaited = isWaiting && (heads.waits_for === 1 ? oneOf : names)(heads.waits_of);
   return [
     heads?.quarantine && { kind: "bad", title: t("devices.old-data"), text: t("devices.old-data.text", { name: heads.quarantine.seen_by }), more: resume },

@@ -76,6 +76,8 @@ export async function home(app) {
   const [status, { pending }, members, { open }] = await Promise.all(["status", "pending", "members", "open"].map((verb) => app.ask({ do: verb })));
   const { alarms } = await app.phone.act("alarms");
   const wallet = chosenWallet(status.wallets), held = wallet?.stage === "complete" && (await holdings(app, wallet.name, 30_000));
+  // An alarm may rest on the history of a wallet that is not shown.
+  for (const other of status.wallets) if (other !== wallet && other.stage === "complete") await holdings(app, other.name, 300_000);
   const isPending = (one) => pending.some((known) => known.id === one.id);
   const changes = status.policy_changes?.filter((one) => one.can?.length && !isPending(one)) ?? [];
   return {
