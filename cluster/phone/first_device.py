@@ -161,7 +161,7 @@ def payment_facts(payment: PaymentShown) -> Facts:
     """Return a payment for the page, with the sum of its outputs and the fee of its current transaction."""
     fee_sats = next((attempt.fee_sats for attempt in payment.attempts if attempt.txid == payment.txid), 0)
     return {
-        **_fields(payment),
+        **_fields(payment.with_json_stage()),
         "sent_sats": sum(output.sats for output in payment.outputs),
         "fee_sats": fee_sats,
     }

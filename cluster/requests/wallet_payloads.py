@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Annotated, Literal
 
 from msgspec import Meta, Struct
+from msgspec.structs import replace
 
 from cluster.messages.signing import MAX_CODES
 from cluster.messages.types import MAX_NODES, Bytes16, Bytes32, Code, Count, Note
@@ -200,7 +201,7 @@ class AttemptShown(Payload, frozen=True):
 
 
 class InvoiceShown(Payload, frozen=True):
-    """How far the payment of a Lightning invoice has come."""
+    """How far the payment of a Lightning invoice has come. A `Code` has no underscores, so `stage` has hyphens."""
 
     stage: Code
     payment_hash: HexText
@@ -237,6 +238,12 @@ class PaymentShown(Payload, frozen=True):
     request_id: Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")] | None
     number: Annotated[str, Meta(pattern=r"^[0-9]{6}\Z")] | None
     invoice: InvoiceShown | None = None
+
+    def with_json_stage(self) -> PaymentShown:
+        """Return the payment with its invoice's stage spelled as in `--json`. The result must not be sent or stored."""
+        if self.invoice is None:
+            return self
+        return replace(self, invoice=replace(self.invoice, stage=self.invoice.stage.replace("-", "_")))
 
 
 PaymentsShown = Annotated[tuple[PaymentShown, ...], Meta(max_length=MAX_LISTED)]

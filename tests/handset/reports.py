@@ -82,7 +82,7 @@ STATES = {
     "swap-sent": (_invoice("locked"), "Sent, invoice not paid yet"),
     "swap-claimed": (_invoice("claimed"), "Probably paid"),
     "swap-paid": (_invoice("paid"), "Invoice paid"),
-    "swap-refund-due": (_invoice("refund_due"), "Invoice not paid"),
+    "swap-refund-due": (_invoice("refund-due"), "Invoice not paid"),
     "swap-refunded": (_invoice("refunded", status="failed", reason="refunded"), "Refunded"),
 }  # fmt: skip
 """Each state of a payment, with the heading of its screen."""

@@ -21,7 +21,7 @@ T = TypeVar("T")
 def info_of(shown: PaymentShown) -> PaymentInfo:
     """Return a payment that the first device reported, with the texts that commands print unquoted escaped."""
     escaped = replace(
-        shown,
+        shown.with_json_stage(),
         explanation=one_line(shown.explanation),
         summary=one_line(shown.summary),
         device=one_line(shown.device),
