@@ -16,7 +16,7 @@ from assent.events import Event, Level, Progress
 from assent.phone.reports import HERE
 from assent.ui import acts
 from assent.ui.addresses import Addresses
-from assent.ui.history import History, fetch_books
+from assent.ui.history import History, export_books
 from assent.ui.holdings import Holdings
 from assent.ui.node_seat import NodeSeat
 from assent.ui.notes import Notes
@@ -172,7 +172,7 @@ class Dashboard:
                 return self._history.balances(name, holdings.stamp(name), from_s)
         assert isinstance(act, acts.Export)  # every other act is answered above
         holdings.overview(act.wallet, fresh=True)  # like `assent export`, sync first
-        text = fetch_books(self._service, act.wallet, act.period, with_unpaid=act.with_unpaid)
+        text = export_books(self._service, act.wallet, act.period, with_unpaid=act.with_unpaid)
         return {"text": text, "name": f"{act.wallet}-{time.strftime('%Y-%m-%d')}.csv"}
 
     def _state(self) -> Facts:

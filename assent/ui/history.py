@@ -18,18 +18,28 @@ from typing import Literal
 
 from msgspec import Struct, to_builtins
 
+from assent._client.books.cells import csv_line, escape, is_inert
 from assent._client.export import Period
 from assent.ui.services import Service, ask
 from cluster.errors import PeerError
-from cluster.requests.wallet_payloads import MAX_LISTED, BooksPart, GetBooks, GetOverview, Overview
+from cluster.requests.wallet_payloads import MAX_LISTED, MAX_SATS, BooksPart, GetBooks, GetOverview, Overview
 
-__all__ = ["Direction", "Entry", "History", "balance_points", "entries_of", "fetch_books", "search"]
+__all__ = ["Direction", "Entry", "History", "balance_points", "entries_of", "export_books", "search"]
 
 Direction = Literal["", "in", "out", "unpaid"]
 
 PAGE = 50
 _MAX_BOOKS_BYTES = 128 * 1024 * 1024
 _MOST_POINTS = 240
+
+_MOST_MOVED_SATS = 2**53
+"""The largest sum that the page can show exactly."""
+
+_FETCH_S = 300.0
+"""After this long no further part is asked for, since a first device could send one byte at a time."""
+
+_QUEUE_S = 5.0
+"""How long a request waits for another's fetch. A browser opens only six connections, and Freeze needs one."""
 
 _KEEP_S = 600.0
 """How long the entries are reused although the overview is unchanged, since an old label may have changed."""
@@ -105,19 +115,26 @@ class History:
 
     def _load(self, name: str, stamp: object) -> _Loaded:
         """Return the entries, fetched anew if `stamp`, which changes with the wallet, has changed."""
-        with self._loading:
+        try:
+            self._renew(name, stamp)
+        except PeerError:
+            if name not in self._loaded:
+                raise
+        return self._loaded[name]
+
+    def _renew(self, name: str, stamp: object) -> None:
+        if not self._loading.acquire(timeout=_QUEUE_S):
+            raise PeerError("the history is still being fetched; try again", code="service-busy")
+        try:
             known = self._loaded.get(name)
             if known is None or known.stamp != stamp or time.monotonic() - known.at_s > _KEEP_S:
-                try:
-                    known = self._loaded[name] = self._fetch(name, stamp)
-                except PeerError:
-                    if known is None:
-                        raise
-            return known
+                self._loaded[name] = self._fetch(name, stamp)
+        finally:
+            self._loading.release()
 
     def _fetch(self, name: str, stamp: object) -> _Loaded:
         try:
-            books = fetch_books(self.service, name, Period(), with_unpaid=True)
+            books = _fetch_books(self.service, name, Period(), with_unpaid=True)
         except PeerError as error:
             if error.code != "upgrade-needed":
                 raise
@@ -126,14 +143,27 @@ class History:
         return _Loaded(entries_of(books), 0, True, stamp)
 
 
-def fetch_books(service: Service, name: str, period: Period, *, with_unpaid: bool) -> str:
-    """Return the text of `assent export`. Raise PeerError if its parts do not make up one file."""
-    file = bytearray()
+def export_books(service: Service, name: str, period: Period, *, with_unpaid: bool) -> str:
+    """Return the text of `assent export`, written anew so that a hostile first device gets no formula into it."""
+    books = _fetch_books(service, name, period, with_unpaid=with_unpaid)
+    try:
+        rows = csv.reader(io.StringIO(books.lstrip("\ufeff"), newline=""))
+        lines = (csv_line(cell if is_inert(cell) else escape(cell) for cell in row) for row in rows)
+        return "\ufeff" + "".join(lines)
+    except csv.Error:
+        raise _malformed() from None
+
+
+def _fetch_books(service: Service, name: str, period: Period, *, with_unpaid: bool) -> str:
+    """Return the first device's export. Raise PeerError if its parts do not make up one file, or come too slowly."""
+    file, deadline_s = bytearray(), time.monotonic() + _FETCH_S
     while True:
         part = ask(service, name, GetBooks(period.from_s, period.until_s, with_unpaid, len(file)), BooksPart)
         file += part.data
         if not part.data or len(file) >= min(part.size, _MAX_BOOKS_BYTES):
             break
+        if time.monotonic() > deadline_s:
+            raise PeerError("the first device sends the history too slowly; try again", code="service-busy")
     if hashlib.sha256(file).digest() != part.digest:
         raise PeerError("the history changed while it was fetched; try again", code="malformed-reply")
     return file.decode(errors="replace")
@@ -144,7 +174,9 @@ def entries_of(books: str) -> list[Entry]:
     try:
         entries = [_entry(row) for row in csv.DictReader(io.StringIO(books.lstrip("\ufeff"), newline=""))]
     except (csv.Error, KeyError, TypeError, ValueError):
-        raise PeerError("the first device sent a malformed history", code="malformed-reply") from None
+        raise _malformed() from None
+    if sum(abs(entry.sats) + entry.fee_sats for entry in entries) > _MOST_MOVED_SATS:
+        raise _malformed()
     # Blocks are not in the order of their times, and each balance follows from the row before it.
     latest_s, keys = 0, []
     for entry in entries:
@@ -182,7 +214,8 @@ def balance_points(entries: Sequence[Entry], from_s: int | None, now_s: int) -> 
             opening = entry.balance_sats
         else:
             points[(at_s - start_s) // step_s] = at_s, entry.balance_sats
-    return [(start_s, opening), *points.values(), (now_s, moved[-1].balance_sats)]
+    steps = (start_s, opening), *points.values(), (now_s, moved[-1].balance_sats)
+    return [(at_s, max(sats, 0)) for at_s, sats in steps]  # the page cannot write a negative amount
 
 
 def _has_words(entry: Entry, words: Sequence[str]) -> bool:
@@ -201,6 +234,16 @@ def _has_words(entry: Entry, words: Sequence[str]) -> bool:
     )
 
 
+def _malformed() -> PeerError:
+    return PeerError("the first device sent a malformed history", code="malformed-reply")
+
+
+def _sats(text: str, least: int = 0) -> int:
+    if not least <= (sats := int(text)) <= MAX_SATS:
+        raise ValueError("the amount is out of range")
+    return sats
+
+
 def _entry(row: dict[str, str]) -> Entry:
     def text(column: str) -> str:
         return _APOSTROPHES.sub("", row[column]) if "'" in row[column] else row[column]
@@ -210,10 +253,10 @@ def _entry(row: dict[str, str]) -> Entry:
         txid=text("txid"),
         status=text("status"),
         kind=text("kind"),
-        sats=int(row["sats"]),
-        balance_sats=int(row["balance"]),
-        fee_sats=int(row["fee"] or 0),
-        unpaid_sats=int(row["unpaid_sats"]) if row["unpaid_sats"] else None,
+        sats=_sats(row["sats"], -MAX_SATS),
+        balance_sats=_sats(row["balance"], -MAX_SATS),
+        fee_sats=_sats(row["fee"] or "0"),
+        unpaid_sats=_sats(row["unpaid_sats"]) if row["unpaid_sats"] else None,
         payment_id="" if ":" in row["id"] else text("id"),
         name=text("name"),
         address=text("address"),

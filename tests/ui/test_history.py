@@ -1,13 +1,18 @@
 """The dashboard's history is the export: searched whole, fetched in parts, and never trusted to be well formed."""
 
+import csv
 import hashlib
+import io
+import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+from hypothesis import given, strategies
 
 from assent._client.books.cells import csv_line, escape
 from assent._client.export import COLUMNS, Period
-from assent.ui.history import PAGE, History, balance_points, entries_of, fetch_books
+from assent.ui.history import PAGE, History, balance_points, entries_of, export_books
 from cluster.errors import PeerError
 from cluster.requests.wallet_payloads import BooksPart, Funds, GetBooks, Overview, TransactionShown
 
@@ -111,7 +116,7 @@ def test_malformed_books_get_an_error_code(text):
 
 def test_parts_of_different_files_are_not_exported():
     with pytest.raises(PeerError):
-        fetch_books(FirstDevice(books({"sats": 1}), digest=bytes(32)), "", Period(), with_unpaid=False)
+        export_books(FirstDevice(books({"sats": 1}), digest=bytes(32)), "", Period(), with_unpaid=False)
 
 
 def test_an_older_first_device_still_gives_its_newest_transactions():
@@ -132,3 +137,68 @@ def test_entries_that_could_not_be_renewed_are_called_old():
     assert not history.balances("savings", "before", None)["is_old"]
     first.digest = bytes(32)
     assert history.balances("savings", "after", None)["is_old"]
+
+
+@pytest.mark.parametrize(
+    "cell", ["=1+1", '"=1+1"', "-1+1", "@SUM(A1)", "a;=1+1", '"a\n+1"', " \uff1d1+1", '""=1+1', "\x01=1+1"]
+)
+def test_a_hostile_first_device_gets_no_formula_into_the_export(cell):
+    text = export_books(FirstDevice(f"\ufeff{cell},{cell}\r\n"), "", Period(), with_unpaid=False)
+    [[sent]], [row] = csv.reader(io.StringIO(cell)), csv.reader(io.StringIO(text[1:]))
+    assert row == [escape(sent)] * 2 != [sent] * 2
+
+
+@given(strategies.text(" \t\r\n;,\"'=-+@a1\x1b\uff1d\ufeff\u202e"))
+def test_an_honest_export_is_passed_on_unchanged(name):
+    text = books({"sats": 900, "name": name}, {"sats": -100, "fee": 7, "note": name})
+    assert export_books(FirstDevice(text), "", Period(), with_unpaid=False) == text
+
+
+@pytest.mark.parametrize(
+    "rows",
+    [
+        [{"sats": 10**21}],
+        [{"sats": 1, "fee": -1}],
+        [{"sats": 1, "balance": 10**21}],
+        [{"sats": 0, "unpaid_sats": -1}],
+        [{"sats": 2 * 10**15, "balance": 0}] * 5,
+    ],
+)
+def test_amounts_that_the_page_cannot_show_do_not_reach_it(rows):
+    with pytest.raises(PeerError):
+        entries_of(books(*rows))
+
+
+def test_the_chart_gets_no_negative_balance():
+    points = balance_points(entries_of(books({"sats": 5, "balance": -1})), None, START_S + DAY_S)
+    assert {sats for _, sats in points} == {0}
+
+
+def test_a_first_device_cannot_keep_a_fetch_going_for_ever(monkeypatch):
+    now = [0.0]
+
+    class Dripping:
+        def call(self, name, wish, owner=None):
+            now[0] += 50
+            assert now[0] < 3_600
+            return b"", BooksPart(b"x", 10**8, bytes(32))
+
+    monkeypatch.setattr("assent.ui.history.time", type("Clock", (), {"monotonic": lambda: now[0]}))
+    with pytest.raises(PeerError):
+        export_books(Dripping(), "", Period(), with_unpaid=False)
+
+
+def test_requests_do_not_pile_up_behind_a_slow_first_device(monkeypatch):
+    monkeypatch.setattr("assent.ui.history._QUEUE_S", 0, raising=False)
+    first, is_asked, may_answer = FirstDevice(books({"sats": 1})), threading.Event(), threading.Event()
+    history, answer = History(first), first.call
+    history.balances("savings", "before", None)
+    first.call = lambda *call: (is_asked.set(), may_answer.wait(), answer(*call))[-1]
+    with ThreadPoolExecutor() as pool:
+        try:
+            pool.submit(history.balances, "savings", "after", None)
+            assert is_asked.wait(30)
+            assert pool.submit(history.balances, "savings", "later", None).result(30)["is_old"]
+            assert pool.submit(history.balances, "other", "", None).exception(30).code == "service-busy"
+        finally:
+            may_answer.set()
