@@ -29,9 +29,10 @@ class DeskApp extends App {
     return firstDevice();
   }
 
+  // Each tab has its own, or a choice in one would change the wallet that another pays from.
   get wallet() {
     const { wallets } = this.condition;
-    return wallets.includes(localStorage.wallet) ? localStorage.wallet : (wallets[0] ?? "");
+    return wallets.includes(sessionStorage.wallet) ? sessionStorage.wallet : (wallets[0] ?? "");
   }
 
   openPayment = (wallet, payment) => this.go("payment", { wallet, id: payment });

@@ -36,7 +36,7 @@ const item = (name, props, ...more) =>
 function walletChoice(app) {
   const made = choice("wallet", t("desk.nav.wallet"), app.condition.wallets.map((name) => [name, name]), app.wallet);
   made.addEventListener("change", ({ target }) => {
-    localStorage.wallet = target.value;
+    sessionStorage.wallet = target.value;
     app.home();
   });
   return made;
