@@ -8,7 +8,7 @@ from worlds.desks import eventually
 from worlds.paper_money import Pocket, a_home
 from worlds.spends import payment
 
-from assent.ui import own_service, treasurer
+from assent.ui import acts, own_service, treasurer
 from assent.ui.dashboard import Dashboard
 from assent.ui.node_seat import NodeSeat
 from assent.ui.notes import Notes
@@ -166,6 +166,18 @@ def test_wrong_passphrases_are_slowed_down_and_a_proof_expires(asking):
         ({"act": "words"}, "unknown-verb"),
         ({"act": "prove", "passphrase": [PASSPHRASE]}, "unknown-verb"),
         ({"act": "history", "wallet": "", "skip": -1}, "unknown-verb"),
+        ({"act": "history", "wallet": "", "skip": 2**31}, "unknown-verb"),
+        ({"act": "history", "wallet": "", "query": "x" * 401}, "unknown-verb"),
+        ({"act": "history", "wallet": "", "direction": "up"}, "unknown-verb"),
+        ({"act": "prove", "passphrase": "x" * 8_193}, "unknown-verb"),
+        ({"act": "balances", "wallet": "", "days": -1}, "unknown-verb"),
+        ({"act": "balances", "wallet": "", "days": 10_001}, "unknown-verb"),
+        ({"act": "payment", "wallet": "", "payment": "abcdef01"}, "unknown-verb"),
+        ({"act": "draft-cancel", "wallet": "", "payment": ""}, "unknown-verb"),
+        ({"act": "draft-bump", "wallet": "", "payment": "abcdef01"}, "unknown-verb"),
+        ({"act": "draft", "wallet": "", "to": MINER, "amount": "5000 sat", "within": 0}, "unknown-verb"),
+        ({"act": PASSPHRASE}, "unknown-verb"),
+        ({"act": "export-books", "wallet": "", "last": "9999-12-31"}, "invalid-period"),
         ({"act": "history", "wallet": "", "first": "1969-12-31"}, "invalid-period"),
         (
             {"act": "export-books", "wallet": "", "first": "2026-02-02", "last": "2026-02-01"},
@@ -237,3 +249,55 @@ def test_an_internal_error_shows_nothing_that_was_typed(asking, monkeypatch):
     said = page.dashboard.act({"act": "prove", "passphrase": PASSPHRASE})
     assert said["code"] == "bug"
     assert PASSPHRASE not in f"{said} {[event.describe() for event in page.events]}"
+
+
+def test_no_repr_has_the_passphrase_or_a_proof(asking):
+    passphrases = Passphrases(asking.datadir)
+    proof, owner = passphrases.prove(PASSPHRASE)
+    shown = repr([acts.Prove(PASSPHRASE), acts.Pay("", proof), passphrases, owner])
+    assert PASSPHRASE not in shown and proof not in shown
+
+
+@pytest.mark.parametrize(("wrong_tries", "is_right_between", "pause_s"), [(12, False, 300), (3, True, 1)])
+def test_the_pause_has_a_limit_and_the_right_passphrase_resets_it(
+    asking, wrong_tries, is_right_between, pause_s
+):
+    now = [0.0]
+    passphrases = Passphrases(asking.datadir, clock=lambda: now[0])
+    for _ in range(wrong_tries):
+        now[0] += 10_000
+        if is_right_between:
+            passphrases.prove(PASSPHRASE)
+        with pytest.raises(ClusterError) as raised:
+            passphrases.prove("a guess")
+        assert str(asking.datadir.path) not in str(raised.value)
+    with pytest.raises(ClusterError) as raised:
+        passphrases.prove("a guess")
+    assert raised.value.facts == {"wait_s": pause_s}
+
+
+def test_tries_do_not_run_side_by_side(asking, monkeypatch):
+    passphrases, held = Passphrases(asking.datadir), []
+    monkeypatch.setattr(
+        "assent.ui.passphrase.UnlockedKeys", lambda *_: held.append(passphrases._trying.locked())
+    )
+    passphrases.prove(PASSPHRASE)
+    assert held == [True]
+
+
+def test_the_keys_of_an_unused_proof_are_dropped(asking, monkeypatch):
+    monkeypatch.setattr("assent.ui.passphrase.PROOF_LIFE_S", 0)
+    passphrases = Passphrases(asking.datadir)
+    passphrases.prove(PASSPHRASE)
+    eventually(lambda: not passphrases._proofs)
+
+
+@pytest.mark.parametrize("again", [False, True])
+def test_two_tabs_with_the_same_draft_pay_once(client, pocket, again):
+    order = {"wallet": "", "to": MINER, "amount": f"{9000 + again} sat", "again": again}
+    first, second = client("draft", **order), client("draft", **order)
+    paid = client("pay", spend=first["spend"], secret=client.secret())
+    eventually(lambda: client("payment", wallet="", payment=paid["payment"])["status"] == "broadcast")
+    client("pay", spend=second["spend"], secret=client.secret())
+    payments = pocket("payments")["payments"]
+    assert [one["id"] for one in payments if one["outputs"][0]["sats"] == 9000 + again] == [paid["payment"]]

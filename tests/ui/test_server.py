@@ -1,8 +1,10 @@
 """Only the page that opened a one-time link reaches the dashboard's acts."""
 
 import os
+import socket
 import stat
 import threading
+from contextlib import ExitStack
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -12,7 +14,7 @@ from worlds.desks import call, eventually
 from assent.ui.access import LINK_LIFE_S, SESSION_IDLE_S, Access
 from assent.ui.opening import Opener
 from assent.ui.server import MAX_BODY_BYTES, DashboardServer, page_files
-from cluster.errors import StateError
+from cluster.errors import ConfigError, StateError
 
 
 class Served:
@@ -143,3 +145,77 @@ def test_the_browser_gets_the_link_in_a_private_file_and_not_as_an_argument(tmp_
     assert [stat.S_IMODE(os.stat(path).st_mode) for path in (file, file.parent)] == [0o600, 0o700]
     opener.clear()
     assert not file.parent.exists()
+
+
+def test_a_session_counts_only_as_a_bearer_and_only_for_acts(served):
+    assert served.act(Authorization=f"Basic {served.session}")[0] == 401
+    assert call(served.port, "/other", {}, Authorization=f"Bearer {served.session}")[0] == 404
+    assert served.acts == []
+
+
+def test_a_repeated_header_counts_as_missing(served):
+    assert served.act(origin=f"http://127.0.0.1:{served.port}")[1]["code"] == "wrong-origin"
+
+
+def test_without_a_session_only_a_short_body_is_read(served):
+    assert served.exchange("x" * 300)[0] == 413
+    assert served.exchange(["a list"])[0] == 401
+
+
+def test_only_a_link_that_works_is_reported_as_opened(served):
+    opened = []
+    served.server.on_opened = lambda: opened.append(True)
+    served.exchange("guessed")
+    assert not opened
+    served.exchange(served.token())
+    assert opened
+
+
+def test_a_session_lasts_while_it_is_used_and_only_the_newest_are_kept():
+    now = [1.0]
+    access = Access(lambda: now[0])
+    first = access.exchange(access.new_token())
+    for _ in range(2):
+        now[0] += SESSION_IDLE_S - 1
+        assert access.admits(first)
+    now[0] += 1
+    later = [access.exchange(access.new_token()) for _ in range(16)]
+    assert not access.admits(first) and all(map(access.admits, later))
+
+
+def test_other_pages_get_no_handle_resource_or_referrer(served):
+    headers = call(served.port, "/")[2]
+    for name in ("Cross-Origin-Opener-Policy", "Cross-Origin-Resource-Policy", "Referrer-Policy"):
+        assert headers[name] == "same-origin"
+    policy = headers["Content-Security-Policy"].split("; ")
+    assert {"script-src 'self'", "connect-src 'self'", "form-action 'none'", "base-uri 'none'"} <= {*policy}
+    assert "require-trusted-types-for 'script'" in policy
+
+
+def test_connections_are_limited_and_idle_ones_are_closed(monkeypatch):
+    monkeypatch.setattr("assent.ui.server._MOST_CONNECTIONS", 1)
+    with DashboardServer(0, {}, dict) as server, ExitStack() as stack:
+        assert server.RequestHandlerClass.timeout
+        monkeypatch.setattr(server.RequestHandlerClass, "timeout", 0.01)
+        assert server.verify_request(None, None) and not server.verify_request(None, None)
+        served, _ = map(stack.enter_context, socket.socketpair())
+        server.finish_request(served, ("127.0.0.1", 0))
+        assert server.verify_request(None, None)
+
+
+def test_nothing_that_a_caller_sends_reaches_the_terminal(served, capsys):
+    def fail(body):
+        raise RuntimeError(body)
+
+    call(served.port, "/typed")
+    served.server.act = fail
+    with pytest.raises(ConnectionError):
+        served.act({"passphrase": "typed"})
+    assert capsys.readouterr() == ("", "")
+
+
+def test_an_installation_without_the_page_gets_one_line(tmp_path, monkeypatch):
+    monkeypatch.setattr("assent.ui.server.shipped", lambda name: tmp_path)
+    with pytest.raises(ConfigError) as raised:
+        page_files()
+    assert raised.value.code == "dashboard-missing"
