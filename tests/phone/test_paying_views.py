@@ -52,12 +52,15 @@ def at(handler):
 
 def test_home_begins_with_the_balance_and_a_refused_payment_is_no_debit(at, looked):
     looked(at.phone, "home", everywhere=True)
-    funds = Funds(1_200_000, 700_000, 50_000, 100_000, 0, 0, 0)
-    at.worker.acts["holdings"] = reports.holdings([replace(REFUSED, id="01" * 16), WAITING], HISTORY, funds)
+    funds = Funds(1_200_000, 400_000, 350_000, 100_000, 0, 0, 0)
+    deposit = replace(SALARY, txid="03" * 32, sats=50_000, state="waiting", at_s=NOW_S - 99_000, label="")
+    payments = [replace(REFUSED, id="01" * 16), WAITING]
+    at.worker.acts["holdings"] = reports.holdings(payments, (deposit, *HISTORY), funds)
     at.worker.goes_on(lambda: None)
     at.phone.reads("Refused, not sent")
     assert "Settings2000000sat" in squeezed(at) and "Availabletosend1200000sat" in squeezed(at)
     assert "Incoming,notconfirmed+50000sat" in squeezed(at) and "Testcoins" in squeezed(at)
+    assert "Availableonceconfirmed300000sat" in squeezed(at), "change is part of the balance"
     looked(at.phone, "home-busy")
     at.phone.press("History")
     at.phone.sees("History")

@@ -12,23 +12,29 @@ export async function holdings(app, wallet, everyMs) {
 
 export const isKnown = (held) => Boolean(held.at_ms) && !(held.trouble && !held.height);
 
-// A waiting payment reserves whole coins, so the balance counts those too. Unconfirmed deposits can still vanish.
+// Return the balance, and its parts as [text key, sats, sign]. A payment holds whole coins, and their change returns
+// unconfirmed; both count, or a small payment would seem to empty the wallet. Unconfirmed deposits can still vanish.
+export function sums(held) {
+  const { available_sats: available, reserved_sats: reserved = 0, frozen_sats: frozen = 0, unconfirmed_sats: unconfirmed = 0 } = held;
+  const deposits = held.history.filter((one) => one.sats > 0 && one.state === "waiting").reduce((sum, one) => sum + one.sats, 0);
+  const mayLackDeposits = held.left_out > 0 && held.history.at(-1)?.state !== "confirmed";
+  const incoming = mayLackDeposits ? unconfirmed : Math.min(unconfirmed, deposits), total = available + reserved + frozen + unconfirmed - incoming;
+  const parts = [
+    ["balance.reserved", reserved], ["balance.confirming", unconfirmed - incoming], ["balance.frozen", frozen],
+    ["balance.incoming", incoming, "+"], ["balance.in-swaps", held.in_swaps_sats],
+  ].filter(([, sats]) => sats > 0);
+  return { total, parts: total === available ? parts : [["balance.available", available], ...parts] };
+}
+
 export function balance(app, held, price) {
   if (!isKnown(held)) {
     return el("p", { class: "balance soft" }, t(held.fault || held.trouble ? "balance.unknown" : "balance.asking", { first: firstDevice() }));
   }
-  const { available_sats: available, reserved_sats: reserved = 0, frozen_sats: frozen = 0 } = held, total = available + reserved + frozen;
-  const parts = [
-    ["balance.available", total !== available && hideable(available)],
-    ["balance.reserved", reserved > 0 && hideable(reserved)],
-    ["balance.frozen", frozen > 0 && hideable(frozen)],
-    ["balance.incoming", held.unconfirmed_sats > 0 && `+${hideable(held.unconfirmed_sats)}`],
-    ["balance.in-swaps", held.in_swaps_sats > 0 && hideable(held.in_swaps_sats)],
-  ];
+  const { total, parts } = sums(held);
   const value = fiat(total, price);
   return el("section", { class: "balance" },
     el("button", { type: "button", class: "switch", title: t("balance.switch"), onclick: () => { cycleDisplay(); app.again(); } }, amount(total, { mayHide: true })),
     value && el("small", {}, value),
     el("small", {}, t("balance.age", { ago: ago(held.at_ms), first: firstDevice() })),
-    facts(parts.map(([key, text]) => [t(key), text])));
+    facts(parts.map(([key, sats, sign = ""]) => [t(key), `${sign}${hideable(sats)}`])));
 }

@@ -4,8 +4,8 @@ import { locale, rich, t } from "../text.mjs";
 import { moment } from "../words.mjs";
 
 // Return a notice that lets the owner confirm the time, or false. `why` is a sentence on what needs it.
-export async function clock(app, why) {
-  const confirm = async () => { await app.proven({ do: "confirm-clock" }); await app.again(); };
+export async function clock(app, why, then = app.again) {
+  const confirm = async () => { await app.proven({ do: "confirm-clock" }); await then(); };
   return (await app.ask({ do: "status" })).clock_in_doubt &&
     notice("wait", el("p", {}, why, " ", t("clock.says", { time: moment(Date.now()) })), button(t("clock.confirm"), confirm, "no key"));
 }

@@ -34,8 +34,8 @@ export const frozenBanner = (app, wallet) =>
 function offlineBanner(app, held) {
   const first = firstDevice();
   if (app.connection === "down") return banner("warn", t("home.offline"), t("home.offline.lead", { first }), () => app.go("devices"));
-  if (held?.fault) return notice("warn", t("history.old"), " ", held.fault);
-  return held?.trouble && notice("warn", t("history.old"), " ", t("error.backend-unreachable", { first }));
+  const trouble = held?.fault || (held?.trouble && t("error.backend-unreachable", { first }));
+  return trouble && notice("warn", isKnown(held) && [t("history.old"), " "], trouble);
 }
 
 const paperBanner = (app) => ["skipped", "unknown"].includes(app.state.paper) &&

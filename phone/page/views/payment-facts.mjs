@@ -32,7 +32,11 @@ async function sources(app, args) {
   if (!wallet) return {};
   const held = await holdings(app, wallet, args.id ? 30_000 : 3_000);
   const id = args.id || request?.paymentId || idIn(held, request, txid);
-  const fetch = async () => payments.set(id, await app.phone.act("payment", { wallet, payment: id }));
+  const fetch = async () => {
+    const found = await app.phone.act("payment", { wallet, payment: id });
+    if (found.status !== payments.get(id)?.status) app.chores.reset(); // the balance and the history have changed too
+    payments.set(id, found);
+  };
   const fault = id ? app.chores.every(2_000, `payment ${id}`, fetch) : held.fault;
   const payment = payments.get(id) ?? held.payments.find((one) => one.id === id);
   request = (payment?.request_id && (await requestOf(app, payment.request_id))) || request || [...requests.values()].findLast((one) => id && one.paymentId === id);

@@ -72,7 +72,7 @@ function speeds(app, one) {
 
 export async function review(app, one) {
   if (!one.payments) return repeated(app, one);
-  const isInvoice = one.invoices.length > 0, doubt = isInvoice && (await clock(app, t("review.clock")));
+  const isInvoice = one.invoices.length > 0, doubt = isInvoice && (await clock(app, t("review.clock"), () => redraft(app, one.order)));
   const named = { ...one, payments: one.payments.map((paid) => ({ ...paid, unverified_name: one.name ?? one.order.name })) };
   const value = fiat(one.sent_sats + one.fee_sats, await price(app));
   return {
@@ -84,9 +84,9 @@ export async function review(app, one) {
       one.earlier && notice("info", t("review.continues", { time: moment(one.earlier.created_ms), first: firstDevice() })),
       notices(one),
       warnings(one),
-      card(payees(named, [claim("spend.note", one.note), invoiceClaims(one)])),
+      card(payees(named, [one.note !== one.invoices[0]?.words && claim("spend.note", one.note), invoiceClaims(one)])),
       card(isInvoice || one.earlier ? facts(feeRows(one)) : speeds(app, one), facts([totalRow(one)]), value && el("small", {}, value)),
-      whoApproves(one),
+      !doubt && whoApproves(one),
       details(el("p", { class: "soft" }, t("review.checked")), facts(detailRows(one))),
     ],
     acts: [!doubt && button(t("review.send"), () => confirm(app, one), "yes key"), button(t("do.cancel"), app.home, "no")],

@@ -6,6 +6,7 @@ export default {
   "balance.switch": "Switch between sat, BTC and hidden",
   "balance.available": "Available to send",
   "balance.reserved": "Held for payments",
+  "balance.confirming": "Available once confirmed",
   "balance.frozen": "Coins set aside",
   "balance.incoming": "Incoming, not confirmed",
   "balance.in-swaps": "On its way to Lightning",
