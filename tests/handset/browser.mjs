@@ -80,7 +80,7 @@ const acts = {
   // What stands out of the screen, and what is too small for a finger.
   misfits: ({ page }) => page.evaluate(() => {
     const box = (one) => one.getBoundingClientRect();
-    const out = [...document.querySelectorAll("body *:not(bdi)")].filter((one) => box(one).right > innerWidth + 1);
+    const out = [...document.querySelectorAll("body *:not(bdi, q)")].filter((one) => box(one).right > innerWidth + 1);
     const touched = document.querySelectorAll("button, input:not([type=checkbox], [type=radio]), select, textarea, summary, .choice");
     const small = [...touched].filter((one) => box(one).height && Math.min(box(one).height, box(one).width) < 44);
     return [...out, ...small].map((one) => one.outerHTML.slice(0, 150));

@@ -123,7 +123,10 @@ class Phone:
 
     def press(self, name: str) -> None:
         """Tap the button with this name."""
-        self._do("press", name=name)
+        try:
+            self._do("press", name=name)
+        except AssertionError as late:
+            raise AssertionError(f"not pressed: {name!r}\n{self.text}\n{self.faults()}") from late
 
     def type(self, label: str, text: str) -> None:
         """Fill in the field with this label."""

@@ -2,7 +2,7 @@
 import { cycleDisplay, fiat, hideable, isHidden, price } from "../amounts.mjs";
 import { amount, banner, button, card, command, el, facts, icon, notice } from "../dom.mjs";
 import { has, t } from "../text.mjs";
-import { holdings, isKnown } from "../views/balance.mjs";
+import { holdings, isKnown, sums } from "../views/balance.mjs";
 import { deviceTroubles } from "../views/devices.mjs";
 import { alarmBanner, frozenBanner, waitingBanner } from "../views/home.mjs";
 import { ago, firstDevice } from "../words.mjs";
@@ -61,8 +61,7 @@ function balanceCard(app, held, known, rate) {
     const isAway = held.fault || held.trouble;
     return card(title, el("p", { class: "empty" }, t(isAway ? "balance.unknown" : "desk.balance.loading")));
   }
-  const { available_sats: available, reserved_sats: reserved, frozen_sats: frozen } = held, total = available + reserved + frozen;
-  const part = (key, sats, sign = "") => sats > 0 && el("span", {}, t("desk.balance.part", { name: t(key), amount: `${sign}${hideable(sats)}` }));
+  const { total, parts } = sums(held);
   const value = fiat(total, rate);
   return card(
     el("div", { class: "total" },
@@ -71,8 +70,7 @@ function balanceCard(app, held, known, rate) {
       el("button", { type: "button", class: "switch", title: t("balance.switch"), onclick: () => { cycleDisplay(); app.refresh(); } }, amount(total, { mayHide: true }))),
     el("p", { class: "parts" },
       value && el("span", {}, value),
-      total !== available && el("span", {}, t("desk.balance.part", { name: t("balance.available"), amount: hideable(available) })),
-      part("balance.reserved", reserved), part("balance.frozen", frozen), part("balance.incoming", held.unconfirmed_sats, "+"), part("balance.in-swaps", held.in_swaps_sats)),
+      parts.map(([key, sats, sign = ""]) => el("span", {}, t("desk.balance.part", { name: t(key), amount: `${sign}${hideable(sats)}` })))),
     picture(known),
     known.is_old && el("small", {}, t("desk.chart.old")));
 }
