@@ -224,12 +224,9 @@ class Life:
         return re.search(r"http\S+", self.held.devices.run("home", "phone", "link", "phone").stdout)[0]
 
     def goes_on(self, amount):
-        """Resume a restored phone. With `offline` stopped, only its owner can vouch for it."""
-        self.phone.press("This device cannot sign yet")
-        self.look("brought-back")
-        self.phone.press("Resume signing")
-        self.phone.idle()
-        self.phone.run("history.back()")
+        """Pay with a restored phone, which waits ten seconds for the stopped `offline` to object."""
+        self.phone.at("home")
+        self.look("restored")
         self.pays(amount)
 
     def comes_back_without_its_storage(self):

@@ -365,3 +365,28 @@ def test_the_built_page_edits_a_limit_with_its_own_yaml_parser(browser, host, tm
         assert "Apps and services" not in phone.text, "the first device's services stand under its name"
         phone.faults()  # the gateway was briefly down after pairing
         looked(phone, "members-of-three-devices")
+
+
+def test_a_device_with_old_data_says_so_and_its_owner_lets_it_sign_again(handler, looked):
+    at, resumed = handler(), []
+    ask = at.worker.ask
+
+    def quarantined(request, *, proven=False):
+        if request["do"] == "end-quarantine":
+            return resumed.append((request["peer"], proven)) or {}
+        reply = ask(request, proven=proven)
+        if request["do"] == "status" and not resumed:
+            reply["heads"]["quarantine"] = {"seen_by": "home"}
+        return reply
+
+    at.worker.ask = quarantined
+    at.worker.goes_on(lambda: None)
+    at.phone.run(
+        "new Promise((done) => setInterval(() => document.querySelector('.banner.bad') && done(), 50))"
+    )
+    at.phone.run("document.querySelector('.banner.bad').click()")
+    at.phone.at("devices")
+    looked(at.phone, "devices-old-data")
+    at.phone.press("Resume signing")
+    at.phone.idle()
+    assert resumed == [("", True)] and "Resume signing" not in at.phone.text
