@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
@@ -27,6 +28,7 @@ from assent.phone.books import BooksParts
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.reports import HERE
 from assent.ui.passphrase import Owner
+from cluster.devices.activity import ListedRequest
 from cluster.errors import ClusterError, UsageError
 from cluster.process.party import Party, opened
 from cluster.requests import wallet_payloads as payloads
@@ -40,6 +42,9 @@ __all__ = ["OwnService"]
 _DRIVE_S = 24 * 3600
 """How long a payment is driven here if no wallet service runs, which is as long as it waits for approvals."""
 
+_OTHERS_S = 300
+"""How long drafts avoid the other clients' coins that a confirmation found. Only that has the keys to ask for them."""
+
 
 @dataclass(slots=True)
 class OwnService:
@@ -49,6 +54,7 @@ class OwnService:
     progress: Progress
     _instructions: DeviceInstructions = field(default_factory=DeviceInstructions)
     _books: BooksParts = field(default_factory=BooksParts)
+    _others: dict[bytes, tuple[float, tuple[ListedRequest, ...]]] = field(default_factory=dict)
     _instructing: threading.Lock = field(default_factory=threading.Lock)
 
     def wallet(self, name: str) -> Wallet:
@@ -98,6 +104,8 @@ class OwnService:
         reject_viewer(party, "make or change payments")
         with self._instructing:
             wallet.sync()
+            at_s, others = self._others.get(wallet.ledger.wallet_id, (0.0, ()))
+            wallet.others = others if time.time() - at_s < _OTHERS_S else ()
             return self._instruct(party, wallet, wish, owner)
 
     def _instruct(self, party: Party, wallet: SyncedWallet, wish: Wish, owner: Owner | None) -> Result:
@@ -119,6 +127,7 @@ class OwnService:
         client = _session(party, keys)
         if party.need_roster().has_had_several_clients:
             look_at_other_clients(client, wallet)
+            self._others[wallet.ledger.wallet_id] = time.time(), wallet.others
         authority = Authority.of(client, wallet.ledger.wallet_id)
         accepted = self._instructions.confirm(wallet, HERE, token, authority)
         plan = self._instructions.stored_plan(wallet, HERE, token)

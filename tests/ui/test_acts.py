@@ -301,3 +301,7 @@ def test_two_tabs_with_the_same_draft_pay_once(client, pocket, again):
     client("pay", spend=second["spend"], secret=client.secret())
     payments = pocket("payments")["payments"]
     assert [one["id"] for one in payments if one["outputs"][0]["sats"] == 9000 + again] == [paid["payment"]]
+
+
+def test_a_period_that_ends_before_it_starts_names_its_field(client):
+    assert client("history", wallet="", first="2026-02-02", last="2026-02-01")["field"] == "last"

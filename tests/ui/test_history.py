@@ -189,7 +189,7 @@ def test_a_first_device_cannot_keep_a_fetch_going_for_ever(monkeypatch):
 
 
 def test_requests_do_not_pile_up_behind_a_slow_first_device(monkeypatch):
-    monkeypatch.setattr("assent.ui.history._QUEUE_S", 0, raising=False)
+    monkeypatch.setattr("assent.ui.history._QUEUE_S", 0)
     first, is_asked, may_answer = FirstDevice(books({"sats": 1})), threading.Event(), threading.Event()
     history, answer = History(first), first.call
     history.balances("savings", "before", None)
