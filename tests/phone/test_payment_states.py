@@ -43,7 +43,8 @@ def test_the_states_cover_all_that_a_first_device_can_report():
         StopReason.CANCEL,
     }
     early = {InvoiceStage.UNFUNDED, InvoiceStage.LOCKUP_BROADCAST}  # shown like a waiting and a locked one
-    assert {payment.invoice.stage for payment in payments if payment.invoice} == set(InvoiceStage) - early
+    stages = {payment.with_json_stage().invoice.stage for payment in payments if payment.invoice}
+    assert stages == set(InvoiceStage) - early
 
 
 @pytest.mark.parametrize("name", STATES)
