@@ -256,9 +256,11 @@ class PhoneNode:
             self._lent_until_ms = self._world.now().monotonic_ms + LENT_MS
 
     def has_approved_request(self) -> bool:
-        """Return True if the owner's approval still applies to a request that this node has not signed."""
+        """Return True if the owner's approval still applies to a request that is neither finished nor expired."""
         tickets, now_ms = self.node.signing.tickets, self._world.now().wall_ms
-        answers = (tickets.words(ticket, now_ms).owner for ticket in tickets.live() if not ticket.signed)
+        # A request that this node has signed needs it again if another signer dropped out of that session.
+        current = (ticket for ticket in tickets.live() if not ticket.signed or now_ms <= ticket.expires_at_ms)
+        answers = (tickets.words(ticket, now_ms).owner for ticket in current)
         return any(answer is not None and answer.yes for answer in answers)
 
     def awaits_share(self) -> bool:
@@ -293,7 +295,8 @@ class PhoneNode:
         if self._world.now().monotonic_ms < self._held_until_ms:
             return True
         is_approved = any(ticket.judgement.approves for ticket in self.node.signing.tickets.live())
-        is_needed = is_approved or self.expects_request or expects_dealing(self.node)
+        # After a restart no verdict approves until the rollback check ends and the others' replies are back.
+        is_needed = is_approved or self.awaits_share()
         return is_needed and self._world.now().monotonic_ms < self._lent_until_ms
 
     def _is_generating_key(self) -> bool:

@@ -18,16 +18,21 @@ from cluster.phone.node import PhoneNode
 from cluster.requests.subject import Subject
 from policy.profile.profile import Profile
 
-__all__ = ["APPROVALS", "OwnApprovals"]
+__all__ = ["APPROVALS", "ENTERED", "OwnApprovals"]
 
 APPROVALS = "approvals"
 """The storage key of the approvals."""
+
+ENTERED = "entered"
+"""The storage key of the drafts that the owner confirmed. An entry approves nothing, and outlasts its approval."""
 
 LONGEST_MS = 7 * 86_400_000
 """The longest deadline that a payment has, and so the longest that the first device can have an approval kept."""
 
 PROMPT_MS = 30_000
 """How long an approval waits for its request if the policy limits the age of approvals (`within`)."""
+
+_MAX_ENTERED = 100
 
 
 class DraftApproval(Struct, array_like=True, frozen=True):
@@ -60,29 +65,46 @@ class OwnApprovals:
     @property
     def waiting(self) -> tuple[DraftApproval, ...]:
         """The stored approvals."""
-        raw = self.journal.things.get(APPROVALS)
-        return decode(raw, ApprovalsRecord).approvals if raw else ()
+        return self._read(APPROVALS)
+
+    @property
+    def entered(self) -> tuple[DraftApproval, ...]:
+        """The drafts that the owner confirmed on this phone lately, except those of payments known to be stopped."""
+        now_ms = self.world.now().wall_ms
+        return tuple(kept for kept in self._read(ENTERED) if now_ms <= kept.until_ms)
 
     async def add(self, shown: Subject, deadline_s: int) -> None:
         """Store the owner's approval of the draft `shown`."""
         wallet_id, now_ms = shown.wallet.wallet_id, self.world.now().wall_ms
         life_ms = PROMPT_MS if _limits_age(self.node.judge.profiles.profile_for(wallet_id)) else LONGEST_MS
         until_ms, freezes = min(deadline_s * 1000, now_ms + life_ms), self.node.judge.holds.count(wallet_id)
-        others = [other for other in self.waiting if other.psbt_id != shown.psbt_id]
-        await self._store(*others, DraftApproval(wallet_id, shown.psbt_id, until_ms, freezes, ""))
+        approval = DraftApproval(wallet_id, shown.psbt_id, until_ms, freezes, "")
+        waiting, entered = (
+            [other for other in stored if other.psbt_id != shown.psbt_id]
+            for stored in (self.waiting, self.entered)
+        )
+        # A policy's delay can extend the payment's deadline, so the entry does not end with `deadline_s`.
+        entry = replace(approval, until_ms=now_ms + LONGEST_MS)
+        await self._store([*waiting, approval], [*entered, entry][-_MAX_ENTERED:])
 
     async def assign(self, psbt_id: bytes, payment_id: str) -> None:
         """Note which payment an approval belongs to, so that it can be dropped when that payment stops."""
-        await self._store(
-            *(
-                replace(kept, payment_id=payment_id) if kept.psbt_id == psbt_id else kept
-                for kept in self.waiting
-            )
+        waiting, entered = (
+            [replace(kept, payment_id=payment_id) if kept.psbt_id == psbt_id else kept for kept in stored]
+            for stored in (self.waiting, self.entered)
         )
+        await self._store(waiting, entered)
 
     async def drop(self, is_obsolete: Callable[[DraftApproval], bool]) -> None:
         """Delete the approvals for which `is_obsolete` returns True."""
-        await self._store(*(kept for kept in self.waiting if not is_obsolete(kept)))
+        await self._store([kept for kept in self.waiting if not is_obsolete(kept)])
+
+    async def forget(self, is_stopped: Callable[[DraftApproval], bool]) -> None:
+        """Delete the approvals for which `is_stopped` returns True, and also that their drafts were entered here."""
+        await self._store(
+            [kept for kept in self.waiting if not is_stopped(kept)],
+            [kept for kept in self.entered if not is_stopped(kept)],
+        )
 
     async def apply(self) -> None:
         """Approve each open request whose PSBT the owner approved, and drop the approvals that are used or void."""
@@ -101,10 +123,19 @@ class OwnApprovals:
         is_frozen_since = self.node.judge.holds.count(approval.wallet_id) > approval.freezes
         return is_frozen_since or self.world.now().wall_ms > approval.until_ms
 
-    async def _store(self, *approvals: DraftApproval) -> None:
-        if approvals != self.waiting:
-            await self.journal.commit(things={APPROVALS: encode(ApprovalsRecord(approvals))})
-        self.node.expects_request = bool(approvals)
+    def _read(self, key: str) -> tuple[DraftApproval, ...]:
+        raw = self.journal.things.get(key)
+        return decode(raw, ApprovalsRecord).approvals if raw else ()
+
+    async def _store(self, waiting: list[DraftApproval], entered: list[DraftApproval] | None = None) -> None:
+        things = {
+            key: encode(ApprovalsRecord(tuple(wanted)))
+            for key, wanted in ((APPROVALS, waiting), (ENTERED, entered))
+            if wanted is not None and tuple(wanted) != self._read(key)
+        }
+        if things:
+            await self.journal.commit(things=things)
+        self.node.expects_request = bool(waiting)
 
 
 def _limits_age(profile: Profile | None) -> bool:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Awaitable, Callable, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from functools import cached_property
 from typing import TYPE_CHECKING
@@ -20,6 +20,7 @@ from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.node import PhoneNode
 from cluster.phone.own_approvals import OwnApprovals
 from cluster.phone.own_payments import OwnPayments
+from cluster.phone.own_requests import OwnRequests
 from cluster.phone.person import PhonePerson
 from cluster.records.journal import RequestRecord, read
 from cluster.records.log import Record
@@ -142,6 +143,13 @@ class Paying(Drafting):
                 return {"id": "", "payment": await self._confirm(shown)}
             return await self._approve(node, approvals, shown, shown.subject)
 
+    async def ask(self, request: Mapping[str, object], seed: Seed | None) -> Facts:
+        """Run a command of the node or approver, knowing which signing requests were entered on this phone."""
+        if self._approvals is None:
+            return await self.running.ask(request, seed)
+        own = OwnRequests(self._approvals)
+        return own.marked(await self.running.ask(own.with_number(request), seed))
+
     async def resume(self, seed: Seed) -> None:
         """Unlock the key share with `seed` if earlier approvals or a change of nodes need it. `seed` is wiped."""
         node = self.running
@@ -170,7 +178,7 @@ class Paying(Drafting):
             payment_id = await self._confirm(shown)
         except ClusterError as error:
             if error.code != "outcome-unknown":
-                await approvals.drop(lambda kept: kept.psbt_id == subject.psbt_id)
+                await approvals.forget(lambda kept: kept.psbt_id == subject.psbt_id)
             if any(_requests_in(self.journal.records[since:], subject)):  # it may be signed already
                 raise _outcome_unknown(error) from None
             raise
@@ -201,7 +209,7 @@ class Paying(Drafting):
     async def _forget_stopped(self, payments: Iterable[PaymentShown]) -> None:
         stopped = {payment.id for payment in payments if payment.status in _STOPPED}
         if self._approvals is not None:
-            await self._approvals.drop(lambda kept: kept.payment_id in stopped)
+            await self._approvals.forget(lambda kept: kept.payment_id in stopped)
 
     async def _request(self, node: PhoneNode, shown: Subject, since: int) -> bytes:
         """Wait until the node is asked to sign the PSBT `shown`. Return that request's id, or b"" on a timeout.

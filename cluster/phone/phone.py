@@ -146,7 +146,7 @@ class Phone(PhoneSetup):
             from cluster.phone.members import ask_about_members
 
             return await ask_about_members(running, request, seed, self._world.now())
-        return await running.ask(request, seed)
+        return await self.paying.ask(request, seed)
 
     async def follow(self) -> Facts:
         """Fetch the changes of members from a gateway that does not accept this phone's greeting."""
