@@ -147,15 +147,16 @@ class Node(Process):
         """Approve a request or a proposed wallet.
 
         Some policies require `number`, the six-digit verification number that the requesting device shows.
+        Spaces in it are ignored.
         """
-        return self._call_as_owner(requests.Decide(_id(subject_id), True, number), signer)
+        return self._call_as_owner(requests.Decide(_id(subject_id), True, "".join(number.split())), signer)
 
     def approve_unlocked(self, request_id: str, token: bytes, *, number: str = "") -> DecisionResult:
         """Approve a signing request without the passphrase, using a `token` that was registered with `unlock`.
 
         Raise AuthenticationError if the token is not accepted for this request.
         """
-        return self._call(requests.Decide(_id(request_id), True, number, token))
+        return self._call(requests.Decide(_id(request_id), True, "".join(number.split()), token))
 
     def refuse(self, subject_id: str) -> DecisionResult:
         """Reject a request or a proposed wallet, or cancel a policy change."""

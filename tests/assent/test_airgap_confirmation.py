@@ -55,3 +55,9 @@ def test_a_transaction_without_payees_asks_for_its_fee():
 
 def test_approving_after_a_rejection_needs_the_number():
     assert checks_for(ticket(9, said_no=True))[-1] == NumberCheck(request_number(NO_ID))
+
+
+def test_the_number_may_be_typed_as_a_phone_shows_it():
+    check = NumberCheck("179683")
+    assert all(map(check.accepts, ["179683", "179 683", "179\u202f683"]))
+    assert not any(map(check.accepts, ["179 684", "179", " "]))

@@ -64,8 +64,8 @@ class NumberCheck:
     number: str
 
     def accepts(self, typed: str) -> bool:
-        """Return True if `typed` is exactly the number."""
-        return typed == self.number
+        """Return True if `typed` is the number. A phone shows it with a space."""
+        return "".join(typed.split()) == self.number
 
 
 Check = AmountCheck | AddressCheck | NumberCheck

@@ -231,3 +231,11 @@ def test_the_air_gapped_signer_shows_names_and_what_a_rejection_does(monkeypatch
     assert "note “March”" in shown and "entered on “phone”" in shown
     assert ("no approval in this bundle from: node1" in shown) is (threshold == 2)
     assert ("can still sign" in shown) is (threshold == 2)
+
+
+@pytest.mark.parametrize("space", [" ", "\u202f"])
+def test_the_number_may_be_typed_as_a_phone_shows_it(home, capsys, space):
+    request, _ = ask(home)
+    number = request_number(bytes.fromhex(request))
+    typed = f"{number[:3]}{space}{number[3:]}"
+    assert f"approved {request}" in at_node(home, capsys, "approve", request, "--number", typed, *PASS)
