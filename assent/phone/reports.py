@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from assent._client import holdings
 from assent._client.holdings import History, HistoryEntry
 from assent._client.lightning.offers import lockup_notes
+from assent._client.payment_state.labels import payment_title
 from assent._client.payment_state.model import HOLDING, Status
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.repeats import find_named
@@ -114,14 +115,24 @@ def standing(wallet: SyncedWallet, device: str, wish: payloads.GetStanding) -> p
 
 
 def overview(wallet: SyncedWallet, device: str, limit: int) -> payloads.Overview:
-    """Return the balance and, unless `limit` is 0, the history. Raise ChainError if the balance is unknown."""
+    """Return the balance and, unless `limit` is 0, the history. Raise ChainError if the balance is unknown.
+
+    The page asks for at most `MAX_HISTORY` transactions, and gets a payee's name or the note where there is no label.
+    `assent history` asks for more, and gets only real labels.
+    """
     funds = convert(holdings.balance(wallet), payloads.Funds, from_attributes=True)
     fresh = holdings.freshness(wallet)
     history = holdings.history(wallet) if limit else History((), (), frozenset(), {})
     notes = lockup_notes(wallet) if limit else {}
+
+    def label(entry: HistoryEntry) -> str:
+        text = notes.get(entry.txid, entry.label) or _address_label(wallet, entry)
+        if text or entry.payment is None or limit > MAX_HISTORY:
+            return text
+        return payment_title(wallet.ledger, bytes.fromhex(entry.payment))
+
     entries = tuple(
-        _transaction(entry, history, notes.get(entry.txid, entry.label) or _address_label(wallet, entry))
-        for entry in islice(reversed(history.entries), limit)
+        _transaction(entry, history, label(entry)) for entry in islice(reversed(history.entries), limit)
     )
     return payloads.Overview(
         funds,

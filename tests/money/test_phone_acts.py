@@ -286,3 +286,14 @@ def test_an_error_after_the_signing_request_does_not_say_that_nothing_was_sent(a
 
 def test_an_address_with_half_a_character_is_an_error_at_its_field(app):
     assert app.act("read-payee", wallet="vault", to=f"{MINER}\ud800")["field"] == "to"
+
+
+@pytest.mark.parametrize(
+    ("typed", "title"), [({"name": "Bob", "note": "lunch"}, "Bob"), ({"note": "lunch"}, "lunch"), ({}, "")]
+)
+def test_the_history_calls_a_payment_by_its_payee_or_note_but_not_for_the_terminal(app, typed, title):
+    confirm(app, app.act("draft", **RENT, **typed))
+    history = app.act("holdings", wallet="vault", fresh=True)["history"]
+    assert [entry["label"] for entry in history if entry["sats"] < 0] == [title]
+    listed = app.counter(payloads.GetOverview(payloads.MAX_LISTED), "node0")
+    assert {entry.label for entry in listed.history} == {""}

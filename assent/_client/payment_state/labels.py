@@ -13,6 +13,8 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent.events import Event, Level
+from cluster.messages.codec import decode
+from cluster.records.payments import PaymentRecord
 from cluster.walletdb.labels import Labels
 
 __all__ = [
@@ -20,6 +22,7 @@ __all__ = [
     "attempt_txids",
     "move_output_labels",
     "payment_label",
+    "payment_title",
     "standing_labels",
     "transaction_labels",
 ]
@@ -65,6 +68,16 @@ def payment_label(labels: Labels, payment: Payment) -> str:
     """Return a payment's label, or "" if it has none."""
     newest_first = (labels.get("tx", attempt.txid[::-1].hex()) for attempt in reversed(payment.attempts))
     return next(filter(None, newest_first), "")
+
+
+def payment_title(ledger: Ledger, payment_id: bytes) -> str:
+    """Return what to call a payment that has no label: the names of its payees, else its note, else ""."""
+    for (body,) in ledger.book.rows("SELECT body FROM payment_record WHERE id = ?", payment_id):
+        record = decode(body, PaymentRecord)
+        return (
+            ", ".join(dict.fromkeys(output.name for output in record.outputs if output.name)) or record.note
+        )
+    return ""
 
 
 def transaction_labels(ledger: Ledger, labels: Labels) -> dict[str, str]:
