@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
+from assent._client.phones import known_phones
 from assent._client.session import ClientSession
 from assent._client.signing_errors import RESUME, outcome_error
 from assent._client.signing_events import RequestResumed, RequestSent, RequestSigned, SignatureReused
@@ -118,7 +119,8 @@ def ask(
     is the last advice in an error. If `is_too_short` returns True, RequestTooShort is raised before anybody is told
     to approve this request. See `obtain_signature` for the other arguments and the errors.
     """
-    verdicts, quiet_until = Verdicts(client.party.need_roster()), time.monotonic() + _QUIET_S
+    verdicts = Verdicts(client.party.need_roster(), known_phones(client.party.datadir))
+    quiet_until = time.monotonic() + _QUIET_S
     with client.line() as connection:
         view = submit(client.progress, connection, subject, earlier, life_s)
 

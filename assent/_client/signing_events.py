@@ -24,6 +24,9 @@ ABSENCES = {
 APPROVER_CODES = frozenset({ASK_PEOPLE, ASK_DISTINCT})
 """The verdict codes with which a node asks for the roster's approvers instead of its owner."""
 
+IN_THE_APP = "approve it in the app"
+"""What a phone's owner does instead of running `assent approve`."""
+
 
 def with_codes(text: str, codes: Collection[str]) -> str:
     """Append verdict codes to `text` in parentheses, if there are any."""
@@ -31,16 +34,15 @@ def with_codes(text: str, codes: Collection[str]) -> str:
     return f"{text} ({', '.join(reasons)})" if reasons else text
 
 
-def approval_advice(node: str, codes: Collection[str], request_id: bytes) -> str:
-    """Return who must approve a request for `node`, and with which command."""
+def approval_advice(node: str, codes: Collection[str], request_id: bytes, *, is_phone: bool = False) -> str:
+    """Return who must approve a request for `node`, and how."""
     command = f"run `assent approve {_short(request_id)}`"
     if not APPROVER_CODES & set(codes):
-        return f"{node}'s owner: {command} on {node}"
+        return f"{node}'s owner: {IN_THE_APP if is_phone else command} on {node}"
     if set(reason_codes(codes)) <= APPROVER_CODES:
         return f"the approvers in {node}'s policy: {command} on each approver's device"
-    return (
-        f"{node}'s owner and the approvers in its policy: {command} on {node} and on each approver's device"
-    )
+    owner = f"{IN_THE_APP} on {node}, and {command}" if is_phone else f"{command} on {node} and"
+    return f"{node}'s owner and the approvers in its policy: {owner} on each approver's device"
 
 
 def _short(request_id: bytes) -> str:
@@ -158,10 +160,13 @@ class ApprovalAwaited(Event, frozen=True):
     node: str
     codes: tuple[str, ...]
     request_id: bytes
+    is_phone: bool = False
 
     def describe(self) -> str:
-        """Return a message that says who must approve the request, and with which command."""
-        return f"waiting for {approval_advice(self.node, self.codes, self.request_id)}"
+        """Return a message that says who must approve the request, and how."""
+        return (
+            f"waiting for {approval_advice(self.node, self.codes, self.request_id, is_phone=self.is_phone)}"
+        )
 
 
 class ApprovalsMissing(Event, frozen=True):

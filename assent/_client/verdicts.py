@@ -10,6 +10,7 @@ from msgspec import Struct, to_builtins
 from assent._client.signing_events import (
     ABSENCES,
     APPROVER_CODES,
+    IN_THE_APP,
     ApprovalAwaited,
     ApprovalGiven,
     ApprovalsMissing,
@@ -111,8 +112,9 @@ class Verdicts:
     The verdicts are signed by the nodes. Whether a node is online is only the coordinator's claim.
     """
 
-    def __init__(self, roster: Roster) -> None:
+    def __init__(self, roster: Roster, phones: Collection[str] = ()) -> None:
         self._roster = roster
+        self._phones = phones
         self._nodes: dict[bytes, NodeView] = {}
         self._votes = Votes()
         self._statuses: dict[bytes, str] = {}
@@ -206,12 +208,22 @@ class Verdicts:
         by_approvers = [name for name, codes in asking if APPROVER_CODES & set(codes)]
         missing = view.subject.route.approvals - len(self.names(Decision.APPROVE))
         some = f"{missing} of " if 0 < missing < len(by_owner) else ""
-        advice = [f"{command} on {some}{', '.join(by_owner)}"] if by_owner else []
+        advice = [self._owners_advice(by_owner, command, some)] if by_owner else []
         if by_approvers:
             advice.append(
                 f"waiting for the approvers in the policy of {', '.join(by_approvers)}: {command} on their devices"
             )
         return advice
+
+    def _owners_advice(self, names: list[str], command: str, some: str) -> str:
+        """Say how the owners of `names` approve. `some` is like "1 of " if not all of them must."""
+        phones = ", ".join(name for name in names if name in self._phones)
+        computers = ", ".join(name for name in names if name not in self._phones)
+        if not (phones and computers):
+            return f"{IN_THE_APP if phones else command} on {some}{phones or computers}"
+        if some:
+            return f"{some}{', '.join(names)} must approve: {command} on {computers}, or {IN_THE_APP} on {phones}"
+        return f"{command} on {computers}, and {IN_THE_APP} on {phones}"
 
     def remedies(self) -> list[str]:
         """Return advice for each problem that the nodes reported and that approving would not fix, such as a
@@ -294,7 +306,9 @@ class Verdicts:
         if decision is Decision.REFUSE:
             return NodeRefused(name, codes)
         self._held_up.add(name)
-        return (ApprovalAwaited if decision is Decision.ASK else NodeDelays)(name, codes, request_id)
+        if decision is Decision.ASK:
+            return ApprovalAwaited(name, codes, request_id, name in self._phones)
+        return NodeDelays(name, codes, request_id)
 
     def _deciding(self, decisions: Collection[Decision]) -> list[tuple[str, tuple[str, ...]]]:
         return [

@@ -79,10 +79,13 @@ class PhoneBackups:
             places = (self._file(phone + ".old" * times) for times in count(1))
             move(self._file(phone), next(place for place in places if not place.exists()), replace=True)
 
+    def names(self) -> list[str]:
+        """Return the names of the phones that have a backup here."""
+        return sorted(file.stem.removeprefix("phone-") for file in self._folder.glob("phone-*.parcel"))
+
     def tickets(self) -> dict[str, bytes]:
         """Return the access token (ticket) for each stored phone backup, by phone name."""
-        names = sorted(file.stem.removeprefix("phone-") for file in self._folder.glob("phone-*.parcel"))
-        return {name: self._read(name)[:TICKET_BYTES] for name in names}
+        return {name: self._read(name)[:TICKET_BYTES] for name in self.names()}
 
     def give(self, ticket: bytes) -> bytes:
         """Return the encrypted phone backup whose access token is `ticket`. Raise StateError if there is none."""

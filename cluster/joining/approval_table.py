@@ -8,7 +8,7 @@ be stricter than the table, but never looser.
 from __future__ import annotations
 
 import math
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from policy.profile.profile import Profile, Tier
@@ -73,11 +73,14 @@ class _Demand:
     wait: Wait | None = None
 
 
-def approval_table(policies: Mapping[str, Profile | None], threshold: int) -> tuple[Row, ...]:
+def approval_table(
+    policies: Mapping[str, Profile | None], threshold: int, always_asking: Collection[str] = ()
+) -> tuple[Row, ...]:
     """Return a table of who must approve which payments for `threshold` nodes to sign.
 
     Each tier that asks nobody gets a row, and the last row matches all remaining payments. A node with an unknown
     policy (None) is assumed to sign everything. It might ignore spending budgets too, so the table then shows none.
+    The nodes in `always_asking`, such as phones, ask their owner even where their policy does not.
     """
     has_budgets = all(policy is not None for policy in policies.values())
     tiers = [tier for policy in policies.values() if policy is not None for tier in _tiers(policy)]
@@ -89,6 +92,9 @@ def approval_table(policies: Mapping[str, Profile | None], threshold: int) -> tu
             name: _Demand() if policy is None else _demand(policy, scope, scopes[:index], has_budgets)
             for name, policy in policies.items()
         }
+        for name in always_asking:
+            if (demand := demands[name]) is not None:
+                demands[name] = replace(demand, owner=True)
         row = Row(scope, _alternatives(demands, threshold), _common_wait(demands, threshold))
         while rows and replace(rows[-1], scope=scope) == row and scope.covers(rows[-1].scope):
             rows.pop()

@@ -12,6 +12,7 @@ from assent._device.joining.ready import built_in_policy_texts
 from cluster.joining.approval_table import Row, approval_table
 from cluster.joining.invitation import Invitation
 from cluster.joining.pairing import Compare, Pairing
+from cluster.joining.plan import CheckedPlan, client_name
 from cluster.joining.risks import plan_warnings, true_threshold
 from cluster.joining.summary import built_in_policies, custom_policies, rescue_address
 from cluster.keys.seed import Seed
@@ -56,6 +57,8 @@ class PlanReview:
     rescue: str
     """The rescue address of the built-in policies, or ""."""
     warnings: tuple[str, ...]
+    always_asking: tuple[str, ...] = ()
+    """The phones and air-gapped signers, which sign nothing without their owner."""
 
 
 class Owner(Protocol):
@@ -122,12 +125,22 @@ def _review(comparison: Compare) -> PlanReview:
         node.name: profile if node.name in built_in else None
         for node, profile in zip(plan.roster.nodes, plan.profiles, strict=True)
     }
+    always_asking = tuple(name for name in _without_client(plan) if name in built_in)
     return PlanReview(
         comparison,
         built_in,
         custom_policies(plan, texts, rescue),
-        approval_table(policies, plan.charter.t),
+        approval_table(policies, plan.charter.t, always_asking),
         true_threshold(plan),
         rescue,
         plan_warnings(plan, built_in, time.time_ns() // 1_000_000),
+        always_asking,
     )
+
+
+def _without_client(plan: CheckedPlan) -> list[str]:
+    """Return the other nodes that joined without a client, which only phones and air-gapped signers do."""
+    if plan.plan.version == 1:  # computers had none either
+        return []
+    clients, own = {client.name for client in plan.roster.clients}, plan.seats[plan.place]
+    return [node.name for node in plan.roster.nodes if node != own and client_name(node.name) not in clients]

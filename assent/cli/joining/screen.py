@@ -152,6 +152,9 @@ def _notes(review: PlanReview) -> list[str]:
     notes = (
         ["The first row that fits applies. Fees come on top of a payment's limit."] if len(scopes) > 1 else []
     )
+    if review.always_asking:
+        names = ", ".join(review.always_asking)
+        notes.append(f"A phone or an air-gapped signer asks its owner about every payment: {names}.")
     if any(scope.budgets for scope in scopes):
         notes.append(_BUDGET_PARTS)
         if (plan.charter.t, plan.charter.n) == (2, 3):

@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.world import World
 
+from assent._client.phones import known_phones
 from assent._client.signing_errors import outcome_error
 from assent._client.signing_events import ApprovalAwaited, NodesAwaited
 from assent._client.verdicts import Verdicts, report_news
@@ -14,10 +15,12 @@ from assent.cli.output import Output
 from assent.events import Level
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError
+from cluster.gateway.phone_backups import PhoneBackups
 from cluster.messages.kinds import NO_ID, Decision, Verdict
 from cluster.messages.states import UNPROVEN
 from cluster.requests.match_words import request_words
 from cluster.requests.subject import request_number
+from cluster.storage.datadir import DataDir
 from policy.judging.tags import ASK_NUMBER
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
@@ -198,3 +201,22 @@ def test_a_wait_counts_the_missing_approvals(world: World, asked: SigningView) -
     view.nodes = {key: node(None, "unreachable") for key in keys}
     verdicts.events(view)
     assert f"no quorum for request {short_id}: " in str(outcome_error(view, verdicts, "relay", heard=True))
+
+
+def test_a_phone_is_not_told_to_run_a_command(world: World, asked: SigningView, tmp_path) -> None:
+    device = DataDir(tmp_path, "regtest")
+    assert known_phones(device.beside("client")) == []
+    device.beside("coordinator").path.mkdir(parents=True)
+    PhoneBackups(device.beside("coordinator").path).keep("node1", b"parcel")
+    view = SigningView(asked.asked, "asking")
+    verdicts = Verdicts(world.roster, known_phones(device.beside("client")))
+    keys = [world.seats[name].identity.public for name in world.node_names]
+    view.nodes = {keys[0]: node(YES), keys[1]: node(ASK), keys[2]: node(None, "unreachable")}
+    shown = [event.describe() for event in verdicts.events(view)]
+    assert "waiting for node1's owner: approve it in the app on node1" in shown
+    assert verdicts.approval_advice(view) == ["approve it in the app on node1"]
+    view.nodes[keys[2]] = node(ASK)
+    verdicts.events(view)
+    [advice] = verdicts.approval_advice(view)
+    assert advice.startswith("1 of node1, node2 must approve: run `assent approve ")
+    assert advice.endswith("` on node2, or approve it in the app on node1")

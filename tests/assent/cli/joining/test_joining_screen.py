@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import click
 import pytest
 from msgspec.structs import replace
-from worlds.pairings import READY, fresh_invitation, meet, seat, table, three, treasurer
+from worlds.pairings import READY, computer, fresh_invitation, meet, seat, table, three, treasurer
 from worlds.started import RESCUE
 
 from assent._device.joining import prepare
@@ -123,7 +123,22 @@ def test_a_custom_policy_is_marked_line_by_line_and_asked_about(met, monkeypatch
     )
 
 
-def test_the_summary_is_a_table_with_the_way_to_the_full_policies(met, monkeypatch):
+def test_the_table_says_that_a_phone_always_asks(monkeypatch):
+    invitation = fresh_invitation()
+    seats = [seat(invitation, "home"), seat(invitation, "phone"), computer(invitation, "spare")]
+    meet(table(invitation, seats[0]), *seats)
+    for participant in (seats[0], seats[2]):
+        shown = Screen(monkeypatch, *codes_for(participant))
+        shown.approves(participant)
+        text = " ".join(shown.text.split())
+        assert "nobody" not in text and "the owner, on 1 of" in text
+        assert "asks its owner about every payment: phone." in text
+
+
+def test_the_summary_is_a_table_with_the_way_to_the_full_policies(monkeypatch):
+    invitation = fresh_invitation()
+    met = [seat(invitation, "home"), computer(invitation, "offline"), computer(invitation, "phone")]
+    meet(table(invitation, met[0]), *met)
     shown = Screen(monkeypatch, *codes_for(met[0]))
     shown.approves(met[0])
     assert (
