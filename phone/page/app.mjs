@@ -5,8 +5,17 @@ import { locale, t } from "./text.mjs";
 import { dateToConfirm } from "./views/clock.mjs";
 import { setFirstDevice } from "./words.mjs";
 
+// Enter in a text field moves to the next one, and in the last it presses the view's first button.
+function enterGoesOn({ key, target, isComposing }) {
+  const fields = [...document.querySelectorAll("main .inputs > input:not([type=file])")], at = fields.indexOf(target);
+  if (key !== "Enter" || isComposing || at < 0) return;
+  if (fields[at + 1]) fields[at + 1].focus();
+  else document.querySelector("main .acts > button")?.click();
+}
+
 // A view is a function (app, args, isOld) that returns the arguments of `show`. With the property `live` it is redrawn
-// when the state changes, with `polls` also every few seconds, and with `dated` its passkey also confirms the date.
+// when the state changes, with `polls` (there or in its result) also every few seconds, and with `dated` its passkey
+// also confirms the date.
 export class App {
   chores = new Chores(() => this.refresh());
   state;
@@ -17,6 +26,7 @@ export class App {
   #at = { name: "", args: {} };
   #looks = 0;
   #missed = false;
+  #polls = false;
 
   // `phone` answers the acts of ACTS.md, and `secret()` asks the owner for what proves an approval.
   constructor({ phone, views, secret }) {
@@ -76,6 +86,7 @@ export class App {
       const view = await draw(this, entry.args, isOld);
       if (draw.dated && view?.acts?.some((act) => act?.classList?.contains("key"))) view.acts.unshift(await dateToConfirm(this));
       if (!view || isOld()) return;
+      this.#polls = view.polls || draw.polls;
       if (isNews && this.#isBusy()) this.#missed = true;
       else show({ name: entry.name, isNews, ...view });
       if (this.#missed) this.refresh();
@@ -91,6 +102,7 @@ export class App {
     document.documentElement.lang = locale;
     addEventListener("popstate", ({ state }) => (state ? this.#open(state) : location.reload())); // no state: a link was opened
     addEventListener("acted", () => this.#missed && this.refresh());
+    addEventListener("keydown", enterGoesOn);
     addEventListener("pointerdown", () => { this.#touched = true; });
     for (const end of ["pointerup", "pointercancel"]) {
       addEventListener(end, () => setTimeout(() => { this.#touched = false; if (this.#missed) this.refresh(); }, 100));
@@ -103,7 +115,7 @@ export class App {
     });
     this.phone.addEventListener("step", () => this.refresh());
     setInterval(() => this.refresh(), 10_000); // update the countdowns
-    setInterval(() => this.#views[this.#at.name]?.polls && this.refresh(), 2_500);
+    setInterval(() => this.#polls && this.refresh(), 2_500);
   }
 
   setConnection(connection) {

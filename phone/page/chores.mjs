@@ -12,16 +12,17 @@ export class Chores {
     const known = this.#known.get(name) ?? { at: -Infinity, fault: "" };
     this.#known.set(name, known);
     if (Date.now() - known.at > (known.fault ? Math.min(ms, 20_000) : ms)) {
-      known.at = Infinity;
+      Object.assign(known, { at: Infinity, isOutdated: false });
       act().then(() => "", (error) => error.message).then((fault) => {
-        Object.assign(known, { at: Date.now(), fault });
+        Object.assign(known, { at: known.isOutdated ? -Infinity : Date.now(), fault });
         this.#done();
       });
     }
     return known.fault;
   }
 
+  // Make every task due. One that is running may bring an old answer, so it runs once more.
   reset() {
-    for (const known of this.#known.values()) if (known.at !== Infinity) known.at = -Infinity;
+    for (const known of this.#known.values()) Object.assign(known, known.at === Infinity ? { isOutdated: true } : { at: -Infinity });
   }
 }

@@ -109,6 +109,19 @@ async function pressed(made, act) {
   }
 }
 
+// Ask before something that cannot be undone. Its button wakes up late, so that a double tap cannot press it.
+export function confirmed(title, text, label) {
+  return new Promise((resolve) => {
+    const yes = el("button", { type: "button", class: "wrong", disabled: true, onclick: () => dialog.close("yes") }, label);
+    const no = el("button", { type: "button", class: "no", onclick: () => dialog.close() }, t("do.cancel"));
+    const onclose = () => { dialog.remove(); resolve(dialog.returnValue === "yes"); };
+    const dialog = el("dialog", { "aria-label": title, onclose }, el("h2", {}, title), el("p", {}, text), yes, no);
+    document.body.append(dialog);
+    dialog.showModal();
+    setTimeout(() => { yes.disabled = false; }, 600);
+  });
+}
+
 function clearFaults(place) {
   for (const said of place.querySelectorAll(".fault, .field-fault")) said.textContent = "";
   for (const input of place.querySelectorAll("[aria-invalid]")) input.removeAttribute("aria-invalid");

@@ -29,7 +29,7 @@ const FOR_A_TERMINAL = /`(assent |--)|\s--[a-z]|\.(yaml|json|db)\b|\bpolicy-[a-z
 
 // A node's line as a sentence, without the clauses that name commands, options, files or tags; or "".
 export function withoutCommands(line) {
-  const kept = line.split("; ").filter((clause) => !FOR_A_TERMINAL.test(clause)).join("; ");
+  const kept = line.split("; ").filter((clause) => !FOR_A_TERMINAL.test(clause)).join("; ").replace(/\b([0-9a-f]{8})[0-9a-f]{56}\b/g, "$1…");
   return kept && sentence(/[.!?]$/.test(kept) ? kept : `${kept}.`);
 }
 

@@ -65,6 +65,9 @@ def test_a_payment_is_approved_only_with_the_passkey(handler, looked):
     at.phone.reads("1 of 2 approvals")
     assert "Approved by phone" in at.phone.text and "Ask “home” or “offline” to approve it" in at.phone.text
     looked(at.phone, "state-approved", everywhere=True)
+    at.worker.events.put({"event": "line", "up": False})
+    at.phone.reads("the others may not have your answer yet")
+    at.worker.events.put({"event": "line", "up": True})
     at.send("home", view)
     at.phone.sees("Signed, not sent yet")
     looked(at.phone, "state-signed-here", everywhere=True)
@@ -114,6 +117,17 @@ def test_something_is_wrong_refuses_and_freezes_at_once(handler, looked):
     at.phone.at("frozen")
     assert at.world.node("phone").ticket(view.subject.request_id).said_no
     at.phone.press("Done")
+    at.phone.reads("The other devices can still send payments")
+    looked(at.phone, "home-partly-frozen")
+    at.phone.press("only partly frozen")
+    at.phone.press("Freeze on all devices")
+    looked(at.phone, "freeze-confirm")
+    at.phone.press("Cancel")
+    assert at.worker.ask({"do": "wallets"})["wallets"][0]["frozen_everywhere"] is None
+    at.phone.press("Freeze on all devices")
+    at.phone.press("Yes, freeze")
+    at.phone.idle()
+    at.phone.press("Back")
     at.phone.reads("“savings” is frozen")
     looked(at.phone, "home-frozen")
 
@@ -162,7 +176,7 @@ def test_the_number_is_typed_with_the_keyboard_alone_and_news_takes_nothing_away
     at.phone.run("void (window.before = document.querySelector('h1'))")
     at.worker.goes_on(lambda: None)
     at.phone.run("new Promise((done) => setInterval(() => before.isConnected || done(), 50))")
-    at.phone.keys("Tab", "Enter")
+    at.phone.keys("Enter")
     at.phone.sees("You approved it")
 
 

@@ -267,3 +267,13 @@ def test_pressing_send_again_after_a_lost_answer_does_not_say_that_nothing_was_s
         at.phone.press("Send")
         at.phone.reads(text)
         assert "look at the history" in at.phone.text and "nothing was sent" not in at.phone.text
+
+
+def test_nothing_is_offered_for_sending_while_the_phone_is_offline(at):
+    at.phone.press("Send")
+    at.phone.type("To", MINER)
+    at.phone.press("Continue")
+    at.phone.at("review")
+    at.worker.events.put({"event": "line", "up": False})
+    at.phone.reads("Nothing can be sent until")
+    assert at.phone.run("document.querySelectorAll('.acts .key').length") == 0

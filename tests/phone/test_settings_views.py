@@ -238,6 +238,7 @@ def test_a_freeze_says_who_can_still_sign_and_when_it_is_over(handler, looked):
     assert "home Not frozen offline Not frozen" in shown(phone)
     looked(phone, "frozen-here")
     phone.press("Freeze on all devices")
+    phone.press("Yes, freeze")
     phone.sees("The wallet is frozen")
     looked(phone, "frozen-everywhere")
     opens(phone, "Freeze and recover")
@@ -296,6 +297,7 @@ def test_a_treasurer_freezes_all_devices_and_sees_who_has_answered(handler, look
     assert "on this device" not in phone.text
     looked(phone, "safety-treasurer")
     phone.press("Freeze on all devices")
+    phone.press("Yes, freeze")
     phone.reads("Payments can still be signed")
     assert asked == [3 * DAY_MS]
     at.opens("frozen", wallet="savings")

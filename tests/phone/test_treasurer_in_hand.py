@@ -65,6 +65,7 @@ def test_a_treasurer_approves_refuses_and_freezes(browser, host, tmp_path, looke
             phone.press("Something is wrong")
             at.see("refused by .*policy-person-no")
             phone.press("Freeze on all devices")
+            phone.press("Yes, freeze")
             phone.sees("The wallet is frozen")
             looked(phone, "treasurer-frozen")
             phone.press("Done")

@@ -230,6 +230,7 @@ def test_the_treasurer_freezes_and_locks(company, pages):
     anna, home = pages("anna"), company.desk("home")
     anna.press("Freeze")
     anna.press("Freeze on all devices")
+    anna.press("Yes, freeze")
     eventually(lambda: home.ask("wallets")["wallets"][0]["frozen"])
     assert home("draft", wallet="savings", to=MINER, amount="90000 sat")["code"] == "wallet-frozen"
     anna.press("Overview")

@@ -2,9 +2,11 @@
 import { cycleDisplay, fiat, hideable, isHidden, price } from "../amounts.mjs";
 import { amount, banner, button, card, command, el, facts, icon, notice } from "../dom.mjs";
 import { has, t } from "../text.mjs";
+import { alarmBanner } from "../views/alarm.mjs";
 import { holdings, isKnown, sums } from "../views/balance.mjs";
 import { deviceTroubles } from "../views/devices.mjs";
-import { alarmBanner, frozenBanner, waitingBanner } from "../views/home.mjs";
+import { waitingBanner } from "../views/home.mjs";
+import { frozenBanner } from "../views/safety.mjs";
 import { ago, firstDevice } from "../words.mjs";
 import { budgetsCard } from "./budgets.mjs";
 import { chart } from "./chart.mjs";
@@ -111,7 +113,7 @@ export async function overview(app) {
         [...pending, ...changes].filter((one) => one.kind !== "request" || one.wallet !== wallet).map((one) => waitingBanner(app, one)),
         members.removed && notice("bad", t("desk.removed")),
         members.changes.length > 0 && banner("wait", t("desk.members.changing"), t("desk.members.changing.text"), to("members")),
-        status.wallets.map((one) => frozenBanner(app, one)),
+        status.wallets.map((one) => frozenBanner(app, status, one)),
         deviceTroubles(app, { ...status, trouble: "" }),
         !wallet && open && app.connection === "up" && notice("wait", t("home.no-wallet.lead"))),
       wallet && el("div", { class: "columns" },

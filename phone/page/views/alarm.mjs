@@ -1,11 +1,12 @@
 // A payment that this device refused, and that the others signed all the same.
+import { hideable } from "../amounts.mjs";
 import { amount, banner, button, card, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { moment } from "../words.mjs";
 import { freezing } from "./approval.mjs";
 import { feeRows, payees } from "./spend.mjs";
 
-export const alarmBanner = (app, one) => banner("bad", t(`alarm.${one.by}.title`), t("alarm.banner"), () => app.go("alarm", { id: one.id }));
+export const alarmBanner = (app, one) => banner("bad", t(`alarm.${one.by}.title`), t("alarm.banner", { amount: hideable(one.sent_sats) }), () => app.go("alarm", { id: one.id }));
 
 export async function alarm(app, { id }) {
   const one = (await app.phone.act("alarms")).alarms.find((known) => known.id === id);

@@ -66,7 +66,7 @@ export async function approval(app, { id }, isOld) {
     await freeze(app, one.wallet);
   };
   return {
-    title: t("approval.title", { name: asker(one.client) }),
+    title: t(one.is_own ? "approval.title.own" : "approval.title", { name: asker(one.client) }),
     lead: whyAsked(one)[0],
     back: app.home,
     small: true,

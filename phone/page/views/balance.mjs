@@ -4,10 +4,12 @@ import { amount, el, facts } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { ago, firstDevice } from "../words.mjs";
 
-// Return the cached balance and history at once, and refresh them in the background.
+// Return the cached balance and history at once, and refresh them in the background: often while a payment `isMoving`.
 export async function holdings(app, wallet, everyMs) {
-  const fault = app.chores.every(everyMs, `holdings ${wallet}`, () => app.phone.act("holdings", { wallet, fresh: true }));
-  return { payments: [], history: [], ...(await app.phone.act("holdings", { wallet, fresh: false })), fault };
+  const held = { payments: [], history: [], ...(await app.phone.act("holdings", { wallet, fresh: false })) };
+  const isMoving = held.payments.some((one) => one.status === "awaiting_approval") || held.history.some((one) => one.state === "signed");
+  const fetch = () => app.phone.act("holdings", { wallet, fresh: true });
+  return { ...held, isMoving, fault: app.chores.every(isMoving ? Math.min(everyMs, 4_000) : everyMs, `holdings ${wallet}`, fetch) };
 }
 
 export const isKnown = (held) => Boolean(held.at_ms) && !(held.trouble && !held.height);

@@ -4,49 +4,57 @@ import { el, icon, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { firstDevice, moment, visible } from "../words.mjs";
 import { holdings, isKnown } from "./balance.mjs";
-import { stageOfEntry, stageOfPayment, stageOfRequest, toneOf } from "./stages.mjs";
+import { stageOf, stageOfEntry, stageOfRequest, toneOf } from "./stages.mjs";
 
 const ICONS = { in: "in", out: "out", open: "clock", stopped: "cross" };
+const UNNAMED = { incoming: "history.deposit", received: "history.deposit", reverted: "history.deposit", "fee-only": "history.fee" };
 const SIGNS = { in: "+", out: "−" };
 
 const ofRequest = (one) => ({
   stage: stageOfRequest(one), sats: one.sent_sats, title: one.payments?.[0]?.unverified_name || one.requester_says?.note, args: { request: one.id },
 });
 
-const ofPayment = (one) => ({
-  stage: stageOfPayment(one), sats: one.sent_sats, title: one.outputs[0]?.name || one.note, atMs: one.created_ms, args: { id: one.id },
-});
+// The first device does not say "refused here" or "waiting for you", so a waiting payment is looked up on this device.
+async function ofPayment(app, payment, asked) {
+  const [request] = payment.request_id ? (await app.ask({ do: "find", prefix: payment.request_id })).found : [];
+  const stage = stageOf({ request, payment, isAsked: asked.some((one) => one.id === request?.id) });
+  return { stage, sats: payment.sent_sats, title: payment.outputs[0]?.name || payment.note, atMs: payment.created_ms, args: { id: payment.id } };
+}
 
-const ofEntry = (one) => ({
+const ofEntry = (one, alarms) => ({
   stage: stageOfEntry(one), sats: Math.abs(one.sats), title: one.label, atMs: one.at_s * 1000, args: { id: one.payment_id, txid: one.txid },
+  isOverruled: alarms.some((alarm) => alarm.txid === one.txid),
 });
 
 // Merge the first device's lists with the `requests` that only this device knows. What is still open comes first.
-export function activity(held, requests = []) {
+export async function activity(app, held, requests = []) {
+  const [{ alarms }, { pending }] = await Promise.all([app.phone.act("alarms"), app.ask({ do: "pending" })]);
+  const payments = await Promise.all(held.payments.map((one) => ofPayment(app, one, pending)));
   const listed = new Set([...held.payments.flatMap((one) => [one.request_id, one.txid]), ...held.history.map((one) => one.txid)]);
   const unlisted = requests.filter((one) => !listed.has(one.id) && !(one.txid && listed.has(one.txid)));
-  const all = [...unlisted.map(ofRequest), ...held.payments.map(ofPayment), ...held.history.map(ofEntry)];
+  const all = [...unlisted.map(ofRequest), ...payments, ...held.history.map((one) => ofEntry(one, alarms))];
   const isOpen = (one) => toneOf(one.stage) === "open";
   return all.sort((one, other) => isOpen(other) - isOpen(one) || (other.atMs ?? Date.now()) - (one.atMs ?? Date.now()));
 }
 
-function item(app, wallet, { stage, sats, title, atMs, args }) {
+function item(app, wallet, { stage, sats, title, atMs, args, isOverruled }) {
   const tone = toneOf(stage), sign = isHidden() ? "" : (SIGNS[tone] ?? "");
   return el("li", {}, el("button", { type: "button", class: `item ${tone}`, onclick: () => app.go("payment", { wallet, ...args }) },
     el("span", { class: "mark" }, icon(ICONS[tone])),
-    el("span", { class: "name" }, title ? el("bdi", {}, visible(title)) : t(tone === "in" || stage === "reverted" ? "history.deposit" : "history.payment")), " ",
+    el("span", { class: "name" }, title ? el("bdi", {}, visible(title)) : t(UNNAMED[stage] ?? "history.payment")), " ",
     el(tone === "stopped" ? "s" : "span", { class: "sum" }, `${sign}${hideable(sats)}`), " ",
-    el("span", { class: "status" }, t(`stage.${stage}.short`)), " ",
+    el("span", { class: isOverruled ? "status wrong" : "status" }, t(isOverruled ? "history.overruled" : `stage.${stage}.short`)), " ",
     atMs > 0 && el("time", {}, moment(atMs))));
 }
 
 export const activityList = (app, wallet, items) => el("ol", { class: "activity card" }, items.map((one) => item(app, wallet, one)));
 
 export async function history(app, { wallet }) {
-  const held = await holdings(app, wallet, 5_000), items = activity(held);
+  const held = await holdings(app, wallet, 5_000), items = await activity(app, held);
   return {
     title: t("history.title"),
     back: app.home,
+    polls: held.isMoving,
     body: [
       held.fault && notice("warn", t("history.old"), " ", held.fault),
       items.length > 0 ? activityList(app, wallet, items) : el("p", { class: "soft" }, t(isKnown(held) ? "history.empty" : "balance.asking", { first: firstDevice() })),

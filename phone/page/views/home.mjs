@@ -11,6 +11,7 @@ import { deviceTroubles } from "./devices.mjs";
 import { activity, activityList } from "./history.mjs";
 import { memberNews } from "./members.mjs";
 import { proposalBanner } from "./proposal.mjs";
+import { frozenBanner } from "./safety.mjs";
 import { keepCopy } from "./shares.mjs";
 
 const LAST_PAYMENTS = 4;
@@ -19,17 +20,9 @@ export const chosenWallet = (wallets) => wallets.find((one) => one.name === loca
 
 export function waitingBanner(app, one) {
   if (one.kind !== "request") return proposalBanner(app, one);
-  const title = t("home.asks", { name: asker(one.client), amount: hideable(one.sent_sats) });
+  const title = t(one.is_own ? "home.asks.own" : "home.asks", { name: asker(one.client), amount: hideable(one.sent_sats) });
   return banner("asks", title, t("home.asks.lead", { length: until(one.expires_at_ms) }), () => app.go("approval", { id: one.id }));
 }
-
-export { alarmBanner };
-
-// A node's receipts do not count down.
-const isFrozen = ({ frozen, frozen_everywhere: all }) => Boolean(frozen) || Object.values(all?.taken ?? {}).some((one) => one.left_ms > (all.age_ms ?? 0));
-
-export const frozenBanner = (app, wallet) =>
-  isFrozen(wallet) && banner("frozen", t("home.frozen", { wallet: wallet.name }), t("home.frozen.lead"), () => app.go("safety"));
 
 function offlineBanner(app, held) {
   const first = firstDevice();
@@ -57,8 +50,8 @@ function buttons(app, wallet) {
   return el("div", { class: "side-by-side" }, send && button([icon("out"), t("home.send")], to("send")), receive && button([icon("in"), t("home.receive")], to("receive"), "no"));
 }
 
-function lastPayments(app, wallet, held, requests) {
-  const items = activity(held, requests);
+async function lastPayments(app, wallet, held, requests) {
+  const items = await activity(app, held, requests);
   if (!items.length) return isKnown(held) && el("p", { class: "foot" }, t("history.empty"));
   return [
     el("div", { class: "heading" }, el("h2", {}, t("home.last")), button(t("home.history"), () => app.go("history", { wallet }), "link")),
@@ -82,6 +75,7 @@ export async function home(app) {
   const changes = status.policy_changes?.filter((one) => one.can?.length && !isPending(one)) ?? [];
   return {
     title: wallet?.name ?? t("home.no-wallet"),
+    polls: held?.isMoving,
     body: [
       el("button", { type: "button", class: "to-settings link", onclick: () => app.go("settings") }, icon("settings"), t("settings.title")),
       held ? balance(app, held, await price(app)) : notice("wait", t(wallet ? "home.incomplete" : "home.no-wallet.lead")),
@@ -89,14 +83,14 @@ export async function home(app) {
         alarms.map((one) => alarmBanner(app, one)),
         [...pending, ...changes].map((one) => waitingBanner(app, one)),
         memberNews(app, members),
-        status.wallets.map((one) => frozenBanner(app, one)),
+        status.wallets.map((one) => frozenBanner(app, status, one)),
         offlineBanner(app, held),
         deviceTroubles(app, status),
         !app.state.desk && upkeep(app, members),
         paperBanner(app),
         app.newer && banner("info", t("update.title"), t("update.banner"), () => app.go("update"))),
       app.state.trips?.length > 0 && rows(await tripRows(app)),
-      held && [buttons(app, wallet.name), lastPayments(app, wallet.name, held, open.filter((one) => one.wallet === wallet.name && !isPending(one)))],
+      held && [buttons(app, wallet.name), await lastPayments(app, wallet.name, held, open.filter((one) => one.wallet === wallet.name && !isPending(one)))],
       otherWallets(app, status.wallets, wallet),
     ],
   };

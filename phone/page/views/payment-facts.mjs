@@ -34,8 +34,9 @@ async function sources(app, args) {
   const id = args.id || request?.paymentId || idIn(held, request, txid);
   const fetch = async () => {
     const found = await app.phone.act("payment", { wallet, payment: id });
-    if (found.status !== payments.get(id)?.status) app.chores.reset(); // the balance and the history have changed too
+    const hasMoved = found.status !== payments.get(id)?.status;
     payments.set(id, found);
+    if (hasMoved) app.chores.reset(); // the balance and the history have changed too
   };
   const fault = id ? app.chores.every(2_000, `payment ${id}`, fetch) : held.fault;
   const payment = payments.get(id) ?? held.payments.find((one) => one.id === id);

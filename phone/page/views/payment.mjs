@@ -1,6 +1,6 @@
 // One payment or deposit: what has happened to the money, its timeline, and what the owner can do next.
 import { fiat, hideable, price } from "../amounts.mjs";
-import { address, amount, button, details, el, facts, notice } from "../dom.mjs";
+import { address, amount, button, command, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { firstDevice, length, names, oneOf, quoted, short } from "../words.mjs";
 import { alarmBanner } from "./alarm.mjs";
@@ -30,11 +30,11 @@ function nextStep(app, one) {
   const { answers, request } = one;
   const missing = [...(answers?.missing ?? []), ...(answers?.unknown ?? [])].filter((name) => name !== app.state.name);
   const people = missing.filter((name) => answers.people.includes(name));
-  if (maySignWithout(one)) return [one.stage === "rules-refuse" && whyRefused(request.codes), t("payment.may-freeze")];
+  if (maySignWithout(one)) return [one.stage === "rules-refuse" && whyRefused(request.codes), one.payment?.device !== app.state.name && t("payment.may-freeze")];
   if (one.stage === "delayed") return [request.wait_ms > 0 && t("payment.delay-left", { length: length(request.wait_ms) })];
   if (!isOthersTurn(one)) return [];
   return [
-    request?.said && request.kept_by.length === 0 && t("payment.undelivered"),
+    app.connection !== "down" && request?.said && request.kept_by.length === 0 && t("payment.undelivered"),
     missing.length > 0 && t("payment.ask-them", { names: people.length ? names(people) : oneOf(missing.map(quoted)) }),
     awaitedRoles(request),
     one.stage === "approved" && app.state.role === "node" && !app.state.desk && t("payment.keep-open"),
@@ -123,16 +123,18 @@ const unknown = (app, { fault, id }) => ({
 export async function payment(app, args) {
   const one = await paymentFacts(app, args), { stage } = one;
   if (!stage) return unknown(app, one);
-  const lead = [t(`stage.${stage}.lead`, { first: firstDevice() }), ...nextStep(app, one)].filter(Boolean).join(" ");
+  // A fee bump or a cancellation of a signed payment needs approvals of its own.
+  const awaitsChange = one.payment?.request_id && one.isSigned && toneOf(stage) !== "stopped", alarm = await alarmOf(app, one);
+  const leadKey = alarm ? "alarm.lead" : awaitsChange && stage !== "cancelling" ? "payment.bump.lead" : `stage.${stage}.lead`;
+  const lead = [t(leadKey, { first: firstDevice() }), ...nextStep(app, one)].filter(Boolean).join(" ");
   const dispute = isDisputed(one) && notice("bad", t("payment.disputed.lead", { first: firstDevice() }));
   const isElsewhere = one.payment?.can_cancel === false && stage === "broadcast", caveat = !dispute && mayStillConfirm(one);
-  // A fee bump or a cancellation of a signed payment needs approvals of its own.
-  const awaitsChange = one.payment?.request_id && one.isSigned && toneOf(stage) !== "stopped";
   return {
     title: t(dispute ? "payment.disputed" : `stage.${stage}.title`),
     back: app.back,
     body: [
-      await alarmOf(app, one),
+      alarm,
+      app.connection === "down" && (one.isLive || maySignWithout(one)) && notice("warn", t("payment.offline")),
       dispute || (maySignWithout(one) || stage === "swap-refund-due" ? notice("warn", lead) : el("p", { class: "lead" }, lead)),
       offersFreeze(one) && freezeButton(app, one),
       awaitsChange && notice("wait", [t(stage === "cancelling" ? "payment.cancel-waits" : "payment.bump-waits"), ...answerLines(one.answers || NO_ANSWERS)].map((line) => el("p", {}, line))),
@@ -143,6 +145,7 @@ export async function payment(app, args) {
       caveat && el("small", {}, caveat),
       isElsewhere && el("small", {}, t("payment.elsewhere", { name: one.payment.device ? quoted(one.payment.device) : firstDevice() })),
       isReported(one) && !app.state.desk && el("small", {}, t("payment.reported", { first: firstDevice() })),
+      isOthersTurn(one) && one.request && command(`assent approve ${one.request.id.slice(0, 16)}`, t("payment.approve-there")),
       more(app, one),
     ],
     acts: acts(app, one),

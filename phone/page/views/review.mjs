@@ -74,11 +74,12 @@ export async function review(app, one) {
   if (!one.payments) return repeated(app, one);
   const isInvoice = one.invoices.length > 0, doubt = isInvoice && (await clock(app, t("review.clock"), () => redraft(app, one.order)));
   const named = { ...one, payments: one.payments.map((paid) => ({ ...paid, unverified_name: one.name ?? one.order.name })) };
-  const value = fiat(one.sent_sats + one.fee_sats, await price(app));
+  const value = fiat(one.sent_sats + one.fee_sats, await price(app)), isOffline = app.connection === "down" && !app.state.desk;
   return {
     title: t("review.title"),
     back: app.back,
     body: [
+      isOffline && notice("warn", t("review.offline", { first: firstDevice() })),
       doubt,
       one.paid_s > 0 && notice("bad", t(isInvoice ? "review.invoice-twice" : "review.twice", { time: moment(one.paid_s * 1000) })),
       one.earlier && notice("info", t("review.continues", { time: moment(one.earlier.created_ms), first: firstDevice() })),
@@ -89,7 +90,7 @@ export async function review(app, one) {
       !doubt && whoApproves(one),
       details(el("p", { class: "soft" }, t("review.checked")), facts(detailRows(one))),
     ],
-    acts: [!doubt && button(t("review.send"), () => confirm(app, one), "yes key"), button(t("do.cancel"), app.home, "no")],
+    acts: [!doubt && !isOffline && button(t("review.send"), () => confirm(app, one), "yes key"), button(t("do.cancel"), app.home, "no")],
   };
 }
 review.live = true;

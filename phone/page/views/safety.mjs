@@ -1,5 +1,5 @@
 // Freezes a wallet on this device or on all devices, says who can still sign, and explains recovery.
-import { button, card, command, el, facts, folded, notice, row, rows } from "../dom.mjs";
+import { banner, button, card, command, confirmed, el, facts, folded, notice, row, rows } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { day, firstDevice, length } from "../words.mjs";
 
@@ -45,7 +45,14 @@ const state = (wallet, { devices, isBlocked }) => [
   wallet.rescue?.length > 0 && el("p", { class: "soft" }, t("safety.rescue")),
 ];
 
+// The banner of the home view. It must not call a wallet frozen that can still pay.
+export function frozenBanner(app, status, wallet) {
+  const { isBlocked, count } = freezeOf(status, wallet), key = isBlocked ? "home.frozen" : "home.partly-frozen";
+  return count > 0 && banner(isBlocked ? "frozen" : "warn", t(key, { wallet: wallet.name }), t(`${key}.lead`), () => app.go("safety"));
+}
+
 const freeze = (app, wallet, ms) => async () => {
+  if (ms && !(await confirmed(t("safety.everywhere.ask"), t("safety.everywhere.terms"), t("safety.everywhere.yes")))) return;
   await app.ask({ do: "freeze", wallet: wallet.name, everywhere_ms: ms });
   await app.again();
 };
@@ -117,7 +124,7 @@ export async function frozen(app, { wallet: name }) {
   const found = freezeOf(status, wallet), isAlone = wallet.frozen && found.count === 1 && !issued(wallet);
   return {
     title: t(`frozen.title.${found.isBlocked ? "blocked" : isAlone ? "here" : found.isBegun ? "partly" : "open"}`),
-    lead: [t("frozen.lead", { wallet: name }), !found.isBlocked && !wallet.frozen_everywhere && [" ", t("frozen.advice")]],
+    lead: [t("frozen.lead", { wallet: name }), !found.isBlocked && !issued(wallet) && [" ", t("frozen.advice")]],
     body: [card(state(wallet, found))],
     acts: [everywhere(app, wallet), button(t("do.done"), app.home, found.isBlocked ? "" : "quiet")],
   };

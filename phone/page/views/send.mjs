@@ -64,6 +64,8 @@ function payeeCard(app, { wallet, to }, known) {
 // Max holds as long as the field shows what it wrote.
 const isMax = () => input("amount").dataset.max === typedAmount();
 
+const isHeld = (held) => held.reserved_sats > 0 || held.unconfirmed_sats > 0;
+
 function amountCard(form, held) {
   const available = isKnown(held) ? t("send.available", { amount: hideable(held.available_sats) }) : "";
   const hint = () => { input("amount-hint").textContent = isMax() ? t("send.max.hint") : available; };
@@ -89,7 +91,9 @@ export async function send(app, form) {
     const texts = Object.fromEntries(["to", "amount", "unit", "name", "note"].map((id) => [id, typed(id)])), everything = isMax();
     const order = { wallet, to: texts.to, amount: everything ? "" : typedAmount(), everything, within: 6, name: texts.name, note: texts.note };
     const kept = { wallet, ...texts, max: everything && typedAmount(), suggested: suggestions() };
-    const found = await app.phone.act("draft", order);
+    const found = await app.phone.act("draft", order).catch((error) => {
+      throw error.code === "insufficient-funds" && isHeld(held) ? new Failure(t("send.held"), { field: "amount" }) : error;
+    });
     history.replaceState({ name: "send", args: kept }, "");
     await app.go("review", { ...found, order });
   };

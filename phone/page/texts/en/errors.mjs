@@ -14,7 +14,7 @@ export default {
   "error.member-suspended": "This device is suspended, so it can only look.",
   "error.request-closed": "This payment no longer waits for an answer.",
 
-  "error.invalid-address": "This is not a Bitcoin address for this wallet's network. Scan or paste it again.",
+  "error.invalid-address": "This is not a Bitcoin address that this wallet can pay. It may have a typo, or be for another network. Scan or paste it again.",
   "error.invalid-payment-link": "This payment link cannot be read. Ask the payee for the address.",
   "error.invalid-invoice": "This Lightning invoice cannot be paid from this wallet. Ask the payee for a new one.",
   "error.invoice-expired": "This Lightning invoice has expired, or is about to. Ask the payee for a new one.",
@@ -22,7 +22,7 @@ export default {
   "error.no-provider": "Lightning payments are not set up on {first}. Ask the payee for a Bitcoin address.",
   "error.invalid-amount": "This is not an amount. Type a number such as 25000.",
   "error.invalid-amount.empty": "Enter an amount.",
-  "error.invalid-amount.ambiguous": "This can be read in two ways. Leave out the marks between thousands, and check the unit.",
+  "error.invalid-amount.ambiguous": "This can be read in two ways. Check the unit, and leave out any marks between thousands.",
   "error.invalid-amount.zero": "Enter an amount above zero.",
   "error.invalid-amount.decimals": "Too many decimals: BTC has eight, and sat has none. Check the unit.",
   "error.invalid-amount.too-large": "This is more bitcoin than exists. Check the unit.",

@@ -12,7 +12,7 @@ export default {
 
   "limits.every": "Every payment",
   "limits.tier.pocket-money": "Small payments",
-  "limits.tier.known": "Known payees",
+  "limits.tier.known": "Listed payees",
   "limits.tier.usual": "Known suppliers",
   "limits.tier.larger": "Larger payments",
   "limits.tier.seen": "Ordinary payments",
