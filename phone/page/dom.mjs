@@ -147,12 +147,12 @@ export function fault(text, place = document.querySelector("main")) {
 // A redraw must preserve typed text, error messages, unfolded details and the keyboard focus.
 function kept(main) {
   const inputs = [...main.querySelectorAll("input[id], textarea[id], select[id], .field-fault")];
-  const said = main.querySelector(".fault")?.textContent ?? "";
+  const said = main.querySelector(".fault")?.textContent ?? "", heading = main.querySelector("h1")?.textContent;
   const folds = () => [...main.querySelectorAll("details")], open = folds().map((one) => one.open);
   const focused = document.activeElement, named = (one) => `${one.tagName} ${one.id} ${one.value} ${one.textContent}`;
   return () => {
     for (const old of inputs) document.getElementById(old.id)?.replaceWith(old);
-    fault(said);
+    if (main.querySelector("h1").textContent === heading) fault(said); // an error is about the state that it was shown in
     folds().forEach((one, at) => { one.open ||= open[at] ?? false; });
     [...main.querySelectorAll("h1, button, input, textarea, select, summary")].find((one) => named(one) === named(focused))?.focus({ preventScroll: true });
   };

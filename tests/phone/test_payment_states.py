@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from assent._client.payment_state.model import InvoiceStage
 from cluster.records.payments import StopReason
-from cluster.requests.wallet_payloads import OutputShown, Status
+from cluster.requests.wallet_payloads import OutputShown, Status, VerdictShown
 
 pytestmark = pytest.mark.slow
 
@@ -85,3 +85,11 @@ def test_hostile_names_and_notes_stay_text(at, looked):
     at.phone.reads("<img src=x")
     looked(at.phone, "hostile-history")
     assert at.phone.run("[window.ran, document.querySelectorAll('main img').length]") == [None, 0]
+
+
+def test_a_treasurers_refusal_and_a_device_that_is_off_are_named(at):
+    said = VerdictShown("home", "online", "refuse", ("policy-person-no",))
+    opens(at, replace(reports.REFUSED, approvals=(said,)), "Refused, not sent")
+    at.phone.reads("because a treasurer did")
+    opens(at, replace(reports.WAITING, approvals=(VerdictShown("home", "offline", None, ()),)), "Waiting")
+    at.phone.reads("“home” is not connected")

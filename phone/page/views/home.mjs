@@ -65,8 +65,18 @@ function otherWallets(app, wallets, shown) {
   return others.length > 0 && [el("h2", {}, t("home.other-wallets")), rows(others.map((one) => row(one.name, "", choose(one.name))))];
 }
 
+let lastRequests;
+
+// A request that begins or ends has changed the balance and the history.
+function noticeRequests(app, open) {
+  const now = open.map((one) => `${one.id} ${one.state}`).join();
+  if (lastRequests !== undefined && lastRequests !== now) app.chores.reset();
+  lastRequests = now;
+}
+
 export async function home(app) {
   const [status, { pending }, members, { open }] = await Promise.all(["status", "pending", "members", "open"].map((verb) => app.ask({ do: verb })));
+  noticeRequests(app, open);
   const { alarms } = await app.phone.act("alarms");
   const wallet = chosenWallet(status.wallets), held = wallet?.stage === "complete" && (await holdings(app, wallet.name, 30_000));
   // An alarm may rest on the history of a wallet that is not shown.

@@ -7,7 +7,7 @@ import { alarmBanner } from "./alarm.mjs";
 import { freezing } from "./approval.mjs";
 import { carry } from "./carry.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
-import { awaitedRoles, whyRefused } from "./reasons.mjs";
+import { awaitedRoles, whyOthersRefused, whyRefused } from "./reasons.mjs";
 import { claim } from "./spend.mjs";
 import { isRefusedByOwner, isRefusedHere, stageOfRequest, toneOf } from "./stages.mjs";
 import { NO_ANSWERS, answerLines, timeline } from "./timeline.mjs";
@@ -29,13 +29,16 @@ const isReported = ({ stage, request, isAsked }) => !request || stage !== stageO
 function nextStep(app, one) {
   const { answers, request } = one;
   const missing = [...(answers?.missing ?? []), ...(answers?.unknown ?? [])].filter((name) => name !== app.state.name);
+  const away = (one.payment?.approvals ?? []).filter((said) => !said.approver && said.reach === "offline" && missing.includes(said.node));
   const people = missing.filter((name) => answers.people.includes(name));
   if (maySignWithout(one)) return [one.stage === "rules-refuse" && whyRefused(request.codes), one.payment?.device !== app.state.name && t("payment.may-freeze")];
+  if (one.stage === "refused") return [whyOthersRefused(one.payment.approvals)];
   if (one.stage === "delayed") return [request.wait_ms > 0 && t("payment.delay-left", { length: length(request.wait_ms) })];
   if (!isOthersTurn(one)) return [];
   return [
     app.connection !== "down" && request?.said && request.kept_by.length === 0 && t("payment.undelivered"),
     missing.length > 0 && t("payment.ask-them", { names: people.length ? names(people) : oneOf(missing.map(quoted)) }),
+    away.length > 0 && t("payment.away", { names: names(away.map((said) => quoted(said.node))), count: away.length }),
     awaitedRoles(request),
     one.stage === "approved" && app.state.role === "node" && !app.state.desk && t("payment.keep-open"),
   ];
@@ -56,7 +59,8 @@ function summary(one, value) {
     one.paid.length > 1 && el("p", { class: "soft" }, t("spend.payees", { count: one.paid.length })),
     shown.map((paid) => payee(paid, one.paid.length > 1)),
     claim("spend.note", one.note),
-    facts([[t("spend.fee"), one.feeSats > 0 && tone !== "stopped" && one.stage !== "cancelling" && hideable(one.feeSats)], cancellationFee(one)]));
+    facts([[t("spend.fee"), one.feeSats > 0 && tone !== "stopped" && one.stage !== "cancelling" && hideable(one.feeSats)], cancellationFee(one)]),
+    toneOf(one.stage) === "open" && one.isLive && el("p", { class: "match" }, el("small", {}, t("payment.match-words")), " ", el("b", {}, one.request.match_words)));
 }
 
 const payee = ({ to, sats, name }, withAmount) => [withAmount && el("b", {}, hideable(sats)), claim("spend.name", name), to && address(to)];
@@ -75,7 +79,6 @@ function more(app, one) {
     one.paid.length > MOST_PAYEES && el("ol", { class: "payees" }, one.paid.map((paid) => el("li", {}, payee(paid, true)))),
     facts([
       [t("spend.total"), toneOf(one.stage) === "out" && one.feeSats > 0 && hideable(one.sats + one.feeSats)],
-      [t("payment.match-words"), one.isLive && request.match_words],
       [t("spend.wallet"), one.wallet],
       [t("payment.txid"), txid && el("code", {}, txid)],
       [t("payment.receipt"), one.payment?.invoice?.preimage && el("code", {}, one.payment.invoice.preimage)],

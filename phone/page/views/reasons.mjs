@@ -20,6 +20,13 @@ const REFUSALS = {
   payee: /^policy-(destination|recipient|deny)/, invoice: /^policy-(invoice|swap)/, person: /^policy-(person-no|wait-cancelled)/,
 };
 
+// A device also refuses on a treasurer's word, or because it is frozen.
+export function whyOthersRefused(verdicts) {
+  const codes = verdicts.filter((one) => one.decision === "refuse").flatMap((one) => one.codes);
+  const kind = ["person", "frozen"].find((one) => codes.some((code) => REFUSALS[one].test(code)));
+  return kind && t(`refusal.others.${kind}`);
+}
+
 export function whyRefused(codes) {
   const kinds = codes.map((code) => Object.keys(REFUSALS).find((kind) => REFUSALS[kind].test(code))).filter(Boolean);
   return [...new Set(kinds)].map((kind) => t(`refusal.${kind}`)).join(" ");

@@ -35,7 +35,7 @@ export default {
   "error.invalid-note": "Use one line of at most 200 characters.",
   "error.invalid-label": "Use one line of at most 200 characters.",
   "error.fee-estimate-too-high": "Network fees are extremely high right now. Try again later.",
-  "error.wallet-frozen": "This wallet is frozen, so nothing was sent. Unfreeze it in Settings.",
+  "error.wallet-frozen": "This wallet is frozen, so nothing was sent. “Freeze and recover” in Settings shows who froze it, and until when.",
   "error.stale-draft": "This screen is out of date. If you confirmed it before, look at the history first. Otherwise go back and try again.",
   "error.draft-mismatch": "Warning: {first} prepared a different payment than you asked for. Nothing was sent. It may be hacked, so freeze the wallet in Settings.",
   "error.outcome-unknown": "There was no confirmation from {first}. The payment may have started, so look at the history before you send it again.",
