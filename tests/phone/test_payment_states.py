@@ -91,5 +91,5 @@ def test_a_treasurers_refusal_and_a_device_that_is_off_are_named(at):
     said = VerdictShown("home", "online", "refuse", ("policy-person-no",))
     opens(at, replace(reports.REFUSED, approvals=(said,)), "Refused, not sent")
     at.phone.reads("because a treasurer did")
-    opens(at, replace(reports.WAITING, approvals=(VerdictShown("home", "offline", None, ()),)), "Waiting")
+    opens(at, replace(reports.WAITING, approvals=(VerdictShown("home", "unreachable", None, ()),)), "Waiting")
     at.phone.reads("“home” is not connected")

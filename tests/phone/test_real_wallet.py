@@ -52,7 +52,7 @@ class RealWorker:
                 for ticket in self.app.world.node(name).signing.tickets.live():
                     number = request_number(ticket.request_id) if with_number else ""
                     self.app.world.answer(name, Answer(ticket.request_id, True, number))
-            self.app.serve()
+            self.app.serve(20)
 
         self.does(approve)
 

@@ -29,7 +29,7 @@ const isReported = ({ stage, request, isAsked }) => !request || stage !== stageO
 function nextStep(app, one) {
   const { answers, request } = one;
   const missing = [...(answers?.missing ?? []), ...(answers?.unknown ?? [])].filter((name) => name !== app.state.name);
-  const away = (one.payment?.approvals ?? []).filter((said) => !said.approver && said.reach === "offline" && missing.includes(said.node));
+  const away = (one.payment?.approvals ?? []).filter((said) => !said.approver && said.reach === "unreachable" && missing.includes(said.node));
   const people = missing.filter((name) => answers.people.includes(name));
   if (maySignWithout(one)) return [one.stage === "rules-refuse" && whyRefused(request.codes), one.payment?.device !== app.state.name && t("payment.may-freeze")];
   if (one.stage === "refused") return [whyOthersRefused(one.payment.approvals)];
