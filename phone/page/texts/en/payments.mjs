@@ -152,7 +152,7 @@ export default {
   "payment.freeze-others": "Freeze the other devices",
   "payment.delay-left": "The delay ends in {length}.",
   "payment.awaited-roles": "For another {length}, {names} must be among those who sign.",
-  "payment.match-words": "Match words: those who approve see the same",
+  "payment.match-words": "Match words, as the approvers see them",
   "payment.txid": "Transaction",
   "payment.receipt": "Receipt",
   "payment.id": "Payment",
