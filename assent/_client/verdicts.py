@@ -48,6 +48,7 @@ __all__ = [
     "Verdicts",
     "decided",
     "gap_limit_advice",
+    "last_answers",
     "report_news",
     "short_request_id",
 ]
@@ -321,6 +322,15 @@ class Verdicts:
         new = [event for event in events if event not in self._reported]
         self._reported.update(new)
         return new
+
+
+def last_answers(roster: Roster, view: SigningView) -> tuple[NodeVerdict, ...]:
+    """Return the verdicts and replies that this process has seen on a signed request, or nothing if it is unsigned."""
+    if view.final is None:
+        return ()
+    verdicts = Verdicts(roster)
+    verdicts.events(view)
+    return (*verdicts.summary(), *verdicts.replies())
 
 
 def report_news(progress: Progress, verdicts: Verdicts, view: SigningView) -> None:

@@ -13,7 +13,7 @@ from assent._client.records import wallets_of_client
 from assent._client.signing import record_if_ended, submit
 from assent._client.signing_errors import outcome_error
 from assent._client.stamps import file_stamp
-from assent._client.verdicts import NodeVerdict, Verdicts
+from assent._client.verdicts import NodeVerdict, Verdicts, last_answers
 from assent.events import Progress
 from assent.service.events import ServiceTrouble
 from assent.service.tasks import TaskThread
@@ -39,10 +39,14 @@ _LINGER_S = 30.0
 
 @dataclass(frozen=True, slots=True)
 class RequestNews:
-    """The verdicts and replies on a request so far, and the error if the request has failed."""
+    """The verdicts and replies on a request so far, and the error if the request has failed.
+
+    `last_answers` is set once the request is signed.
+    """
 
     verdicts: tuple[NodeVerdict, ...]
     error: ClusterError | None
+    last_answers: tuple[NodeVerdict, ...] = ()
 
 
 class OpenRequests:
@@ -197,7 +201,7 @@ class _Link:
         verdicts.events(view)
         has_failed = view.final is None and not view.parts and (view.state in ENDED or view.hopeless)
         error = outcome_error(view, verdicts, "", heard=True, resume="") if has_failed else None
-        return RequestNews(verdicts.answers(), error)
+        return RequestNews(verdicts.answers(), error, last_answers(self._client.roster, view))
 
     def _report_if_down(self) -> None:
         states = {link.state for link in self._connection.coordinators()}

@@ -62,6 +62,8 @@ class ServiceSigner:
         news = self.requests.news(self.wallet.ledger.wallet_id)
         unsigned = [(p, attempt) for p in state.holders() if (attempt := state.to_request(p)) is not None]
         if unwanted := news.keys() - {self._request_id(attempt) for _, attempt in unsigned}:
+            for request_id in unwanted:  # the last reply can arrive together with the signature
+                self.wallet.ledger.index.add_last_answers(request_id, news[request_id].last_answers)
             self.requests.forget(unwanted)
         return [
             (p, attempt) for p, attempt in unsigned if _is_new(news.get(self._request_id(attempt)), attempt)

@@ -141,6 +141,9 @@ class PeopleHandler:
         old = self._replies.get(job.subject.request_id, {}).get(message.header.sender)
         if old is None or (body.said_at_ms, not body.yes) > (_body(old).said_at_ms, not _body(old).yes):
             turn.store(ApproverReplyRecord(turn.now.wall_ms, message.signed, 0), job.subject.wallet.wallet_id)
+            self.send_votes(
+                job, job.client, turn
+            )  # ahead of the outcome, after which the client stops listening
             self._relay(job, turn)
 
     def _fault(self, message: Message, body: ApproverReply, job: Job, turn: Turn) -> str:
@@ -186,9 +189,11 @@ class PeopleHandler:
 
     def votes(self, job: Job, request: SignedMessage | None = None) -> ActivityEntry:
         """Return an entry with `request`, and with each node's verdict and each approver's reply on `job`."""
-        replies = [mail.letter.signed for mail in self._replies.get(job.request_id, {}).values()]
         verdicts = tuple(signed for _, signed in job.verdicts.values())
-        return ActivityEntry(job.request_id, request, verdicts, tuple(replies[:MAX_VOTES]), None)
+        return ActivityEntry(job.request_id, request, verdicts, self._signed_replies(job.request_id), None)
+
+    def _signed_replies(self, request_id: bytes) -> tuple[SignedMessage, ...]:
+        return tuple(mail.letter.signed for mail in self._replies.get(request_id, {}).values())[:MAX_VOTES]
 
     def send_votes(self, job: Job, addressee: bytes, turn: Turn) -> None:
         """Send a member the verdicts and replies on a request, unless its release cannot read them."""
@@ -197,9 +202,14 @@ class PeopleHandler:
 
     def send_replies(self, request_id: bytes, asker: bytes, turn: Turn) -> None:
         """Send the approvers' replies, if there are any, to a request's client or an approver that asks about it."""
-        job = self._jobs.whole.get(request_id) if request_id in self._replies else None
+        if request_id not in self._replies:
+            return
+        job, trace = self._jobs.whole.get(request_id), self._jobs.trace(request_id)
         if job is not None and (asker == job.client or self._roster.person(asker) is not None):
             self.send_votes(job, asker, turn)
+        elif trace is not None and asker == trace.client and self._presence.is_revised(asker):
+            entry = ActivityEntry(request_id, None, (), self._signed_replies(request_id), None)
+            turn.send_about(trace, Kind.ACTIVITY, asker, Activity((entry,), more=False))
 
     # Receipts from nodes.
 

@@ -170,6 +170,8 @@ def test_a_payment_needs_each_passphrase_and_the_number(company, pages):
     assert eventually(lambda: company.btcd("getrawmempool")) == [payment["txid"]]
     company.btcd.mine(1)
     eventually(lambda: company("home", "payments", payment["id"])["payment"]["status"] == "confirmed")
+    approvals = company("home", "payments", payment["id"])["payment"]["approvals"]
+    assert [said["node"] for said in approvals if said.get("approver")] == ["anna", "ben"]
     assert "the passphrase of" not in company.desk("home").terminal.screen
     assert "the passphrase of" not in home.run(
         "JSON.stringify([localStorage, sessionStorage, history.state])"

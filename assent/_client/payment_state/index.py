@@ -48,6 +48,10 @@ FROM payment_attempt a LEFT JOIN payment_request r ON r.id =
 WHERE a.payment = ? ORDER BY a.number
 """
 
+_VERDICTS_OF_REQUEST = """
+SELECT a.txid, a.verdicts FROM payment_request r CROSS JOIN payment_attempt a USING (psbt_hash) WHERE r.id = ?
+"""
+
 
 class PaymentIndex:
     """The payment tables of one wallet database. `Ledger` keeps them up to date with the record log."""
@@ -169,6 +173,15 @@ class PaymentIndex:
             "UPDATE payment_attempt SET verdicts = ?, is_delayed = max(is_delayed, ?) WHERE txid = ?",
             [(msgpack.encode(verdicts), is_delayed, txid)],
         )
+
+    def add_last_answers(self, request_id: bytes, answers: Sequence[NodeVerdict]) -> None:
+        """Store the answers on a signed request. Those that only an earlier process has seen are kept."""
+        for txid, stored in self._book.rows(_VERDICTS_OF_REQUEST, request_id) if answers else ():
+            earlier = msgpack.decode(stored, type=tuple[NodeVerdict, ...]) if stored else ()
+            newest = {(said.approver, said.node): said for said in (*earlier, *answers)}
+            self.store_verdicts(
+                txid, sorted(newest.values(), key=lambda said: said.approver), is_delayed=False
+            )
 
     def reopen(self, payment_ids: Iterable[bytes]) -> None:
         """Store that the result of these payments is no longer final."""

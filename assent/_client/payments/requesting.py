@@ -16,7 +16,7 @@ from assent._client.payments.drafting import as_usage_error
 from assent._client.records import reading_records
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from assent._client.verdicts import NodeVerdict, Verdicts
+from assent._client.verdicts import NodeVerdict, Verdicts, last_answers
 from cluster.devices.asked import ClientRequest, stored_request
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
@@ -90,6 +90,7 @@ class CommandSigner:
                 return
             raise without_unproven_refusal(error) from None
         store_verdicts(self.wallet.ledger, payment, attempt, verdicts.answers())
+        _store_last_answers(self.client, self.wallet, [view])
         if view.final is None:
             raise Waiting(
                 "waiting for an external co-signer: give it the PSBT from `assent psbt export`",
@@ -212,3 +213,10 @@ def collect_signatures(client: ClientSession, wallet: SyncedWallet, skip: Collec
             lambda: all(view.final or view.state not in _UNANSWERED for view in views), _COLLECT_S
         )
     refresh(wallet.ledger)
+    _store_last_answers(client, wallet, views)
+
+
+def _store_last_answers(client: ClientSession, wallet: SyncedWallet, views: Iterable[SigningView]) -> None:
+    roster = client.party.need_roster()
+    for view in views:
+        wallet.ledger.index.add_last_answers(view.subject.request_id, last_answers(roster, view))

@@ -112,6 +112,29 @@ def test_a_resumed_request_has_the_replies_with_its_first_status() -> None:
     assert view.votes.replies() == {"ann": True}
 
 
+@pytest.mark.parametrize("yes", [True, False])
+def test_the_client_has_a_reply_before_any_node_can_act_on_it(yes: bool) -> None:
+    world, sent = Office(), []
+    view = world.ask()
+    world.hook = lambda envelope: [sent.append((envelope.kind, envelope.addressee)) or envelope]
+    world.says("ann", view.subject.request_id, yes)
+    assert world.run(lambda: view.votes.replies() == {"ann": yes})
+    assert sent.index((Kind.ACTIVITY, "client")) < [kind for kind, _ in sent].index(Kind.PERSON_RELAY)
+
+
+def test_a_client_that_returns_after_the_signature_gets_the_replies_with_it() -> None:
+    world = Office()
+    asked = world.ask("rent", "node0").asked
+    world.restart("client")
+    world.says("ann", asked.subject.request_id, True)
+    world.run(ms=500)
+    world.answer("node1", Answer(asked.subject.request_id, True))
+    world.run(ms=2_000)
+    view = world.client.signing[asked.subject.request_id] = SigningView(asked)
+    assert world.run(lambda: view.final is not None)
+    assert view.votes.replies() == {"ann": True}
+
+
 def test_a_payment_that_nobody_holds_up_costs_no_activity() -> None:
     world, kinds = World(), set()
     wallet = world.make_wallet()
