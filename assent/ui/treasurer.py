@@ -50,6 +50,7 @@ IDLE_S = 600
 
 _LOOK_EVERY_S = 2.0
 _LOOK_S = 3.0
+_GREETING_S = 5.0
 _ANSWER_S = 60.0
 
 _RELAY_ERRORS = {"no-service": "service-not-running", "unreadable": "upgrade-needed"}
@@ -219,14 +220,21 @@ class _Link:
 
     def start_call(self, name: str, wish: Wish) -> ServiceCall:
         request = PhoneRequest(self.wallet(name).wallet_id, os.urandom(16), wish)
-        if self._fault:
-            raise PeerError("the first device does not answer", code="first-device-unreachable")
-        if not self.person.relays:
-            raise PeerError("this needs a newer release on the first device", code="upgrade-needed")
+        self._await_relay()
         signed = write_phone_request(request, self._keys.identity(), self.person.roster)
         call, step = self.person.call_service(signed, now(), os.urandom(32))
         self.connection.send(step)
         return call
+
+    def _await_relay(self) -> None:
+        """Wait for a coordinator's greeting, which says whether it relays requests. Raise PeerError if none does."""
+        person = self.person
+        if not self._fault and not person.relays:
+            self.connection.wait(lambda: bool(person.relays) or person.has_older_coordinator, _GREETING_S)
+        if self._fault or not (person.relays or person.has_older_coordinator):
+            raise PeerError("the first device does not answer", code="first-device-unreachable")
+        if not person.relays:
+            raise PeerError("this needs a newer release on the first device", code="upgrade-needed")
 
     def answer_to(self, call: ServiceCall) -> tuple[bytes, Result] | None:
         """Wait a moment, and return the verified answer if it has come. Raise PeerError if none will."""

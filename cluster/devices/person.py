@@ -199,6 +199,11 @@ class Person(Device):
         return tuple(filter(self._greetings.serves_approvers, self._turning.all))
 
     @property
+    def has_older_coordinator(self) -> bool:
+        """True if the current coordinator has greeted, and its release relays no wallet requests."""
+        return self._greetings.serves_approvers(self.coordinator) is False
+
+    @property
     def name(self) -> str:
         """This approver's name in the roster."""
         return self.roster.name_of(self._message_signer.public)

@@ -1,0 +1,37 @@
+"""A treasurer's dashboard asks for an upgrade only after a coordinator has shown that it is older."""
+
+from types import SimpleNamespace
+
+import pytest
+from worlds.world import World
+
+from assent.ui.treasurer import _Link
+from cluster.errors import PeerError
+from cluster.messages.kinds import Kind
+
+
+@pytest.mark.parametrize(
+    ("revision", "greets", "code"),
+    [(4, True, ""), (3, True, "upgrade-needed"), (4, False, "first-device-unreachable")],
+)
+def test_a_request_waits_for_the_coordinators_greeting(revision, greets, code, monkeypatch):
+    monkeypatch.setattr("cluster.coordinator.coordinator.REVISION", revision.to_bytes(32, "big"))
+    world = World(people={"ann": ("treasurer",)})
+    world.hook = lambda envelope: [] if envelope.kind is Kind.HELLO else [envelope]
+    world.restart("ann")
+    link = object.__new__(_Link)
+    link.person, link._fault = world.person("ann"), ""
+    world.perform("ann", link.person.look(None, world.now, world.entropy()))
+    assert world.run(lambda: link.person.is_loaded) and not link.person.relays
+    if greets:
+        world.hook = lambda envelope: [envelope]
+    link.connection = SimpleNamespace(
+        wait=lambda until, timeout_s: world.run(until, ms=int(timeout_s * 1000))
+    )
+    try:
+        link._await_relay()
+    except PeerError as error:
+        failed = error.code
+    else:
+        failed = ""
+    assert failed == code
