@@ -7,9 +7,10 @@ import signal
 import sys
 import threading
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import closing, suppress
 from functools import partial
+from typing import NoReturn
 
 import click
 
@@ -22,6 +23,8 @@ from assent.ui.server import DashboardServer, page_files
 from cluster.process.hardening import conceal_process
 
 __all__ = ["ui"]
+
+_CONFIRMING_S = 10
 
 
 @click.command()
@@ -70,7 +73,29 @@ def ui(call: Call, *, port: int, no_open: bool) -> None:
                     output.talk(show_link())
         finally:
             opener.clear()
-            server.shutdown()
+        _stop(dashboard, output.talk)
+
+
+def _stop(dashboard: Dashboard, say: Callable[[str], None]) -> NoReturn:
+    """Let a payment that was just confirmed start, and end the process.
+
+    Python's own exit would wait for requests that other threads are still answering, and for their sockets. Those
+    threads store before they send, so they may be cut off at any point.
+    """
+    for number in (signal.SIGINT, signal.SIGTERM):
+        signal.signal(number, signal.SIG_DFL)
+    deadline_s = time.monotonic() + _CONFIRMING_S
+    with suppress(OSError):  # the terminal may be gone
+        if dashboard.is_confirming:
+            say(
+                f"Waiting up to {_CONFIRMING_S} s for the payment that you confirmed to start. Ctrl-C stops now."
+            )
+            while dashboard.is_confirming and time.monotonic() < deadline_s:
+                time.sleep(0.05)
+            say("Stopped. `assent payments` shows whether it has started, and what it waits for.")
+        sys.stdout.flush()
+        sys.stderr.flush()
+    os._exit(0)
 
 
 def _enters() -> Iterator[None]:

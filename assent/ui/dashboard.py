@@ -79,6 +79,12 @@ class Dashboard:
             Addresses(datadir, self._service, node, notes),
         )
         self._paying = Paying(self._service, node, notes, is_relayed=own is None)
+        self._confirming: list[str] = []
+
+    @property
+    def is_confirming(self) -> bool:
+        """True while a payment that the owner has confirmed is being started."""
+        return bool(self._confirming)
 
     def act(self, body: dict[str, Any]) -> Facts:
         """Answer a call of the page with its `reply`, or with an `error` and its `code`."""
@@ -133,7 +139,11 @@ class Dashboard:
             case acts.DraftCancel():
                 return self._paying.draft_cancel(act.wallet, act.payment)
             case acts.Pay():
-                return self._paying.pay(act.spend, self._passphrases.use(act.secret))
+                self._confirming.append(act.spend)
+                try:
+                    return self._paying.pay(act.spend, self._passphrases.use(act.secret))
+                finally:
+                    self._confirming.remove(act.spend)
 
     def _use_address(self, act: _AboutAddresses) -> Facts:
         if self._treasurer is not None:
