@@ -12,17 +12,28 @@ import re
 import threading
 import time
 from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Literal
 
 from msgspec import Struct, to_builtins
+from msgspec.structs import replace
 
 from assent._client.books.cells import csv_line, escape, is_inert
 from assent._client.export import Period
 from assent.ui.services import Service, ask
-from cluster.errors import PeerError
-from cluster.requests.wallet_payloads import MAX_LISTED, MAX_SATS, BooksPart, GetBooks, GetOverview, Overview
+from cluster.errors import ClusterError, PeerError
+from cluster.requests.wallet_payloads import (
+    MAX_LISTED,
+    MAX_SATS,
+    BooksPart,
+    GetBooks,
+    GetOverview,
+    GetPayments,
+    Overview,
+    PaymentList,
+)
 
 __all__ = ["Direction", "Entry", "History", "balance_points", "entries_of", "export_books", "search"]
 
@@ -49,7 +60,10 @@ _GROUPED = re.compile(r"[0-9]{1,3}([\s_,][0-9]{3})+")
 
 
 class Entry(Struct, frozen=True):
-    """One row of the books. `sats` is 0 and `unpaid_sats` is set if no money has moved."""
+    """One row of the books. `sats` is 0 and `unpaid_sats` is set if no money has moved.
+
+    `reason` is `refused` or `expired` if the payment is known to have failed for that reason.
+    """
 
     at_s: int
     txid: str
@@ -64,6 +78,7 @@ class Entry(Struct, frozen=True):
     address: str = ""
     note: str = ""
     approvers: str = ""
+    reason: str = ""
 
     @property
     def direction(self) -> Direction:
@@ -140,7 +155,19 @@ class History:
                 raise
             said = ask(self.service, name, GetOverview(MAX_LISTED), Overview)
             return _Loaded(list(_older_entries(said)), said.left_out, False, stamp)
-        return _Loaded(entries_of(books), 0, True, stamp)
+        return _Loaded(self._with_reasons(name, entries_of(books)), 0, True, stamp)
+
+    def _with_reasons(self, name: str, entries: list[Entry]) -> list[Entry]:
+        """Add why the recent payments failed, which the books do not say."""
+        reasons: dict[str, str] = {}
+        if any(entry.status == "failed" for entry in entries):
+            with suppress(ClusterError):
+                listed = ask(self.service, name, GetPayments("", MAX_LISTED), PaymentList).payments
+                reasons = {one.id: str(one.reason) for one in listed if one.reason in ("refused", "expired")}
+        return [
+            replace(one, reason=reasons.get(one.payment_id, "")) if one.status == "failed" else one
+            for one in entries
+        ]
 
 
 def export_books(service: Service, name: str, period: Period, *, with_unpaid: bool) -> str:

@@ -6,6 +6,7 @@ import io
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
+from types import SimpleNamespace
 
 import pytest
 from hypothesis import given, strategies
@@ -14,7 +15,14 @@ from assent._client.books.cells import csv_line, escape
 from assent._client.export import COLUMNS, Period
 from assent.ui.history import PAGE, History, balance_points, entries_of, export_books
 from cluster.errors import PeerError
-from cluster.requests.wallet_payloads import BooksPart, Funds, GetBooks, Overview, TransactionShown
+from cluster.requests.wallet_payloads import (
+    BooksPart,
+    Funds,
+    GetBooks,
+    Overview,
+    PaymentList,
+    TransactionShown,
+)
 
 START_S, DAY_S = 1_700_000_000, 86_400
 
@@ -202,3 +210,15 @@ def test_requests_do_not_pile_up_behind_a_slow_first_device(monkeypatch):
             assert pool.submit(history.balances, "other", "", None).exception(30).code == "service-busy"
         finally:
             may_answer.set()
+
+
+def test_a_failed_payment_has_its_reason_if_the_first_device_still_lists_it():
+    ids = {reason: f"{at:032x}" for at, reason in enumerate(("refused", "expired", "conflict", "unlisted"))}
+    first = FirstDevice(
+        books(*({"id": one, "sats": 0, "status": "failed", "unpaid_sats": 5} for one in ids.values()))
+    )
+    listed = PaymentList(tuple(SimpleNamespace(id=ids[reason], reason=reason) for reason in list(ids)[:3]))
+    service = SimpleNamespace(
+        call=lambda name, wish: first.call(name, wish) if isinstance(wish, GetBooks) else (b"", listed)
+    )
+    assert [entry["reason"] for entry in found(History(service))["entries"]] == ["", "", "expired", "refused"]

@@ -15,7 +15,8 @@ function ceiling(sats) {
 
 function dates(first, last) {
   const days = (last - first) / 86_400;
-  const how = days < 2 ? { hour: "2-digit", minute: "2-digit" } : days < 300 ? { day: "numeric", month: "short" } : { month: "short", year: "numeric" };
+  const date = { day: "numeric", month: "short" };
+  const how = days < 3 ? { ...date, hour: "2-digit", minute: "2-digit" } : days < 300 ? date : { month: "short", year: "numeric" };
   return [first, (first + last) / 2, last].map((at) => new Date(at * 1000).toLocaleString(locale, how));
 }
 

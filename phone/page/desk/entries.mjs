@@ -8,7 +8,7 @@ const isUnpaid = (entry) => entry.unpaid_sats !== null;
 const known = (key, fallback) => t(has(key) ? key : fallback);
 const kindOf = (entry) => known(`desk.kind.${entry.kind}`, "desk.kind.other");
 const when = (entry) => (entry.at_s ? moment(entry.at_s * 1000) : t("desk.entry.undated"));
-const statusOf = (entry) => known(`desk.status.${entry.status}`, "desk.status.unknown");
+const statusOf = (entry) => known(`desk.status.${entry.reason || entry.status}`, "desk.status.unknown");
 const TONES = { confirmed: "good", failed: "bad", reverted: "bad", withdrawn: "off", cancelled: "off" };
 
 export const pill = (tone, text) => el("span", { class: `pill ${tone}` }, text);

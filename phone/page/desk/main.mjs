@@ -106,4 +106,5 @@ const app = new DeskApp({
   phone: new Link(),
   views: { ...Object.fromEntries(SHARED.map((name) => [name, SETTINGS_VIEWS[name]])), ...WALLET_VIEWS, entry, history, home: overview, locked, members },
 });
+addEventListener("hashchange", () => location.reload()); // a new link differs only in its fragment
 app.begin().catch((error) => app.end(error));

@@ -7,7 +7,7 @@ import { holdings, isKnown, sums } from "../views/balance.mjs";
 import { deviceTroubles } from "../views/devices.mjs";
 import { waitingBanner } from "../views/home.mjs";
 import { frozenBanner } from "../views/safety.mjs";
-import { ago, firstDevice } from "../words.mjs";
+import { ago, firstDevice, moment, names, visible } from "../words.mjs";
 import { budgetsCard } from "./budgets.mjs";
 import { chart } from "./chart.mjs";
 import { devicesCard } from "./devices.mjs";
@@ -45,6 +45,14 @@ function faults(app, held) {
   return shown.length ? shown : old && notice("warn", t("history.old"), " ", old);
 }
 
+// A treasurer's wallets show only its own freeze. Of another's it hears from the devices, which name no wallet.
+function frozen(app, status) {
+  const own = status.wallets.map((one) => frozenBanner(app, status, one)).filter(Boolean);
+  const devices = app.condition.devices.filter((one) => one.is_frozen).map(({ name }) => visible(name));
+  if (own.length || !devices.length || app.state.role !== "person") return own;
+  return banner("frozen", t("desk.frozen", { names: names(devices) }), t("desk.frozen.text"), () => app.go("members"));
+}
+
 function spans(app) {
   const choose = (span) => () => { days = span; app.refresh(); };
   return el("div", { class: "spans", role: "group", "aria-label": t("desk.chart.span") }, SPANS.map((span) =>
@@ -57,6 +65,13 @@ function picture({ points, fault }) {
   return points.length ? chart(points) : el("p", { class: "empty" }, t("desk.chart.empty"));
 }
 
+// The last try to read it may have failed, or the first device may have answered without the Bitcoin network.
+function age(app, held) {
+  const isOld = held.fault || held.trouble || (app.connection === "down" && app.state.role === "person");
+  if (!isOld) return t("desk.balance.age", { ago: ago(held.at_ms) });
+  return t("desk.balance.old", { time: moment(held.trouble && held.synced_s ? held.synced_s * 1000 : held.at_ms) });
+}
+
 function balanceCard(app, held, known, rate) {
   const title = el("h2", {}, t("desk.balance"));
   if (!isKnown(held)) {
@@ -67,7 +82,7 @@ function balanceCard(app, held, known, rate) {
   const value = fiat(total, rate);
   return card(
     el("div", { class: "total" },
-      el("div", { class: "named" }, title, el("small", {}, t("desk.balance.age", { ago: ago(held.at_ms) }))),
+      el("div", { class: "named" }, title, el("small", {}, age(app, held))),
       known.points?.length > 0 && !isHidden() && spans(app),
       el("button", { type: "button", class: "switch", title: t("balance.switch"), onclick: () => { cycleDisplay(); app.refresh(); } }, amount(total, { mayHide: true }))),
     el("p", { class: "parts" },
@@ -113,7 +128,7 @@ export async function overview(app) {
         [...pending, ...changes].filter((one) => one.kind !== "request" || one.wallet !== wallet).map((one) => waitingBanner(app, one)),
         members.removed && notice("bad", t("desk.removed")),
         members.changes.length > 0 && banner("wait", t("desk.members.changing"), t("desk.members.changing.text"), to("members")),
-        status.wallets.map((one) => frozenBanner(app, status, one)),
+        frozen(app, status),
         deviceTroubles(app, { ...status, trouble: "" }),
         !wallet && open && app.connection === "up" && notice("wait", t("home.no-wallet.lead"))),
       wallet && el("div", { class: "columns" },

@@ -7,12 +7,17 @@ import { asker, quoted, visible } from "../words.mjs";
 
 // The devices give no approval before the treasurers have, so they are named only then.
 function progress(answers, isAsked) {
-  if (!answers?.nodes_needed) return t("desk.request.no-answers");
+  if (!answers?.nodes_needed) return [t("desk.request.no-answers")];
   const isPerson = (name) => answers.people.includes(name), needed = answers.nodes_needed;
   const count = Math.min(answers.approved.filter((name) => !isPerson(name)).length, needed);
   const waitsForPeople = !count && [...answers.missing, ...answers.unknown].some(isPerson);
-  const lines = answerLines(answers, (name) => !waitsForPeople || isPerson(name) || answers.refused.includes(name));
-  return [isAsked && t("desk.request.yours"), !waitsForPeople && t("timeline.count", { count, needed }), ...lines].filter(Boolean).join(" · ");
+  const devices = answerLines(answers, (name) => !isPerson(name) && (!waitsForPeople || answers.refused.includes(name)));
+  const line = (key, parts) => parts.length > 0 && t(key, { answers: parts.join(" · ") });
+  return [
+    isAsked && t("desk.request.yours"),
+    line("desk.request.people", answerLines(answers, isPerson)),
+    line("desk.request.devices", waitsForPeople ? devices : [t("timeline.count", { count, needed }), ...devices]),
+  ].filter(Boolean);
 }
 
 // Only `by` has signed the request. `origin`, `name` and `note` are its own words.
@@ -21,7 +26,7 @@ function item({ sats, by, origin, name, note, answers, isAsked, act }) {
   return el("li", {},
     el("span", { class: "lines" },
       el("span", {}, el("b", {}, t(origin ? "desk.request.through" : "desk.request.by", { name: visible(by), origin: visible((origin ?? "").slice(0, 32)) })), " ", said && el("bdi", {}, quoted(said))),
-      el("small", {}, progress(answers, isAsked))),
+      progress(answers, isAsked).map((line) => el("small", {}, line))),
     el("b", {}, hideable(sats)),
     act);
 }
@@ -39,13 +44,13 @@ const ofPayment = (app, one) => item({
   act: button(t("desk.request.show"), () => app.openPayment(app.wallet, one.id), "quiet small"),
 });
 
-// `open` has this device's own view of the requests. The first device adds those that this one does not have.
+// `open` has this device's own view of the requests, unless it is stopped. The first device adds the others.
 export async function requestsCard(app, held, open, isPending) {
-  if (!open || (app.state.role === "viewer" && !app.state.may.send)) return false;
-  const requests = open.filter((one) => one.wallet === app.wallet).sort((one, other) => isPending(other) - isPending(one));
+  if (app.state.role === "viewer" && !app.state.may.send) return false;
+  const requests = (open ?? []).filter((one) => one.wallet === app.wallet).sort((one, other) => isPending(other) - isPending(one));
   const isUnknown = (one) => ["queued", "awaiting_approval"].includes(one.status) && !requests.some(({ id }) => id === one.request_id);
   const items = [...await Promise.all(requests.map((one) => ofRequest(app, one, isPending(one)))), ...held.payments.filter(isUnknown).map((one) => ofPayment(app, one))];
-  return card(
+  return Boolean(open || items.length) && card(
     el("h2", {}, t("desk.requests")),
     items.length ? el("ul", { class: "requests" }, items) : el("p", { class: "soft" }, t("desk.requests.none")));
 }

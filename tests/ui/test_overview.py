@@ -1,0 +1,98 @@
+"""The dashboard's page in Chromium, with fixed replies in place of a cluster."""
+
+import os
+import threading
+import time
+from contextlib import closing, contextmanager
+from pathlib import Path
+
+import pytest
+from handset.browser import Browser, missing
+
+from assent.ui.server import DashboardServer, page_files
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(bool(missing()), reason=f"NO BROWSER TEST OF THE DASHBOARD: {missing()}"),
+]
+
+NOW_S = int(time.time())
+WAITING = {
+    "id": "ab" * 16,
+    "status": "awaiting_approval",
+    "sent_sats": 9_000,
+    "outputs": [],
+    "note": "rent",
+    "nodes_needed": 2,
+    "approvals": [
+        {"node": "office", "decision": "approve"},
+        {"node": "vault", "decision": "ask"},
+        {"node": "ann", "decision": "approve", "approver": True},
+        {"node": "ben", "decision": "approve", "approver": True},
+    ],
+}
+REFUSED = {
+    "at_s": NOW_S,
+    "kind": "pay",
+    "status": "failed",
+    "reason": "refused",
+    "sats": 0,
+    "unpaid_sats": 7_000,
+}
+HELD = {"at_ms": NOW_S * 1000, "height": 9, "available_sats": 50_000, "payments": [WAITING], "history": []}
+REPLIES = {
+    "state": {"role": "person", "name": "ben", "first_device": "office", "may": {}},
+    "condition": {
+        "line": "up",
+        "faults": [],
+        "wallets": ["savings"],
+        "waiting": 0,
+        "checked_ms": None,
+        "devices": [{"name": "vault", "state": "online", "is_frozen": True}],
+    },
+    "holdings": HELD,
+    "balances": {"points": [[NOW_S - 36 * 3_600, 0], [NOW_S - 3_600, 50_000], [NOW_S, 50_000]]},
+    "history": {
+        "entries": [REFUSED],
+        "count": 1,
+        "page_size": 50,
+        "received_sats": 0,
+        "sent_sats": 0,
+        "fee_sats": 0,
+    },
+    "price": {},
+}
+
+
+def act(body):
+    """Answer like a device whose own member is stopped, and whose first device no longer answers."""
+    if body["act"] == "holdings" and body["fresh"]:
+        return {"error": "", "code": "first-device-unreachable"}
+    return {"reply": REPLIES[body["act"]]} if body["act"] in REPLIES else {"error": "", "code": "not-running"}
+
+
+@contextmanager
+def served():
+    with DashboardServer(0, page_files(), act) as server, closing(Browser(is_light=True)) as browser:
+        threading.Thread(target=server.serve_forever, args=(0.01,)).start()
+        try:
+            yield server, browser
+        finally:
+            server.shutdown()
+
+
+def test_a_new_link_opens_in_a_tab_that_needs_one_and_the_overview_says_what_is_known():
+    with served() as (server, browser):
+        page = browser.phone(f"http://127.0.0.1:{server.port}/", width=1280, height=800)
+        page.reads("This page needs a new link")
+        page.go(server.new_link())
+        page.reads("May be out of date. Last read")
+        page.reads("Treasurers: Approved by ann and ben")
+        assert "Devices: 1 of 2 approvals · Approved by office · No approval yet from vault" in page.text
+        assert "Payments are frozen on vault" in page.text and "Updated" not in page.text
+        dates = "[...document.querySelectorAll('.dates span')].map((one) => one.textContent)"
+        assert [len(text) > len("12:00 AM") for text in page.run(dates)] == [True] * 3
+        if folder := os.environ.get("ASSENT_PICTURES"):
+            page.picture(Path(folder) / "desk-stale-overview.png")
+        page.press("History")
+        page.reads("Refused")
