@@ -86,11 +86,11 @@ def _stop(dashboard: Dashboard, say: Callable[[str], None]) -> NoReturn:
         signal.signal(number, signal.SIG_DFL)
     deadline_s = time.monotonic() + _CONFIRMING_S
     with suppress(OSError):  # the terminal may be gone
-        if dashboard.is_confirming:
+        if dashboard.is_confirming():
             say(
                 f"Waiting up to {_CONFIRMING_S} s for the payment that you confirmed to start. Ctrl-C stops now."
             )
-            while dashboard.is_confirming and time.monotonic() < deadline_s:
+            while dashboard.is_confirming() and time.monotonic() < deadline_s:
                 time.sleep(0.05)
             say("Stopped. `assent payments` shows whether it has started, and what it waits for.")
         sys.stdout.flush()

@@ -81,9 +81,8 @@ class Dashboard:
         self._paying = Paying(self._service, node, notes, is_relayed=own is None)
         self._confirming: list[str] = []
 
-    @property
     def is_confirming(self) -> bool:
-        """True while a payment that the owner has confirmed is being started."""
+        """Return True while a payment that the owner has confirmed is being started."""
         return bool(self._confirming)
 
     def act(self, body: dict[str, Any]) -> Facts:

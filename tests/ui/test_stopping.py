@@ -12,7 +12,7 @@ import signal, sys, threading, types
 import assent.cli.ui as ui
 signal.signal(signal.SIGINT, signal.default_int_handler)
 threading.Thread(target=threading.Event().wait).start()
-ui.Dashboard = lambda *_: types.SimpleNamespace(act=None, close=threading.Event().wait, is_confirming={})
+ui.Dashboard = lambda *_: types.SimpleNamespace(act=None, close=threading.Event().wait, is_confirming=lambda: {})
 ui.Call.locate = lambda _: None
 ui._CONFIRMING_S = 600
 from assent.__main__ import run
