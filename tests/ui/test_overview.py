@@ -85,7 +85,7 @@ def test_a_new_link_opens_in_a_tab_that_needs_one_and_the_overview_says_what_is_
     with served() as (server, browser):
         page = browser.phone(f"http://127.0.0.1:{server.port}/", width=1280, height=800)
         page.reads("This page needs a new link")
-        page.go(server.new_link())
+        page.run(f"void (location.href = {server.new_link()!r})")  # as the address bar does, without a reload
         page.reads("May be out of date. Last read")
         page.reads("Treasurers: Approved by ann and ben")
         assert "Devices: 1 of 2 approvals · Approved by office · No approval yet from vault" in page.text
