@@ -57,12 +57,14 @@ def grounds_at_node(judge: Judge, ticket: Ticket, now: Now) -> dict[str, object]
     from policy.explaining.asking import asked_because  # imported late: only a screen needs it
 
     subject, profile = ticket.subject, judge.profiles.profile_for(ticket.wallet_id)
+    if profile is None:  # the node refuses everything
+        return {}
     facts = judge.facts(subject, NO_REPLIES, now)
     book, asks = facts.book, ticket.judgement.decision is Decision.ASK or ticket.judgement.asks_owner
     assert book is not None  # a judge always sets it
     return {
         "payments": named_payments(subject, lambda payee: book.paid_before(payee, subject.spend_id)),
-        "asked_because": asked_because(profile, facts) if asks and profile is not None else [],
+        "asked_because": asked_because(profile, facts) if asks else [],
         **_waits(ticket.judgement, judge.budget_time(now)),
     }
 

@@ -58,7 +58,10 @@ def _nearest_miss(profile: Profile, asking: Tier, facts: Facts) -> list[Cause]:
 
 def _misses(tier: Tier, profile: Profile, facts: Facts) -> list[Cause]:
     """Return why a tier does not match, or nothing if it does."""
-    results = ((clause, said_of(clause, profile, facts).holds) for clause in tier.clauses)
+    results = [(clause, said_of(clause, profile, facts).holds) for clause in tier.clauses]
+    # Such an amount may exceed even an unused budget, and an untrusted clock leaves the budget unknown.
+    if any(clause.key in _AMOUNT and holds is False for clause, holds in results):
+        results = [(clause, holds) for clause, holds in results if not isinstance(clause.value, Velocity)]
     causes: list[Cause] = [
         {"why": "other"} if holds is None else _cause(clause, profile, facts)
         for clause, holds in results
@@ -66,8 +69,6 @@ def _misses(tier: Tier, profile: Profile, facts: Facts) -> list[Cause]:
     ]
     if tier.unless and all(said_of(clause, profile, facts).holds is not False for clause in tier.unless):
         causes.append({"why": "other"})
-    if any(cause["why"] == "amount" for cause in causes):  # it may exceed even a budget that is unused
-        causes = [cause for cause in causes if cause["why"] != "budget"]
     return _distinct(causes)
 
 

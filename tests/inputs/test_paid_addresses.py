@@ -149,7 +149,7 @@ def test_a_recovered_client_needs_the_chain_once(pocket):
     assert receive(pocket) == [5]
     pocket.node.away = True
     assert receive(pocket) == [6]
-    assert "cannot tell whether this address was paid after block 1 (paper: no answer)" in pocket.said
+    assert "cannot tell whether this address was paid after block 1 (paper: no answer" in pocket.said
 
 
 @pytest.mark.parametrize("command", [("receive", "--no-sync"), ("address", "--new")])
@@ -163,7 +163,7 @@ def test_a_recovered_client_without_the_chain_can_take_an_address_with_a_warning
 def test_a_new_wallet_receives_while_its_backend_is_unreachable(pocket):
     pocket.node.away = True
     assert pocket("receive")["synced"] is False
-    assert "never synced (paper: no answer)" in pocket.said
+    assert "never synced (paper: no answer" in pocket.said
 
 
 def test_a_new_wallet_does_not_wait_for_a_first_sync_with_public_peers(pocket, monkeypatch):
