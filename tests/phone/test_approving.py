@@ -284,3 +284,28 @@ def test_a_phone_subscribes_anew_at_each_start(handler: Callable[..., Viewer]) -
     for act in (lambda: at.phone.press("Back"), at.phone.reload):
         act()
         assert json.loads(said.get(timeout=60)) == {"userVisibleOnly": True, "applicationServerKey": "K"}
+
+
+def test_a_payment_that_waits_for_this_owner_or_for_a_second_signature_says_so(handler, looked):
+    at = handler()
+    request, ask, proofs = at.asks().subject.request_id.hex(), at.worker.ask, []
+    at.opens("payment", wallet="savings", request=request)
+    at.phone.sees("Waiting for you")
+    looked(at.phone, "state-asked", everywhere=True)
+
+    def signed_once(asked, *, proven=False):
+        """Answer as a phone does whose share has locked after another signer dropped out."""
+        if asked["do"] == "lend":
+            return proofs.append(proven) or {}
+        reply = ask(asked, proven=proven)
+        for found in reply.get("found", ()):
+            found["state"] = "may-be-signed"
+        return {"pending": []} if asked["do"] == "pending" else reply
+
+    at.worker.ask = signed_once
+    at.worker.goes_on(lambda: None)
+    at.phone.sees("Not fully signed yet")
+    looked(at.phone, "state-sign-again", everywhere=True)
+    at.phone.press("Sign again")
+    at.phone.idle()
+    assert proofs == [True]
