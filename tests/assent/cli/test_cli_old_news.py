@@ -14,9 +14,10 @@ from cluster.devices.device import REPEAT_MS
 from cluster.errors import Waiting
 from cluster.messages.kinds import Decision
 from cluster.node.owner_commands import Answer
+from cluster.storage.datadir import DataDir
 
 
-def asked_again(*, is_signed):
+def asked_again(folder, *, is_signed):
     """Repeat a request that one node approved and two passed to their owners while the client was offline."""
 
     def judge(name):
@@ -45,18 +46,18 @@ def asked_again(*, is_signed):
 
     line = SimpleNamespace(client=world.client, wait=wait, silence="")
     client = SimpleNamespace(
-        party=SimpleNamespace(need_roster=lambda: world.roster),
+        party=SimpleNamespace(need_roster=lambda: world.roster, datadir=DataDir(folder, "regtest")),
         progress=Output(as_json=False).report,
         line=lambda: nullcontext(line),
     )
     return ask(client, first.subject, first.asked, 10, 60, offline=True)[0]
 
 
-def test_an_old_status_sends_nobody_to_the_safe_again():
-    assert asked_again(is_signed=True).final is not None
+def test_an_old_status_sends_nobody_to_the_safe_again(tmp_path):
+    assert asked_again(tmp_path, is_signed=True).final is not None
 
 
-def test_a_request_that_still_lacks_approvals_does():
+def test_a_request_that_still_lacks_approvals_does(tmp_path):
     with pytest.raises(Waiting, match="assent offline export") as raised:
-        asked_again(is_signed=False)
+        asked_again(tmp_path, is_signed=False)
     assert raised.value.code == "awaiting-round-trip"
