@@ -340,6 +340,9 @@ def test_without_the_service_a_later_command_collects_a_late_signature(wallet: S
     wallet.cluster.stop_service()
     wallet.fund(1_000_000, 1_000_000)
     wallet.ask_to_pay(48_000)
+    eventually(
+        lambda: wallet.asked("offline")
+    )  # or its silence below would not mean that the request is signed
     wallet.approve()
     eventually(lambda: not wallet.asked("offline"))
     assert wallet.pool() == []
