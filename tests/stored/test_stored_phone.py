@@ -10,8 +10,9 @@ from e2e.joined import FRIEND
 from stored.stored_devices import opened
 from worlds.phone_owner import PhoneOwner, SocketWorld
 
+from assent._device.page_files import page_folder
 from assent.demo.regtest import RegtestChain
-from cluster.errors import WrongPassphrase
+from cluster.errors import ConfigError, WrongPassphrase
 from cluster.machine.step import Now
 from cluster.records.log import Record
 from cluster.wallets.backup import read_backup
@@ -37,6 +38,10 @@ def stored_phone(stored: dict, shift_ns: int) -> PhoneOwner:
 @pytest.fixture
 def stored(tmp_path):
     """The first device and the locked phone, at the hour when they were left. The third device is gone."""
+    try:
+        page_folder()  # the stored gateway serves the page, and does not start without it
+    except ConfigError:
+        pytest.skip("NO TEST OF THE STORED PHONE: `make phone` was not run")
     with opened(ARCHIVE, tmp_path, online=["home"]) as (devices, facts):
         owner = stored_phone(facts["phone"], devices.shift_ns)
         yield devices, owner, facts["first_address"]
