@@ -6,7 +6,7 @@ It is a state machine without I/O. Its entry points, such as `receive`, `submit`
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Protocol
 
 from cluster.coordinator.activity import ActivityHandler
@@ -19,6 +19,7 @@ from cluster.coordinator.mailbox import Mailbox
 from cluster.coordinator.offline.handler import OfflineHandler
 from cluster.coordinator.offline.known import OfflineSigners
 from cluster.coordinator.offline.packing import Packer
+from cluster.coordinator.oracles import ROUTED, OracleRouter
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
 from cluster.coordinator.presence import Presence
@@ -106,7 +107,9 @@ class Coordinator:
         self._freezes = FreezeForwarder(roster, mailbox)
         self.heads = HeadForwarder(roster)
         self.wallet_requests = WalletForwarder()
+        self.oracles = OracleRouter(roster, self._presence)
         self._carriers: dict[Kind, Carrier] = {
+            **dict.fromkeys(ROUTED, self.oracles),
             Kind.WALLET_RELAY: self.wallet_requests,
             **dict.fromkeys(_POLICY_KINDS, self.policies),
             **dict.fromkeys((Kind.FREEZE, Kind.FREEZE_RECEIPT), self._freezes),
@@ -180,6 +183,12 @@ class Coordinator:
         """Send a node the wallet service's reply to a `request` that was taken from `wallet_requests`."""
         turn = self._turn(now, entropy)
         self.wallet_requests.finish(request, reply, turn)
+        return self._end(turn)
+
+    def visited(self, act: Callable[[Turn], None], now: Now, entropy: bytes) -> Step:
+        """Call `act` and return the messages that it produced."""
+        turn = self._turn(now, entropy)
+        act(turn)
         return self._end(turn)
 
     def tick(self, now: Now, entropy: bytes) -> Step:

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from cluster.machine.member_sync import MemberSync
 from cluster.machine.turn import MESSAGE_LIFE_MS
 from cluster.messages.codec import Message
-from cluster.messages.hello import RESTART_EVERY_MS, is_revised
+from cluster.messages.hello import RESTART_EVERY_MS, is_revised, reads_oracles
 from cluster.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
 from cluster.roster.roster import Roster
 
@@ -36,7 +36,7 @@ class Presence:
         self._members = members
         self._seen: dict[bytes, _Seen] = {}
         self._wrong_clocks: dict[bytes, SignedMessage] = {}
-        self._revised: dict[bytes, bool] = {}
+        self._revisions: dict[bytes, bytes] = {}
 
     def receive_clock(self, message: Message, wall_ms: int) -> None:
         """Check the time in a node's heartbeat. If it is off by over MESSAGE_LIFE_MS, keep the heartbeat as proof."""
@@ -86,11 +86,15 @@ class Presence:
 
     def note_revision(self, hello: Header) -> None:
         """Note from the header of a peer's `Hello` which kinds of message that peer reads."""
-        self._revised[hello.sender] = is_revised(hello.session_id)
+        self._revisions[hello.sender] = hello.session_id
 
     def is_revised(self, who: bytes) -> bool:
         """Return True if the peer's latest `Hello` said that it reads `CloseRelay` and `Activity`."""
-        return self._revised.get(who, False)
+        return is_revised(self._revisions.get(who, b""))
+
+    def reads_oracles(self, who: bytes) -> bool:
+        """Return True if the peer's latest `Hello` said that it reads the messages for oracles."""
+        return reads_oracles(self._revisions.get(who, b""))
 
     def hello(self, who: bytes) -> Hello | None:
         """Return the peer's latest `Hello` since it started, or None."""

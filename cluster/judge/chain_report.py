@@ -9,7 +9,7 @@ from policy.budget.book import Book
 from policy.judging.facts import ChainFacts, CoinFacts
 from taproot import OutPoint, Spend
 
-_MEMPOOL_EXPIRY_MS = 14 * 86_400_000
+MEMPOOL_EXPIRY_MS = 14 * 86_400_000
 """How long Bitcoin nodes keep an unconfirmed transaction in their mempool."""
 
 
@@ -31,11 +31,15 @@ class Spent:
 
 @dataclass(frozen=True, slots=True)
 class WalletOnChain:
-    """A wallet's balance, its UTXOs that no confirmed transaction has spent, and its latest spends."""
+    """A wallet's balance, its UTXOs that no confirmed transaction has spent, and its latest spends.
+
+    `outputs` has the script and amount of each UTXO, but only at a node that is an oracle.
+    """
 
     balance_sats: int = 0
     coins: Mapping[OutPoint, CoinFacts] = field(default_factory=dict)
     spends: tuple[Spent, ...] = ()
+    outputs: Mapping[OutPoint, tuple[bytes, int]] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +47,7 @@ class ChainReport:
     """The chain tip and wallet states that a chain backend reported. `where` names that backend.
 
     `tip_hash` is in display byte order. If `fault` is set, it is the reason why the report must not be used.
+    `sixth_ms` is the timestamp of the sixth newest block.
     """
 
     where: str
@@ -51,6 +56,7 @@ class ChainReport:
     tip_ms: int = 0
     wallets: Mapping[bytes, WalletOnChain] = field(default_factory=dict)
     fault: str = ""
+    sixth_ms: int = 0
 
 
 def facts_for(
@@ -76,7 +82,7 @@ def _unconfirmed_sats(
     """Return the total of this node's other signed but unconfirmed spends. Of double spends, the largest counts."""
     newest = [
         pending
-        for pending in book.newest(news.tip_ms - _MEMPOOL_EXPIRY_MS)
+        for pending in book.newest(news.tip_ms - MEMPOOL_EXPIRY_MS)
         if pending.spend_id != spend_id and not wallet.coins.keys().isdisjoint(pending.outpoints)
     ]
     total_sats, spent = 0, set(outpoints)

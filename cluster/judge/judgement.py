@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Protocol
 
 from msgspec import Struct
@@ -24,8 +24,10 @@ from cluster.records.journal import SignedRecord
 from cluster.records.log import Body
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
+from policy.budget.book import Book
+from policy.budget.clock import ClockReading
 from policy.budget.elapsed import Corrections, Moment
-from policy.judging.facts import ChainFacts, Facts
+from policy.judging.facts import ChainFacts, ChainUnknown, Facts, WalletFacts
 from policy.judging.granting import GrantLeft
 from policy.judging.grants import Grant
 from policy.quorum import NO_DEMANDS, Conditions, RoleWait, Seat
@@ -155,6 +157,10 @@ NO_REPLIES = Replies()
 """The value for a spend with no replies and no delay."""
 
 
+OracleLookup = Callable[[Subject, Now], ChainFacts | ChainUnknown]
+"""Returns the blockchain facts about a spend from a wallet whose profile names oracles, or why there are none."""
+
+
 class Judge(Protocol):
     """Judges one node's requests, and tracks the state that its judgements depend on."""
 
@@ -197,6 +203,18 @@ class Judge(Protocol):
 
     def see_chain(self, news: ChainReport | None) -> None:
         """Use this blockchain report from now on. None means that there is no trusted report."""
+
+    def use_oracles(self, lookup: OracleLookup) -> None:
+        """Get the blockchain facts from `lookup` for wallets whose profile names oracles."""
+
+    def book_of(self, wallet_id: bytes) -> Book:
+        """Return the wallet's ledger of signed spends."""
+
+    def wallet_facts(self, wallet: Wallet) -> WalletFacts:
+        """Return the facts about a wallet that the policy uses."""
+
+    def reading(self, now: Now) -> ClockReading:
+        """Return the current time as the policy sees it."""
 
     @property
     def clock_in_doubt(self) -> bool:

@@ -15,7 +15,7 @@ from cluster.judge.books import Books
 from cluster.judge.chain_report import ChainReport, facts_for
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
-from cluster.judge.judgement import NO_REPLIES, Judgement, OwnerReply, Replies, WaitStart
+from cluster.judge.judgement import NO_REPLIES, Judgement, OracleLookup, OwnerReply, Replies, WaitStart
 from cluster.judge.listed import ShiftedDates
 from cluster.judge.profiles import Profiles, ReadPolicy, Texts
 from cluster.judge.shadow import Shadow
@@ -39,7 +39,17 @@ from cluster.roster.roster import PersonEntry, Roster
 from cluster.wallets.routes import Route
 from cluster.wallets.wallet import Wallet
 from policy.budget.book import Book
-from policy.judging.facts import AgeFacts, Facts, OwnerSaid, PersonSaid, WalletFacts, WayFacts
+from policy.judging import tags
+from policy.judging.facts import (
+    AgeFacts,
+    ChainFacts,
+    ChainUnknown,
+    Facts,
+    OwnerSaid,
+    PersonSaid,
+    WalletFacts,
+    WayFacts,
+)
 from policy.judging.granting import GrantLeft, left_of
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
@@ -74,6 +84,7 @@ class PolicyJudge(Timekeeper):
         self.holds = Holds(roster)
         self.suspensions = Suspensions(roster)
         self._chain_report: ChainReport | None = None
+        self._oracles: OracleLookup | None = None
 
     # Records.
 
@@ -126,6 +137,19 @@ class PolicyJudge(Timekeeper):
     def see_chain(self, news: ChainReport | None) -> None:
         """Use this blockchain report from now on. None means that there is no trusted report."""
         self._chain_report = news
+
+    def use_oracles(self, lookup: OracleLookup) -> None:
+        """Get the blockchain facts from `lookup` for wallets whose profile names oracles."""
+        self._oracles = lookup
+
+    def _chain(self, subject: Subject, book: Book, now: Now) -> ChainFacts | ChainUnknown | None:
+        wallet_id, news = subject.wallet.wallet_id, self._chain_report
+        profile = self.profiles.profile_for(wallet_id)
+        if profile is None or profile.oracles is None:
+            return None if news is None else facts_for(news, wallet_id, subject.spend, subject.spend_id, book)
+        if self._oracles is None:
+            return ChainUnknown(tags.CHAIN_QUORUM, "the oracles have not been asked yet", is_pending=True)
+        return self._oracles(subject, now)
 
     def digest_for(self, wallet_id: bytes) -> bytes:
         """Return the digest (32 bytes) of the wallet's active policy, or zeros if it has none."""
@@ -198,7 +222,8 @@ class PolicyJudge(Timekeeper):
         self.see_clock(now)
         ahead_ms, wait = self._ahead_ms, replies.wait
         initiator = self._roster.person_of(subject.client)
-        book, news = self.book_of(wallet.wallet_id), self._chain_report
+        book = self.book_of(wallet.wallet_id)
+        chain = self._chain(subject, book, now)
         return Facts(
             spend=subject.spend,
             spend_id=subject.spend_id,
@@ -209,9 +234,8 @@ class PolicyJudge(Timekeeper):
             initiator_roles=initiator.roles if initiator is not None else (),
             clock=self._clock.reading if self._clock is not None else None,
             book=book,
-            chain=None
-            if news is None
-            else facts_for(news, wallet.wallet_id, subject.spend, subject.spend_id, book),
+            chain=chain if isinstance(chain, ChainFacts) else None,
+            chain_unknown=chain if isinstance(chain, ChainUnknown) else None,
             owner_said=_owner_reply(replies.owner, ahead_ms),
             people=tuple(self._approver_replies(subject, replies)),
             waiting_since_ms=None if wait is None else self._waiting_since_ms(wait),

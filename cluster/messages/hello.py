@@ -39,10 +39,10 @@ class Hello(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 RESTART_EVERY_MS = 1_000
 """A peer's restarts are acted on at most once in this interval, because each one causes all state to be resent."""
 
-REVISION = (4).to_bytes(32, "big")
+REVISION = (5).to_bytes(32, "big")
 """The session id in a Hello's header, where releases 1 to 3 put zeros. A machine records a complaint about a kind
 that it does not know, so the kinds from 120 on need revision 1, and those from 200 on revision 2. Changes of nodes need
-revision 3, and an approver's `WalletRelay` revision 4."""
+revision 3, an approver's `WalletRelay` revision 4, and the kinds from 210 on revision 5."""
 
 
 def is_revised(session_id: bytes) -> bool:
@@ -63,3 +63,8 @@ def reads_node_changes(session_id: bytes) -> bool:
 def serves_approvers(session_id: bytes) -> bool:
     """Return True if the coordinator that greeted with this session id takes an approver's `WalletRelay`."""
     return int.from_bytes(session_id, "big") >= 4
+
+
+def reads_oracles(session_id: bytes) -> bool:
+    """Return True if the sender of a Hello with this session id reads the message kinds from 210 on."""
+    return int.from_bytes(session_id, "big") >= 5

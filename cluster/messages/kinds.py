@@ -53,6 +53,13 @@ from cluster.messages.keygen import (
 )
 from cluster.messages.members import Members
 from cluster.messages.offline import Bundle, BundleAnswer, BundleAsk, BundleReply, Pool, Reserve, Reserved
+from cluster.messages.oracles import (
+    AttestationsAnswer,
+    AttestationsQuery,
+    CoinsAnswer,
+    CoinsQuery,
+    OracleOffer,
+)
 from cluster.messages.people import (
     ApproverReply,
     OpenList,
@@ -228,6 +235,11 @@ class Kind(IntEnum):
     WALLET_RELAY = 130
     WALLET_RELAY_REPLY = 131
     MEMBERS = 200
+    ORACLE_OFFER = 210
+    COINS_QUERY = 211
+    COINS_ANSWER = 212
+    ATTESTATIONS_QUERY = 213
+    ATTESTATIONS_ANSWER = 214
 
 
 class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -263,6 +275,7 @@ Body = (
     | DryRunRelay | DryRunReply | WalletRelay | WalletRelayReply
     | SwapsAsk | SwapsRelay | SwapsReply | Members
     | Reserve | Reserved | BundleAsk | BundleReply | Bundle | BundleAnswer | Pool
+    | OracleOffer | CoinsQuery | CoinsAnswer | AttestationsQuery | AttestationsAnswer
 )  # fmt: skip
 """The body of any message."""
 
@@ -379,6 +392,17 @@ KINDS: dict[Kind, KindRule] = {
     Kind.SWAPS_SAID: _rule(SwapsReply, 228 * 1024, "node", "the swaps", "is ignored"),
     Kind.WALLET_RELAY: _rule(WalletRelay, _LARGE, "node client person viewer", "nothing", "is rejected"),
     Kind.WALLET_RELAY_REPLY: _rule(WalletRelayReply, _LARGE, "coordinator", "nothing", "is rejected"),
+    Kind.ORACLE_OFFER: _rule(OracleOffer, 1024, "node", "nothing", "replaces the older one"),
+    Kind.COINS_QUERY: _rule(
+        CoinsQuery, 168 * 1024, "node coordinator", "nothing", "another answer, rate-limited"
+    ),
+    Kind.COINS_ANSWER: _rule(CoinsAnswer, 512 * 1024, "node coordinator", "nothing", "is ignored"),
+    Kind.ATTESTATIONS_QUERY: _rule(
+        AttestationsQuery, 2 * 1024, "node coordinator", "nothing", "another answer, rate-limited"
+    ),
+    Kind.ATTESTATIONS_ANSWER: _rule(
+        AttestationsAnswer, 32 * 1024, "node coordinator", "nothing", "is ignored"
+    ),
     Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
     Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),
     Kind.BUNDLE_ASK: _rule(BundleAsk, _LARGE, "node client", "nothing", "another answer"),

@@ -121,7 +121,8 @@ class ChainHandler:
         self.fault = fault = self._fault_of(news, now_ms)
         self._judge.see_chain(None if fault else news)
         if not fault and not self._is_counted:  # includes spends reported while the backend was distrusted
-            self._count_all(news, turn)
+            self.count_spends(news, turn)
+            self._is_counted, self.counted_to = True, news.height
         where = news.where[:500]
         if fault and fault != previous_fault:
             turn.notify(Notice(NO_ID, "", f"{_TEXTS[fault]}: {news.fault or where}"[:500], fault))
@@ -144,13 +145,12 @@ class ChainHandler:
             return WENT_BACK
         return STANDS_STILL if self._has_blocks and now_ms - news.tip_ms > _MAX_BLOCK_GAP_MS else ""
 
-    def _count_all(self, news: ChainReport, turn: Turn) -> None:
+    def count_spends(self, news: ChainReport, turn: Turn) -> None:
         """Charge to the budgets each reported spend that this node was never asked to sign."""
         for wallet_id, known in news.wallets.items():
             for spent in known.spends:
                 if spent.txid not in self._unrequested and not self._was_requested(wallet_id, spent):
                     self._count(wallet_id, spent, news.height, turn)
-        self._is_counted, self.counted_to = True, news.height
 
     def _was_requested(self, wallet_id: bytes, spent: Spent) -> bool:
         """Return True if this node received a request for the spend, whatever its verdict."""

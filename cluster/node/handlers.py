@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from typing import Protocol
+from collections.abc import Callable, Iterable, Iterator
+from typing import TYPE_CHECKING, Protocol
 
 from cluster.judge.judgement import Judge
 from cluster.machine.complaints import Complaints
@@ -46,6 +46,9 @@ from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
 from cluster.records.swaps import SwapLocked, SwapRecord
 from cluster.roster.roster import Roster
+
+if TYPE_CHECKING:
+    from cluster.node.oracles.handler import OracleHandler
 
 
 class _Handler(Protocol):
@@ -118,6 +121,13 @@ class Handlers:
         """The latest reply to each of the owner's open requests to the wallet service, by session id."""
         self.is_revised: dict[bytes, bool] = {}
         """Whether each coordinator that has greeted this node reads `WalletRelay`."""
+        self.routers: list[bytes] = []
+        """The coordinators that have greeted this node and carry messages for oracles."""
+        self.listeners: dict[Kind, Callable[[Message, Turn], None]] = {}
+        """Who takes the messages for oracles, by kind. Those that nobody takes are ignored."""
+        self.timers: list[Callable[[Turn], None]] = []
+        """What optional features do periodically, at least at each greeting."""
+        self.oracles: OracleHandler | None = None
         self._handlers = self._by_kind()
         self.complaints = Complaints(roster)
         self.head = Head()
@@ -142,6 +152,26 @@ class Handlers:
         for key, peer in self.beats.peers.items():
             if key in previous.beats.peers:
                 peer.fresh_ms = previous.beats.peers[key].fresh_ms
+
+    def _load_oracles(self) -> None:
+        """Create `oracles` once a wallet's profile names any."""
+        wallets, judge = self.keygen.wallets, self._judge
+        profiles = map(judge.profiles.profile_for, wallets)
+        if self.oracles is None and any(profile is not None and profile.oracles for profile in profiles):
+            from cluster.node.oracles.handler import OracleHandler
+
+            self.oracles = OracleHandler(
+                self.roster,
+                self.me,
+                judge,
+                wallets,
+                self.signing.tickets,
+                self.beats,
+                self.chain,
+                self.routers,
+            )
+            self.listeners[Kind.COINS_ANSWER] = self.oracles.receive
+            judge.use_oracles(self.oracles.facts)
 
     def _wallet_proofs(self) -> Iterator[WalletProof]:
         for plan in self.keygen.plans.values():

@@ -19,7 +19,7 @@ from cluster.machine.step import ApprovalPrompt, Now, Step
 from cluster.machine.turn import Turn
 from cluster.members.exchange import accept
 from cluster.messages.codec import BadMessage, Message, open_message
-from cluster.messages.hello import REVISION, is_revised
+from cluster.messages.hello import REVISION, is_revised, reads_oracles
 from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
 from cluster.messages.offline import BundleAsk, BundleReply, Reserve
 from cluster.messages.wallet_relay import WalletRelayReply
@@ -263,8 +263,11 @@ class Node(Handlers):
         if self._judge.clock_in_doubt:  # spends signed under an untrusted clock are marked in the same commit
             self._rest.disturb()
         rest_due = self._rest.tick(self._wake_handlers, turn)
+        if self.oracles is not None and self.oracles.tick(turn):
+            self.signing.verdicts.judge_all(turn, quietly=True)
         due = self.signing.verdicts.tick(turn)
         wakes = [rest_due, None if due is None else now.monotonic_ms + max(0, due - now.wall_ms)]
+        wakes.append(None if self.oracles is None else self.oracles.due(now))
         if self._hello_at_ms is None or self._hello_at_ms <= now.monotonic_ms:
             for coordinator in self._coordinators:
                 turn.send(Kind.HELLO, coordinator, self._hello(turn), session_id=REVISION)
@@ -296,6 +299,9 @@ class Node(Handlers):
         self.members.sync.send(turn)
         if self.policies.tick(turn):
             self.signing.verdicts.judge_all(turn)
+        self._load_oracles()
+        for timer in self.timers:
+            timer(turn)
         return (
             self.policies.due(turn),
             self.clocks.due(),
@@ -333,18 +339,26 @@ class Node(Handlers):
         self.beats.note_coordinator_contact(turn)
         self._handle(opened, turn)
 
+    def _greeted(self, message: Message, hello: Hello, turn: Turn) -> None:
+        if hello.protocol != PROTOCOL_VERSION or hello.schemes != SCHEMES:
+            raise BadMessage(
+                "version-mismatch", "the coordinator uses a different protocol version or signature schemes"
+            )
+        coordinator, revision = message.header.sender, message.header.session_id
+        self.is_revised[coordinator] = is_revised(revision)
+        self.routers[:] = [other for other in self.routers if other != coordinator]
+        if reads_oracles(revision) and not self._is_rescue_only(coordinator):
+            self.routers.append(coordinator)
+        self.policies.greeted(message, turn)
+
     def _handle(self, message: Message, turn: Turn) -> None:
         kind = message.header.kind
         if kind not in SIGNING:
             self._rest.disturb()
         if isinstance(message.body, Hello):
-            if message.body.protocol != PROTOCOL_VERSION or message.body.schemes != SCHEMES:
-                raise BadMessage(
-                    "version-mismatch",
-                    "the coordinator uses a different protocol version or signature schemes",
-                )
-            self.is_revised[message.header.sender] = is_revised(message.header.session_id)
-            self.policies.greeted(message, turn)
+            self._greeted(message, message.body, turn)
+        elif kind >= Kind.ORACLE_OFFER:
+            self.listeners.get(kind, _ignore)(message, turn)
         elif kind in self._handlers:
             self._handlers[kind].receive(message, turn)
         elif kind is Kind.MEMBERS:
@@ -369,3 +383,7 @@ class Node(Handlers):
             or not self.chain.defers(message, turn)
         ):
             self.signing.receive(message, turn)
+
+
+def _ignore(message: Message, turn: Turn) -> None:
+    """Drop a message for oracles that nothing here awaits, as after a restart or a change of policy."""

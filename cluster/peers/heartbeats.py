@@ -131,6 +131,11 @@ class BeatHandler:
         ):
             peer.kept = head
 
+    def tips(self, wallet: Wallet | None = None) -> list[int]:
+        """Return the block height in the latest heartbeat of each other node, or of each other member of `wallet`."""
+        members = self.peers if wallet is None else {member.identity for member in wallet.charter.members}
+        return [peer.beat.tip_height for key, peer in self.peers.items() if peer.beat and key in members]
+
     # Sending.
 
     def send(self, deeds: int, turn: Turn, tip: tuple[int, bytes] = (0, bytes(32))) -> None:

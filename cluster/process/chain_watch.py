@@ -117,7 +117,10 @@ class ChainWatch:
             if synced is None:
                 return
             tip, on_chain[wallet_id] = synced
-        self._news.append(ChainReport(source.where, tip.height, tip.hash, tip.time_s * 1000, on_chain))
+        sixth_ms = source.time_at(max(source.first, tip.height - 5)) * 1000
+        self._news.append(
+            ChainReport(source.where, tip.height, tip.hash, tip.time_s * 1000, on_chain, sixth_ms=sixth_ms)
+        )
         self._reported = state
 
     def _read(self, source: Source, wallet: Wallet, made_s: int) -> tuple[Tip, WalletOnChain] | None:

@@ -86,13 +86,29 @@ class CoinFacts(Struct, frozen=True):
 
 
 class ChainFacts(Struct, frozen=True):
-    """The chain state reported by a backend that this node trusts. `where` names the backend."""
+    """The chain state reported by a backend or by oracles that this node trusts. `where` names them.
+
+    If `is_lower_bound` is True, deposits may have been hidden, so the real balance can be higher.
+    """
 
     tip_height: int
     tip_at_ms: int
     balance_sats: int
     coins: Mapping[OutPoint, CoinFacts] = field(default_factory=dict)
     where: str = ""
+    from_oracles: bool = False
+    is_lower_bound: bool = False
+
+
+class ChainUnknown(Struct, frozen=True):
+    """Why a node whose profile names oracles has no fresh view of the chain: a `policy-chain-*` tag and a text.
+
+    `is_pending` is True for the few seconds in which the oracles' first answers are still expected.
+    """
+
+    tag: str
+    text: str
+    is_pending: bool = False
 
 
 class PersonSaid(Struct, frozen=True):
@@ -165,6 +181,8 @@ class Facts(Struct, frozen=True, dict=True):
     first_delayed_ms: int | None = None
     """When the delay really began, if a clock correction may have moved `waiting_since_ms`. Expiry counts from it."""
     age: AgeFacts = AgeFacts()
+    chain_unknown: ChainUnknown | None = None
+    """Why `chain` is None, if the profile names oracles."""
 
     @property
     def height(self) -> int | None:

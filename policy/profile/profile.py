@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
-from typing import Generic, TypeVar, cast
+from typing import TYPE_CHECKING, Generic, TypeVar, cast
 
 from curve import tagged_hash
 from policy.profile.actions import Action, plain_conditions
@@ -15,6 +15,9 @@ from policy.profile.values import NOBODY, CoinSet, Destinations, People, Plain, 
 from policy.profile.windows import Per, Velocity, Window, Zone
 from policy.quorum import Conditions
 from taproot import Network
+
+if TYPE_CHECKING:
+    from policy.profile.oracles import OracleRule
 
 T = TypeVar("T")
 
@@ -183,6 +186,7 @@ class Profile:
     base: Profile | None = None
     swaps: SwapLimits | None = None
     tests: tuple[Case, ...] = field(default=(), compare=False)
+    chain: OracleRule | None = None
     digest: bytes = field(init=False, default=b"", compare=False)
 
     def __post_init__(self) -> None:
@@ -209,6 +213,11 @@ class Profile:
         """Return the line that sets `setting`, or 0 if the default applies."""
         entry = self.written.get(setting.key)
         return 0 if entry is None else entry.line
+
+    @property
+    def oracles(self) -> OracleRule | None:
+        """The oracles that this profile or its base names, or None."""
+        return self.chain or (None if self.base is None else self.base.oracles)
 
     @property
     def allowed_leaves(self) -> frozenset[str] | None:
@@ -355,6 +364,7 @@ def canonical(profile: Profile) -> bytes:
             # compute.
             *((tuple(sorted(files)),) if files else ()),
             *(() if profile.swaps is None else (profile.swaps.plain(),)),
+            *(() if profile.chain is None else (profile.chain.plain(),)),
         )
     )
 

@@ -61,6 +61,18 @@ class WatchedJudge:
     def see_chain(self, news: ChainReport | None) -> None:
         self.inner.see_chain(news)
 
+    def use_oracles(self, lookup):
+        self.inner.use_oracles(lookup)
+
+    def book_of(self, wallet_id):
+        return self.inner.book_of(wallet_id)
+
+    def wallet_facts(self, wallet):
+        return self.inner.wallet_facts(wallet)
+
+    def reading(self, now):
+        return self.inner.reading(now)
+
     @property
     def clock_in_doubt(self) -> bool:
         return self.inner.clock_in_doubt

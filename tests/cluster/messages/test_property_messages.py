@@ -51,6 +51,7 @@ from cluster.wallets.wallet import Wallet
 SLOW_S = 2.0
 RARE = {
     Kind.INSTRUCTION,
+    *(kind for kind in Kind if kind >= Kind.ORACLE_OFFER),
     Kind.WALLET_RELAY,
     Kind.WALLET_RELAY_REPLY,
     Kind.GONE,

@@ -1,0 +1,77 @@
+"""Routes nodes' queries to oracles, and the answers back. Nothing is stored, and no oracle's signature is checked."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from cluster.coordinator.presence import Presence
+from cluster.machine.turn import About, Turn
+from cluster.messages.codec import Message
+from cluster.messages.kinds import Kind
+from cluster.messages.oracles import (
+    AttestationsAnswer,
+    AttestationsQuery,
+    CoinsAnswer,
+    CoinsQuery,
+    OracleOffer,
+)
+from cluster.roster.roster import Roster
+
+ROUTED = (
+    Kind.ORACLE_OFFER,
+    Kind.COINS_QUERY,
+    Kind.COINS_ANSWER,
+    Kind.ATTESTATIONS_QUERY,
+    Kind.ATTESTATIONS_ANSWER,
+)
+"""The kinds of message that `OracleRouter.carry` takes."""
+
+
+class OracleRouter:
+    """Knows which nodes are oracles, and passes messages between them and the nodes that ask.
+
+    The process may set `ask_outside` to reach oracles that are no members. It must not block, and hands their
+    answers to `deliver`.
+    """
+
+    def __init__(self, roster: Roster, presence: Presence) -> None:
+        self._roster, self._presence = roster, presence
+        self.offered: dict[bytes, bytes] = {}
+        """The oracle key that each node offers. A node may claim another's key, so all claimants are asked."""
+        self.ask_outside: Callable[[AttestationsQuery], None] = lambda query: None
+
+    def carry(self, message: Message, turn: Turn) -> None:
+        """Note a node's offer, or pass on its query or answer."""
+        header, body = message.header, message.body
+        if isinstance(body, OracleOffer):
+            self.offered[header.sender] = body.key
+        elif isinstance(body, CoinsQuery | AttestationsQuery):
+            self.ask(header, replace(body, asker=header.sender), turn)
+        elif (
+            isinstance(body, CoinsAnswer | AttestationsAnswer) and self.offered.get(header.sender) == body.key
+        ):
+            self.deliver(header, body, turn)
+
+    def ask(self, about: About, query: CoinsQuery | AttestationsQuery, turn: Turn) -> None:
+        """Send a query to every oracle that it names."""
+        kind = Kind.COINS_QUERY if isinstance(query, CoinsQuery) else Kind.ATTESTATIONS_QUERY
+        for node, key in self.offered.items():
+            if key in query.keys and self._can_receive(node, turn):
+                turn.send_about(about, kind, node, query)
+        if isinstance(query, AttestationsQuery):
+            self.ask_outside(query)
+
+    def deliver(self, about: About, answer: CoinsAnswer | AttestationsAnswer, turn: Turn) -> None:
+        """Send an oracle's answer to the node that asked."""
+        kind = Kind.COINS_ANSWER if isinstance(answer, CoinsAnswer) else Kind.ATTESTATIONS_ANSWER
+        if self._can_receive(answer.asker, turn):
+            turn.send_about(about, kind, answer.asker, answer)
+
+    def _can_receive(self, node: bytes, turn: Turn) -> bool:
+        return (
+            self._roster.role_of(node) == "node"
+            and self._presence.serves(node, turn.now.monotonic_ms)
+            and self._presence.reads_oracles(node)
+        )

@@ -1,0 +1,93 @@
+"""Asks oracles for coin statements under fresh challenges, and keeps the newest ones that agree."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from cluster.machine.step import Now
+from cluster.messages.oracles import MAX_STATED_COINS, CoinsAnswer, CoinsQuery
+from cluster.oracles.statements import Agreed, agreement, is_authentic
+from policy.judging import tags
+from policy.judging.facts import ChainUnknown
+from policy.profile.oracles import MAX_AGE_MS, OracleRule
+from policy.profile.wording import duration
+from taproot import OutPoint
+
+RENEW_MS = 60_000
+"""How often statements are renewed."""
+
+RETRY_MS = 5_000
+"""How long the first attempt may take. After each failure the wait doubles, up to `RENEW_MS`."""
+
+
+def elapsed_ms(since: Now, now: Now) -> int:
+    """Return the time between two readings by whichever clock shows more, so that neither can hide an age."""
+    awake_ms = now.monotonic_ms - since.monotonic_ms
+    return max(now.wall_ms - since.wall_ms, awake_ms + now.asleep_ms - since.asleep_ms)
+
+
+@dataclass(slots=True)
+class _Round:
+    query: CoinsQuery
+    asked: Now
+    answers: dict[bytes, CoinsAnswer] = field(default_factory=dict)
+
+
+class Rounds:
+    """The statements about one request, or about a wallet's balance alone."""
+
+    def __init__(self, rule: OracleRule, network: str, wallet_id: bytes) -> None:
+        self.rule, self._network, self._wallet_id = rule, network, wallet_id
+        self._rounds: list[_Round] = []
+        self._failures = 0
+        self._agreed: tuple[Agreed, Now] | None = None
+
+    def is_due(self, now: Now) -> bool:
+        """Return True if it is time to ask again."""
+        wait_ms = min(RENEW_MS, RETRY_MS << min(self._failures - 1, 4)) if self._failures else RENEW_MS
+        return not self._rounds or elapsed_ms(self._rounds[-1].asked, now) >= wait_ms
+
+    def ask(self, asker: bytes, coins: Iterable[OutPoint], challenge: bytes, now: Now) -> CoinsQuery:
+        """Begin a round, and return its query. Late answers to the round before it still count."""
+        asked = tuple((coin.txid, coin.vout) for coin in dict.fromkeys(coins))[:MAX_STATED_COINS]
+        query = CoinsQuery(asker, self.rule.keys, challenge, asked)
+        self._rounds = [*self._rounds[-1:], _Round(query, now)]
+        self._failures += 1  # until the answers agree
+        return query
+
+    def receive(self, answer: CoinsAnswer) -> Now | None:
+        """Take an answer, and return when it was asked for. Return None if it is a repeat, or not what was asked."""
+        statement = answer.statement
+        round_ = next((open_ for open_ in self._rounds if open_.query.challenge == statement.challenge), None)
+        if (
+            round_ is None
+            or answer.key not in self.rule.keys
+            or answer.key in round_.answers
+            or tuple((coin.txid, coin.vout) for coin in statement.coins) != round_.query.coins
+            or not is_authentic(answer, self._network, self._wallet_id, round_.query.challenge)
+        ):
+            return None
+        round_.answers[answer.key] = answer
+        if agreed := agreement(round_.answers.values(), self.rule.need):
+            self._agreed = agreed, round_.asked
+            if round_ is self._rounds[-1]:
+                self._rounds, self._failures = [round_], 0
+        return round_.asked
+
+    def view(self, now: Now) -> Agreed | ChainUnknown:
+        """Return what the oracles agree on, or why nothing recent is known."""
+        if self._agreed is not None and elapsed_ms(self._agreed[1], now) <= MAX_AGE_MS:
+            return self._agreed[0]
+        need = self.rule.need
+        answered = max((len(round_.answers) for round_ in self._rounds), default=0)
+        if self._failures <= 1 and answered < len(self.rule.oracles):
+            return ChainUnknown(tags.CHAIN_QUORUM, "the oracles have not answered yet", is_pending=True)
+        if answered >= need:
+            return ChainUnknown(
+                tags.CHAIN_QUORUM, f"{answered} oracles answered, but no {need} of them agree"
+            )
+        if self._agreed is not None:
+            text = f"the oracles' last statements are older than {duration(MAX_AGE_MS)}"
+            return ChainUnknown(tags.CHAIN_FRESH, text)
+        return ChainUnknown(tags.CHAIN_QUORUM, f"{answered} of the {need} needed oracles answered")
