@@ -17,6 +17,7 @@ from cluster.messages.kinds import NO_ID, Busy, Kind
 from cluster.node.ticket import Ticket
 from cluster.node.tickets import Tickets
 from cluster.records.log import Body
+from cluster.records.oracles import OracleConflict
 from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
 from cluster.requests.subject import spend_id_of
 from cluster.wallets.wallet import Wallet
@@ -68,13 +69,17 @@ class ChainHandler:
         self.counted_to: int | None = None
         self.news: ChainReport | None = None
         self.fault = ""
+        self.conflicts: dict[bytes, OracleConflict] = {}
+        """The stored proof against each oracle that has lied, by its key."""
 
     def apply(self, entry: Body) -> None:
-        """Update the last known chain tip, or the list of spends made without this node, from a log record."""
+        """Note a record of the chain tip, of a spend made without this node, or of an oracle's lie."""
         if isinstance(entry, ChainSeen):
             self.newest, self.counted_to = entry, entry.height
         elif isinstance(entry, UnrequestedSpend):
             self._unrequested[entry.txid] = entry.at_ms
+        elif isinstance(entry, OracleConflict):
+            self.conflicts[entry.key] = entry
 
     def needs(self, entry: ChainSeen | UnrequestedSpend) -> bool:
         """Return True if this record must not be archived: it is the latest tip or a spend made without this node."""

@@ -72,6 +72,7 @@ from cluster.records.offline import (
     PoolMoved,
     PoolRecord,
 )
+from cluster.records.oracles import OracleConflict
 from cluster.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
@@ -435,6 +436,7 @@ KINDS: dict[str, type[Body]] = {
     "chain-seen": ChainSeen,
     "chain-facts": ChainFactsRecord,
     "spent-unheard": UnrequestedSpend,
+    "oracle-conflict": OracleConflict,
     "swap": SwapRecord,
     "swap-locked": SwapLocked,
     "visit": OfflineRunRecord,
