@@ -62,6 +62,10 @@ class CrossChecked:
         """Return the hash of the block at `height`."""
         return self._sources[0].block_at(height)
 
+    def header_at(self, height: int) -> bytes:
+        """Return the raw block header at `height`."""
+        return self._sources[0].header_at(height)
+
     def hash_at(self, height: int) -> bytes:
         """Return a digest of what all backends report for block `height`. If it changes, rescan that block."""
         digests = [source.hash_at(height) for source in self._sources]

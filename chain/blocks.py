@@ -13,6 +13,7 @@ from hashlib import sha256
 
 from chain.source import ChainTx
 from taproot import OutPoint
+from taproot.framing import compact_size
 
 _HEADER_BYTES = 80
 _MERKLE_ROOT = slice(36, 68)
@@ -53,6 +54,37 @@ def transactions(block: bytes, block_hash: bytes) -> tuple[ChainTx, ...]:
         raise ValueError("the transactions do not match the merkle root of the block")
     _check_witness_commitment(parsed)
     return tuple(parsed)
+
+
+def raw_block(header: bytes, transactions: Sequence[ChainTx]) -> bytes:
+    """Serialize a block from its 80-byte header and all its transactions."""
+    if len(header) != _HEADER_BYTES:
+        raise ValueError(f"a block header has {_HEADER_BYTES} bytes, not {len(header)}")
+    return b"".join((header, compact_size(len(transactions)), *(tx.raw for tx in transactions)))
+
+
+def stripped_transaction(raw: bytes) -> ChainTx:
+    """Parse one transaction that is serialized without witnesses. Raise ValueError if it is anything else."""
+    if len(raw) > _MAX_BLOCK_WEIGHT // 4:
+        raise ValueError(f"the transaction has {len(raw)} bytes; the limit is {_MAX_BLOCK_WEIGHT // 4}")
+    if raw[4:6] == b"\0\1":
+        raise ValueError("the transaction must come without its witnesses")
+    try:
+        tx, size = _parse_transaction(raw, 0)
+    except (IndexError, struct.error):
+        raise ValueError("the transaction is truncated") from None
+    if size != len(raw):
+        raise ValueError(f"the transaction has {len(raw) - size} trailing bytes")
+    return tx
+
+
+def without_witness(tx: ChainTx) -> bytes:
+    """Return the bytes of a block's transaction that its txid covers."""
+    if not _has_witness(tx):
+        return tx.raw
+    _, outputs_at = _parse_inputs(tx.raw, 6)
+    _, witnesses_at = _parse_outputs(tx.raw, outputs_at)
+    return tx.raw[:4] + tx.raw[6:witnesses_at] + tx.raw[-4:]
 
 
 def _parse_transactions(block: bytes) -> tuple[list[ChainTx], int]:
@@ -196,11 +228,18 @@ def _has_witness(tx: ChainTx) -> bool:
     return tx.raw[4] == 0
 
 
-def _merkle_root(hashes: list[bytes]) -> bytes:
+def merkle_levels(hashes: Sequence[bytes]) -> list[Sequence[bytes]]:
+    """Return the levels of the merkle tree over `hashes`, from the leaves to the root."""
+    levels = [hashes]
     while len(hashes) > 1:
         pairs = zip(hashes[::2], [*hashes[1::2], hashes[-1]], strict=False)
         hashes = [_hash256(left + right) for left, right in pairs]
-    return hashes[0]
+        levels.append(hashes)
+    return levels
+
+
+def _merkle_root(hashes: Sequence[bytes]) -> bytes:
+    return merkle_levels(hashes)[-1][0]
 
 
 def _hash256(data: bytes) -> bytes:

@@ -7,14 +7,14 @@ from __future__ import annotations
 
 import re
 import struct
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import accumulate
 
 from siphashc import siphash
 
-_M, _P = 784_931, 19
-_QUOTIENT_BITS = 32 - _P
-_REMAINDER = re.compile(f"0(.{{{_P}}})", re.DOTALL)
+M, P = 784_931, 19
+_QUOTIENT_BITS = 32 - P
+_REMAINDER = re.compile(f"0(.{{{P}}})", re.DOTALL)
 """Matches the end of a Golomb-Rice code: the zero after the unary quotient, and the remainder of P bits."""
 
 
@@ -24,30 +24,41 @@ def matches(block_hash: bytes, data: bytes, scripts: Sequence[bytes]) -> bool:
     Raises:
         ValueError: The filter is malformed.
     """
-    size = {0xFD: 2, 0xFE: 4, 0xFF: 8}.get(data[0], 0) if data else 0
-    if len(data) <= size:
-        raise ValueError("the filter has no item count")
-    count = int.from_bytes(data[1 : 1 + size], "little") if size else data[0]
-    if count * (_P + 1) > 8 * len(data):
-        raise ValueError(f"the filter is too short for its {count} items")
+    count, encoded = split_count(data)
     if not count:
         return False
-    items = _decode(count, data[1 + size :])
-    key, bound = block_hash[::-1][:16], count * _M
-    wanted = [siphash(key, script) * bound >> 64 for script in scripts]
+    items, _ = decode(count, encoded)
+    wanted = hashed(block_hash[::-1], count, scripts)
     # Building a set costs more than looking into one.
     return not (set(wanted).isdisjoint(items) if len(wanted) < count else set(items).isdisjoint(wanted))
 
 
-def _decode(count: int, encoded: bytes) -> Iterator[int]:
-    """Decode the `count` hashed items of a BIP 158 filter (a Golomb-coded set), in ascending order."""
+def split_count(data: bytes) -> tuple[int, bytes]:
+    """Return a filter's item count and the bytes after it. Raise ValueError if that many items cannot fit."""
+    size = {0xFD: 2, 0xFE: 4, 0xFF: 8}.get(data[0], 0) if data else 0
+    if len(data) <= size:
+        raise ValueError("the filter has no item count")
+    count = int.from_bytes(data[1 : 1 + size], "little") if size else data[0]
+    if count * (P + 1) > 8 * len(data):
+        raise ValueError(f"the filter is too short for its {count} items")
+    return count, data[1 + size :]
+
+
+def hashed(block_hash: bytes, count: int, items: Iterable[bytes]) -> list[int]:
+    """Return the number of each item in a filter of `count` items. `block_hash` is in internal byte order."""
+    key, bound = block_hash[:16], count * M
+    return [siphash(key, item) * bound >> 64 for item in items]
+
+
+def decode(count: int, encoded: bytes) -> tuple[Iterator[int], str]:
+    """Return the `count` numbers (at least one) of a Golomb-coded set in ascending order, and the bits after them."""
     bits = bin(int.from_bytes(b"\x01" + encoded))[3:]  # the 1 keeps leading zeros
     parts = _REMAINDER.split(bits, maxsplit=count)
-    parts.pop()  # the padding
+    padding = parts.pop()
     if len(parts) != 2 * count:
         raise ValueError(f"the filter is too short for its {count} items")
     parts[::2] = map(_BinaryQuotients().__getitem__, parts[::2])
-    return accumulate(struct.unpack(f">{count}I", int("".join(parts), 2).to_bytes(4 * count)))
+    return accumulate(struct.unpack(f">{count}I", int("".join(parts), 2).to_bytes(4 * count))), padding
 
 
 class _BinaryQuotients(dict[str, str]):

@@ -40,6 +40,10 @@ class HeaderBackend:
         """Return the hash of the block at `height`, or empty bytes if it is unknown."""
         return self._header_store.hash_at(height)
 
+    def header_at(self, height: int) -> bytes:
+        """Return the raw block header at `height`, or empty bytes if it is unknown."""
+        return self._header_store.header_at(height)
+
     @property
     def first(self) -> int:
         """The lowest height that can be scanned."""

@@ -119,6 +119,11 @@ class Headers:
         row = self._db.execute("SELECT hash FROM head WHERE height = ?", (height,)).fetchone()
         return b"" if row is None else bytes(row[0])
 
+    def header_at(self, height: int) -> bytes:
+        """Return the raw block header at `height`, or empty bytes if it is unknown."""
+        row = self._db.execute("SELECT raw FROM head WHERE height = ?", (height,)).fetchone()
+        return b"" if row is None else bytes(row[0])
+
     def time_at(self, height: int) -> int:
         """Return the timestamp (Unix seconds) in the header at `height`."""
         row = self._db.execute("SELECT raw FROM head WHERE height = ?", (height,)).fetchone()

@@ -136,6 +136,9 @@ class Source(Protocol):
     def block_at(self, height: int) -> bytes:
         """Return the hash of the block at `height` in display order, or empty bytes if it is unknown."""
 
+    def header_at(self, height: int) -> bytes:
+        """Return the 80 bytes of the block header at `height`, or empty bytes if it is unknown."""
+
     def hash_at(self, height: int) -> bytes:
         """Return the digest that a wallet stores to mark block `height` as scanned.
 

@@ -46,6 +46,10 @@ class PaperChain:
     def block_at(self, height: int) -> bytes:
         return self.made[height][0] if 0 <= height < len(self.made) else b""
 
+    def header_at(self, height: int) -> bytes:
+        """Return no header, because the block hashes here are random."""
+        return b""
+
     def time_at(self, height: int) -> int:
         return 1_800_000_000 + 600 * height
 
