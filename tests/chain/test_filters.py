@@ -20,7 +20,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from siphash24 import siphash24
 
-from chain.filters import _decode, matches
+from chain.filters import decode, matches
 
 
 def a_filter(block: bytes, scripts: list[bytes]) -> bytes:
@@ -70,9 +70,9 @@ def test_any_bytes_decode_as_the_library_decodes_them(count, pieces):
         expected = list(accumulate(_golomb_decode(reader, BASIC_FILTER_P) for _ in range(count)))
     except ValueError:
         with pytest.raises(ValueError, match="too short"):
-            _decode(count, encoded)
+            decode(count, encoded)
     else:
-        assert list(_decode(count, encoded)) == expected
+        assert list(decode(count, encoded)[0]) == expected
 
 
 def test_a_gap_of_32_bits_is_decoded_and_a_longer_one_is_refused():
@@ -81,9 +81,9 @@ def test_a_gap_of_32_bits_is_decoded_and_a_longer_one_is_refused():
         _golomb_encode(writer, gap, BASIC_FILTER_P)
         return writer.flush()
 
-    assert list(_decode(1, encoded(2**32 - 1))) == [2**32 - 1]
+    assert list(decode(1, encoded(2**32 - 1))[0]) == [2**32 - 1]
     with pytest.raises(ValueError, match="gap"):
-        _decode(1, encoded(2**32))
+        decode(1, encoded(2**32))
 
 
 def test_a_cut_filter_is_refused_even_if_its_first_item_matches():
