@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from itertools import count
 
 from chain.headed import double_sha256
+from taproot.framing import compact_size
 
 Outpoint = tuple[bytes, int]
 Output = tuple[bytes, int]
@@ -98,7 +99,7 @@ def _merkle_root(hashes: list[bytes]) -> bytes:
 
 
 def _count(items: Sequence[object]) -> bytes:
-    return bytes([len(items)]) if len(items) < 0xFD else b"\xfd" + len(items).to_bytes(2, "little")
+    return compact_size(len(items))
 
 
 def _sized(data: bytes) -> bytes:

@@ -1,4 +1,4 @@
-"""The block reader and filter matching on real data: a full mainnet block, and the test vectors of BIP 158."""
+"""The block reader, filters and branches on real data: a full mainnet block, and the test vectors of BIP 158."""
 
 from __future__ import annotations
 
@@ -9,9 +9,12 @@ import pytest
 from btclib.block import Block
 from worlds.outside import outside_data
 
-from chain.blocks import transactions
+from chain.blocks import raw_block, transactions, without_witness
+from chain.branches import branches, proven_transaction
 from chain.filters import matches
 from chain.source import ChainTx, unsigned
+from chain.spend_filters import matching, spend_filter
+from taproot import OutPoint
 
 MAINNET_HASH = bytes.fromhex("000000000000000000014ce9ba7c6760053c3c82ce6ab43d60afb101d3c8f1f1")
 
@@ -47,6 +50,28 @@ def test_a_mainnet_block_without_one_of_its_witnesses_is_refused(mainnet_block):
     for tx in (parsed[0], last_segwit):
         with pytest.raises(ValueError, match="witness"):
             transactions(mainnet_block.replace(tx.raw, unsigned(tx.raw)), MAINNET_HASH)
+
+
+def test_a_mainnet_block_is_rebuilt_from_its_header_and_transactions(mainnet_block):
+    assert raw_block(mainnet_block[:80], transactions(mainnet_block, MAINNET_HASH)) == mainnet_block
+
+
+def test_the_spend_filter_of_a_mainnet_block_tells_its_spent_outputs_from_the_others(mainnet_block):
+    parsed, block_hash = transactions(mainnet_block, MAINNET_HASH), MAINNET_HASH[::-1]
+    spent = {outpoint for tx in parsed for outpoint in tx.spends}
+    created = {OutPoint(tx.txid, vout) for tx in parsed for vout in range(len(tx.pays))}
+    assert created & spent
+    assert len(created - spent) > 5_000
+    assert matching(block_hash, spend_filter(block_hash, spent), spent | created) == spent
+
+
+@pytest.mark.slow
+def test_every_transaction_of_a_mainnet_block_is_proven_by_its_branch(mainnet_block):
+    parsed = transactions(mainnet_block, MAINNET_HASH)
+    for index, branch in enumerate(branches([tx.txid for tx in parsed], range(len(parsed)))):
+        tx = parsed[index]
+        proven = proven_transaction(without_witness(tx), index, branch, mainnet_block[36:68])
+        assert (proven.txid, proven.spends, proven.pays) == (tx.txid, tx.spends, tx.pays)
 
 
 def test_the_blocks_of_bip_158_are_read_as_the_library_reads_them(vectors):

@@ -102,6 +102,11 @@ def test_coins_are_found_and_a_reorganisation_is_followed(
     assert source.rate() == 0
 
 
+def test_a_header_is_served_as_the_node_has_it(source, core):
+    caught_up(source, core)
+    assert source.header_at(7).hex() == core.node("getblockheader", core.node("getblockhash", 7), False)
+
+
 @pytest.mark.parametrize("later_blocks", [0, 1])
 def test_another_command_brings_the_same_headers_meanwhile(core, rpc, tmp_path, later_blocks):
     one, other = (connect_backends(tmp_path / "headers.sqlite3", "regtest", [rpc]) for _ in range(2))
