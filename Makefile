@@ -93,9 +93,10 @@ $(PEERS)/electrumx/bin/electrumx_server: | $(READY)
 
 CHAIN := $(PEERS)/btcd $(PEERS)/electrumx/bin/electrumx_server
 
-# And lnd, which takes minutes the first time.
+# And lnd, which takes minutes the first time, and the crate txoo. Without cargo, its tests are skipped.
 peers: $(CHAIN)
 	@tests/peers/lnd/build
+	@if command -v cargo > /dev/null; then tests/peers/txoo/build; else echo "no cargo: txoo is not built" >&2; fi
 
 # Drives Debian's chromium for the tests of the phone's page; without it they are skipped.
 $(PEERS)/browser/node_modules/playwright-core/package.json:
