@@ -64,6 +64,18 @@ SECTIONS = {
                 f"`{Quota().open}`",
                 "Node or coordinator: how many open requests one client may have, from 1 to 10000.",
             ),
+            "oracle": (
+                "`false`",
+                "Node: be a [UTXO oracle](howto/run-an-oracle.md) for the other nodes. It needs `chain`.",
+            ),
+            "oracle_from": (
+                "before the oldest wallet",
+                "Node: the height of the first block that its oracle attests. It cannot prove older coins.",
+            ),
+            "oracles": (
+                "none",
+                "Coordinator: up to 16 standalone oracles, each as `tcp://HOST:PORT`, to ask on the nodes' behalf.",
+            ),
             "anchor": (
                 "none",
                 "Node: absolute path of a file, best on another disk, with which the node detects a "

@@ -112,6 +112,7 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
             on_store=log_store,
             on_link=log_link,
             on_backup=log_backup,
+            on_oracle=lambda text: log.info("oracle", what=text, message=f"oracle: {text}"),
             transcript=transcript,
         )
     log_stop(log, signal_number)

@@ -11,11 +11,13 @@ from collections import deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack
 from dataclasses import replace
+from functools import partial
 from typing import TYPE_CHECKING
 
 from chain.source import ChainFault, Disagreement, Source, Tip, unsigned
 from cluster.errors import ClusterError
 from cluster.judge.chain_report import ChainReport, Spent, WalletOnChain
+from cluster.machine.step import Now
 from cluster.process.config import Config
 from cluster.process.driver import system_clock
 from cluster.process.party import Party
@@ -30,7 +32,7 @@ from taproot import OutPoint
 if TYPE_CHECKING:
     from cluster.node.node import Node
 
-__all__ = ["ChainWatch", "Watched", "start_chain_watch"]
+__all__ = ["ChainWatch", "Watched", "start_chain_watch", "watched_wallets"]
 
 _POLL_INTERVAL_S = 5.0
 
@@ -58,13 +60,19 @@ class ChainWatch:
         self._news: deque[ChainReport] = deque(maxlen=1)
         self._start_height = 0
         self._fault = ""
+        self._confirmed: Now | None = None
+        self.confirmed: Now | None = None
+        """When the backend last confirmed the report that `news` returned, or None during a first scan or a rescan."""
         self._closing = threading.Event()
         self._thread = threading.Thread(target=self._run, name="chain", daemon=True)
         self._thread.start()
 
     def news(self) -> ChainReport | None:
         """Return the newest report on the chain tip and the wallets' coins, or None if nothing is new."""
-        return self._news.pop() if self._news else None
+        confirmed = self._confirmed  # read first: a later poll may confirm a report that is not returned here
+        news = self._news.pop() if self._news else None
+        self.confirmed = confirmed
+        return news
 
     @property
     def trouble(self) -> str:
@@ -106,22 +114,24 @@ class ChainWatch:
             self._source = connect_backends(
                 self._datadir.headers_file, config.network, config.chain, config.socks
             )
-        source, wallets = self._source, self._watched()
+        source, wallets, began = self._source, self._watched(), system_clock()
         tip = source.follow()
         state = tip.hash, {wallet_id: wallet.next_indexes for wallet_id, (wallet, _) in wallets.items()}
         if state == self._reported:
+            self._confirmed = began
             return
         on_chain = {}
         for wallet_id, (wallet, made_s) in wallets.items():
             synced = self._read(source, wallet, made_s)
             if synced is None:
+                self._confirmed = None
                 return
             tip, on_chain[wallet_id] = synced
         sixth_ms = source.time_at(max(source.first, tip.height - 5)) * 1000
         self._news.append(
             ChainReport(source.where, tip.height, tip.hash, tip.time_s * 1000, on_chain, sixth_ms=sixth_ms)
         )
-        self._reported = state
+        self._reported, self._confirmed = state, began
 
     def _read(self, source: Source, wallet: Wallet, made_s: int) -> tuple[Tip, WalletOnChain] | None:
         """Sync a wallet and return the chain tip with its coins and spends. Return None during shutdown or rescan."""
@@ -138,7 +148,13 @@ class ChainWatch:
                 spends = tuple(self._spends(wallet_db, tip.height))
             times = {height: source.time_at(height) * 1000 for height in {utxo.height for utxo in confirmed}}
             coins = {utxo.coin.outpoint: CoinFacts(utxo.height, times[utxo.height]) for utxo in confirmed}
-            return tip, WalletOnChain(sum(utxo.coin.amount_sats for utxo in confirmed), coins, spends)
+            outputs = {
+                utxo.coin.outpoint: (wallet_db.wallet.script(utxo.coin.path), utxo.coin.amount_sats)
+                for utxo in (confirmed if self._config.oracle else ())
+            }
+            return tip, WalletOnChain(
+                sum(utxo.coin.amount_sats for utxo in confirmed), coins, spends, outputs
+            )
         except _Aborted:
             return None
         finally:
@@ -157,18 +173,21 @@ class ChainWatch:
             yield _spent(wallet_db, txid)
 
 
+def watched_wallets(node: Node) -> dict[bytes, tuple[Wallet, int]]:
+    """Return the node's wallets by id, each with its creation time. Any thread may call this."""
+    made = {plan.charter.wallet_id: plan.made_ms // 1000 for plan in list(node.keygen.plans.values())}
+    return {
+        wallet_id: (wallet, made.get(wallet_id, 0))
+        for wallet_id, wallet in dict(node.keygen.wallets).items()
+        if wallet.may_sign
+    }
+
+
 def start_chain_watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch:
     """Start a thread that follows the blockchain for a node. The thread stops when `stack` is closed."""
-
-    def watched() -> dict[bytes, tuple[Wallet, int]]:
-        made = {plan.charter.wallet_id: plan.made_ms // 1000 for plan in list(node.keygen.plans.values())}
-        return {
-            wallet_id: (wallet, made.get(wallet_id, 0))
-            for wallet_id, wallet in dict(node.keygen.wallets).items()
-            if wallet.may_sign
-        }
-
-    watch = ChainWatch(party.datadir, party.config, watched, lambda: node.chain.counted_to)
+    watch = ChainWatch(
+        party.datadir, party.config, partial(watched_wallets, node), lambda: node.chain.counted_to
+    )
     stack.callback(watch.close)
     node.chain.expect(system_clock())
     return watch

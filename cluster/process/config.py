@@ -7,7 +7,7 @@ present.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from cluster.errors import ConfigError
@@ -40,6 +40,7 @@ CONFIG_VERSION = 1
 _KEYS = (
     *("version", "role", "name", "network", "allow_mainnet", "bind"),
     *("state_store", "anchor", "chain", "coordinators", "open_requests", "door", "tell", "socks"),
+    *("oracle", "oracle_from", "oracles"),
 )
 
 _MAX_OPEN_REQUESTS = 10_000
@@ -66,6 +67,9 @@ class Config:
         tell: the command that a coordinator runs when a request needs someone's reply.
         socks: the SOCKS5 proxy (`host:port`) for onion services and for chain backends outside the local network.
             If "", Tor's default proxy is used, for onion services only.
+        oracle: whether a node is a UTXO oracle.
+        oracle_from: the height of that oracle's first block, or None to let it choose.
+        oracles: the endpoints of the standalone oracles that a coordinator asks.
     """
 
     role: str
@@ -81,6 +85,9 @@ class Config:
     door: GatewayConfig | None = None
     tell: tuple[str, ...] = ()
     socks: str = ""
+    oracle: bool = False
+    oracle_from: int | None = None
+    oracles: tuple[str, ...] = ()
 
     @property
     def is_client_or_viewer(self) -> bool:
@@ -120,6 +127,10 @@ def write_config(config: Config) -> bytes:
         from cluster.walletdb.backend_config import write_chain
 
         lines += write_chain(config.chain)
+    if config.oracle or config.oracle_from is not None or config.oracles:
+        from cluster.process.oracle_config import write_oracle_keys
+
+        lines += write_oracle_keys(config.oracle, config.oracle_from, config.oracles)
     if config.open_requests:
         lines += [f"open_requests: {config.open_requests}"]
     if config.socks:
@@ -198,7 +209,7 @@ def _config(tree: Node) -> Config:
     bind, anchor, chain = fields.get("bind"), fields.get("anchor"), fields.get("chain")
     if anchor is not None and not need_text(anchor, _ANCHOR).startswith("/"):
         raise ProfileError(anchor.line, anchor.path, _ANCHOR)
-    return Config(
+    config = Config(
         role=need_text(role, ""),
         name=need_text(name, ""),
         network=need_text(
@@ -215,6 +226,12 @@ def _config(tree: Node) -> Config:
         tell=() if tell is None else tuple(need_text(item, _TELL) for item in need_items(tell, _TELL)),
         socks=_socks(fields.get("socks")),
     )
+    if all(fields.get(key) is None for key in ("oracle", "oracle_from", "oracles")):
+        return config
+    from cluster.process.oracle_config import read_oracle_keys
+
+    oracle, oracle_from, oracles = read_oracle_keys(fields, config.role, has_chain=bool(config.chain))
+    return replace(config, oracle=oracle, oracle_from=oracle_from, oracles=oracles)
 
 
 def _store(tree: Node) -> StoreLocation:

@@ -87,6 +87,7 @@ def serve_node(
     on_store: Callable[[str], None] = lambda text: None,
     on_link: Callable[[str, str], None] = lambda coordinator, state: None,
     on_backup: Callable[[str, str], None] = lambda wallet, text: None,
+    on_oracle: Callable[[str], None] = lambda text: None,
     transcript: Path | None = None,
 ) -> int:
     """Run a node until it is stopped, and return the signal number, or 0.
@@ -138,6 +139,7 @@ def serve_node(
         stack.callback(watch.close)
 
         chain = _watch(party, node, stack)
+        oracle_status = _oracle(party, keys, node, chain, stack, on_oracle)
 
         def do(act: Callable[[Now, bytes], Step]) -> None:
             driver.do(act)
@@ -163,7 +165,7 @@ def serve_node(
 
         def connections() -> dict[str, object]:
             states = {roster.name_of(identity): end.state.value for identity, end in endpoints.items()}
-            store = {"state_store": mirror.facts(party.store.height)}
+            store = {"state_store": mirror.facts(party.store.height), **oracle_status()}
             return {"links": states, **store, "machine_copies_heard": watch.listens, **_trouble(chain)}
 
         others: dict[str, Callable[[Mapping[str, object]], Reply]] = {
@@ -328,6 +330,22 @@ def _mirror(party: Party, keys: Keys, stack: ExitStack, report: Callable[[str], 
     from cluster.process.state_mirror import start_mirror
 
     return start_mirror(party, party.config.state_store, keys, stack, report)
+
+
+def _oracle(
+    party: Party,
+    keys: Keys,
+    node: Node,
+    chain: ChainWatch | None,
+    stack: ExitStack,
+    report: Callable[[str], None],
+) -> Callable[[], dict[str, object]]:
+    """Make the node an oracle if config.yaml says so. Return a callback for the status fields that this adds."""
+    if not party.config.oracle or chain is None:
+        return dict
+    from cluster.process.oracle_node import NodeOracle
+
+    return NodeOracle(party, keys, node, chain, stack, report).status
 
 
 def _watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch | None:

@@ -101,6 +101,11 @@ class DataDir:
         """The cache of Bitcoin block headers, which can be downloaded again."""
         return self.path / "headers.sqlite3"
 
+    @property
+    def oracle_file(self) -> Path:
+        """An oracle's database of filter hashes, which can be computed again from the blocks."""
+        return self.path / "oracle.sqlite3"
+
     def coins_file(self, wallet_id: bytes) -> Path:
         """Return the path of a wallet's database of UTXOs, labels and pending payments."""
         return self.path / f"coins-{wallet_id.hex()[:16]}.sqlite3"

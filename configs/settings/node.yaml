@@ -16,6 +16,10 @@ anchor: /media/key/assent.anchor
 # (docs/howto/your-own-node.md). Without it, the node has no chain data.
 chain: 192.168.1.5:8333
 
+# Be a UTXO oracle: sign what the chain backend reports, for nodes that have none (docs/howto/run-an-oracle.md).
+oracle: true
+# oracle_from: 960000           # the first block to attest; by default, one before the oldest wallet was made
+
 # New addresses of coordinators that have moved, by roster name. The coordinator's key still authenticates it.
 # Clients and approvers can use this section too.
 coordinators:

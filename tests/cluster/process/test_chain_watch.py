@@ -34,7 +34,7 @@ class Watching:
         self.counted_to: int | None = None
         wallet: Any = SimpleNamespace(public=PUBLIC, next_indexes=(0, 0), wallet_id=ID)
         place: Any = SimpleNamespace(headers_file=folder / "h", coins_file=lambda _: folder / "coins.sqlite3")
-        config: Any = SimpleNamespace(network="regtest", chain=(), socks="")
+        config: Any = SimpleNamespace(network="regtest", chain=(), socks="", oracle=True)
         self.coins = [
             self.chain.tx([OutPoint(bytes([i]) * 32, 0)], [(PUBLIC.script(WalletPath(0, 0)), 9)])
             for i in (1, 2)

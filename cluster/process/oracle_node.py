@@ -1,0 +1,99 @@
+"""Makes a running node an oracle (`oracle: true`): it signs coin statements, and attests blocks if it can get them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import ExitStack
+from functools import partial
+from typing import TYPE_CHECKING
+
+from cluster.keys.seed import Keys
+from cluster.machine.turn import Turn
+from cluster.messages.codec import Message
+from cluster.messages.kinds import Kind
+from cluster.messages.oracles import AttestationsQuery
+from cluster.node.coin_oracle import CoinOracle
+from cluster.process.attest_thread import NO_BLOCKS, AttestThread, backend_tags, serves_blocks
+from cluster.process.attester import CONFIRMED_MS, QUERY_COST, Attester, is_recent
+from cluster.process.chain_watch import ChainWatch, watched_wallets
+from cluster.process.driver import system_clock
+from cluster.process.party import Party
+from cluster.transport.bucket import Bucket
+from cluster.walletdb.backends import connect_backends
+
+if TYPE_CHECKING:
+    from cluster.node.node import Node
+
+_ASKER_PER_SECOND, _ASKER_AT_ONCE = 1_000, 2_000
+"""One node's share of the attester's signatures."""
+
+_SLACK_S = 2 * 86_400
+"""How long before a wallet's creation the first block is, as for the first scan of that wallet."""
+
+
+class NodeOracle:
+    """Answers both kinds of query for a node until `stack` is closed. `report` gets lines for the log."""
+
+    def __init__(
+        self,
+        party: Party,
+        keys: Keys,
+        node: Node,
+        watch: ChainWatch,
+        stack: ExitStack,
+        report: Callable[[str], None],
+    ) -> None:
+        config, datadir, secret = party.config, party.datadir, keys.oracle_key()
+        tags = backend_tags(config.chain, config.network)
+        self._node, self._watch = node, watch
+        self._coins = CoinOracle(node, secret, self._trouble, tags)
+        self._attester = Attester(datadir.oracle_file, config.network, secret, config.oracle_from, tags)
+        self._askers: dict[bytes, Bucket] = {}
+        if not serves_blocks(config.chain):
+            self._attester.fail(NO_BLOCKS)
+            report(f"signing coin statements, but attesting nothing: {NO_BLOCKS}")
+            return
+        connect = partial(connect_backends, datadir.headers_file, config.network, config.chain, config.socks)
+        stack.callback(AttestThread(self._attester, connect, report, self._since_s).close)
+        node.listeners[Kind.ATTESTATIONS_QUERY] = self._answer
+
+    def status(self) -> dict[str, object]:
+        """Return the field `oracle` of the node's status."""
+        now, heights = system_clock(), self._attester.heights
+        silent = self._coins.silence(now)
+        facts = {
+            "key": self._coins.key.hex(),
+            "silent": silent,
+            "attests": self._attester.silence(now) or silent,
+            "height": heights[-1] if heights else None,
+            "first": heights[0] if heights else None,
+        }
+        return {"oracle": facts}
+
+    def _trouble(self) -> str:
+        confirmed = self._watch.confirmed
+        if self._watch.trouble:
+            return self._watch.trouble
+        if confirmed is None:
+            return "the wallets are not synced with the chain backend yet"
+        if not is_recent(confirmed, system_clock()):
+            return (
+                f"the chain backend has not confirmed the wallets' coins for {CONFIRMED_MS // 60_000} minutes"
+            )
+        return ""
+
+    def _since_s(self) -> int | None:
+        made = [made_s for _, made_s in watched_wallets(self._node).values()]
+        return min(made) - _SLACK_S if made else None
+
+    def _answer(self, message: Message, turn: Turn) -> None:
+        query, now_s = message.body, turn.now.monotonic_ms / 1000
+        assert isinstance(query, AttestationsQuery)
+        if not self._node.roster.role_of(query.asker) or self._coins.silence(turn.now):
+            return
+        bucket = self._askers.setdefault(query.asker, Bucket(_ASKER_PER_SECOND, _ASKER_AT_ONCE, now_s))
+        if bucket.refill(now_s) < QUERY_COST + query.count:
+            return
+        bucket.spend(QUERY_COST + query.count)
+        if (answer := self._attester.answer(query, turn.now)) is not None:
+            turn.reply(message, Kind.ATTESTATIONS_ANSWER, answer)
