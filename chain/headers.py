@@ -18,6 +18,7 @@ from btclib.block.header_context import assert_not_timewarp, median_time_past, n
 from btclib.block.proof_of_work import block_work
 from btclib.network import NETWORKS
 
+from chain.connection import parsing_reply
 from chain.source import ChainFault, Tip
 from taproot import Network
 
@@ -30,6 +31,10 @@ CREATE INDEX IF NOT EXISTS unfiltered ON head (height) WHERE filter IS NULL;
 _MOST_RECENT = 5_000
 _AHEAD_S = 2 * 3_600
 """How far a block's timestamp may be ahead of the local clock, as in Bitcoin Core."""
+
+
+class Unwritable(ChainFault):
+    """The header file is damaged, or the disk is full."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +59,8 @@ _STARTS = {
 """The checkpoint for each network. Other networks start at the genesis block."""
 
 
-def _work(headers: Iterable[bytes]) -> int:
+def work_of(headers: Iterable[bytes]) -> int:
+    """Return the total proof of work of raw headers."""
     return sum(block_work(BlockHeader.parse(raw).bits) for raw in headers)
 
 
@@ -155,7 +161,7 @@ class Headers:
             step *= 2 if len(hashes) > 10 else 1
         return [*hashes, self.hash_at(bottom)]
 
-    def connect(self, batch: Sequence[BlockHeader], now_s: int) -> bool:
+    def connect(self, batch: Sequence[BlockHeader], now_s: int, *, any_work: bool = False) -> bool:
         """Validate and store headers that extend a known header. Return True if they are now in the best chain.
 
         Several processes share the header file, so the headers may already be stored.
@@ -172,11 +178,24 @@ class Headers:
             if not new:
                 return True
             stored = self._db.execute("SELECT raw FROM head WHERE height >= ?", new[0][:1]).fetchall()
-            if stored and _work(row[1] for row in new) <= _work(row[0] for row in stored):
+            if (
+                stored
+                and not any_work
+                and work_of(row[1] for row in new) <= work_of(row[0] for row in stored)
+            ):
                 return False
             self._db.execute("DELETE FROM head WHERE height >= ?", new[0][:1])
             self._db.executemany("INSERT INTO head VALUES (?, ?, ?, NULL)", new)
         return True
+
+    def adopt(self, raw_headers: Sequence[bytes], now_s: int) -> None:
+        """Validate headers and store them even if they replace more work, for a caller that chooses the chain itself.
+
+        Raises:
+            ChainFault: the headers do not connect or break a consensus rule.
+        """
+        with parsing_reply("block headers"):
+            self.connect([BlockHeader.parse(raw) for raw in raw_headers], now_s, any_work=True)
 
     @contextmanager
     def _writing(self) -> Iterator[None]:
@@ -185,7 +204,7 @@ class Headers:
                 self._db.execute("BEGIN IMMEDIATE")
                 yield
         except sqlite3.Error as error:
-            raise ChainFault(f"{self._file}: cannot be written ({error})") from None
+            raise Unwritable(f"{self._file}: cannot be written ({error})") from None
 
     def _validate(
         self, batch: Sequence[BlockHeader], parent_height: int, now_s: int

@@ -8,6 +8,14 @@ from msgspec.structs import replace
 
 from cluster.coordinator.presence import Presence
 from cluster.machine.turn import About, Turn
+from cluster.messages.blocks import (
+    BlockPiece,
+    ChainAnswer,
+    ChainQuery,
+    ChainUnavailable,
+    HeadersAnswer,
+    ProofsAnswer,
+)
 from cluster.messages.codec import Message
 from cluster.messages.kinds import Kind
 from cluster.messages.oracles import (
@@ -25,8 +33,23 @@ ROUTED = (
     Kind.COINS_ANSWER,
     Kind.ATTESTATIONS_QUERY,
     Kind.ATTESTATIONS_ANSWER,
+    Kind.HEADERS_QUERY,
+    Kind.PROOFS_QUERY,
+    Kind.BLOCK_QUERY,
 )
 """The kinds of message that `OracleRouter.carry` takes."""
+
+_ANSWER_KINDS = {
+    HeadersAnswer: Kind.HEADERS_ANSWER,
+    ProofsAnswer: Kind.PROOFS_ANSWER,
+    BlockPiece: Kind.BLOCK_PIECE,
+    ChainUnavailable: Kind.CHAIN_UNAVAILABLE,
+}
+
+
+def answer_chain_query(query: Message, answer: ChainAnswer, turn: Turn) -> None:
+    """Send a node the answer to its query for headers, proofs or a block."""
+    turn.reply(query, _ANSWER_KINDS[type(answer)], answer)
 
 
 class OracleRouter:
@@ -41,12 +64,19 @@ class OracleRouter:
         self.offered: dict[bytes, bytes] = {}
         """The oracle key that each node offers. A node may claim another's key, so all claimants are asked."""
         self.ask_outside: Callable[[AttestationsQuery], None] = lambda query: None
+        self.prove: Callable[[Message], ChainAnswer | None] = lambda query: ChainUnavailable(
+            "it reads no chain"
+        )
+        """Answers a query for blocks without blocking, or returns None and calls `answer_chain_query` later."""
 
     def carry(self, message: Message, turn: Turn) -> None:
         """Note a node's offer, or pass on its query or answer."""
         header, body = message.header, message.body
         if isinstance(body, OracleOffer):
             self.offered[header.sender] = body.key
+        elif isinstance(body, ChainQuery):
+            if (answer := self.prove(message)) is not None:
+                answer_chain_query(message, answer, turn)
         elif isinstance(body, CoinsQuery | AttestationsQuery):
             self.ask(header, replace(body, asker=header.sender), turn)
         elif (

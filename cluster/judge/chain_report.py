@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import dataclass, field
+from typing import TYPE_CHECKING
 
 from policy.budget.book import Book
 from policy.judging.facts import ChainFacts, CoinFacts
 from taproot import OutPoint, Spend
+
+if TYPE_CHECKING:
+    from chain.source import ChainTx
 
 MEMPOOL_EXPIRY_MS = 14 * 86_400_000
 """How long Bitcoin nodes keep an unconfirmed transaction in their mempool."""
@@ -57,6 +61,20 @@ class ChainReport:
     wallets: Mapping[bytes, WalletOnChain] = field(default_factory=dict)
     fault: str = ""
     sixth_ms: int = 0
+
+
+def spent_by(
+    tx: ChainTx, unsigned_tx: bytes, coins: Sequence[tuple[OutPoint, int, bytes]], own: Container[int]
+) -> Spent:
+    """Describe a transaction that spends a wallet's `coins`, and whose outputs at the indexes `own` pay it."""
+    payments = tuple(out for vout, out in enumerate(tx.pays) if vout not in own)
+    change_sats = sum(sats for vout, (_, sats) in enumerate(tx.pays) if vout in own)
+    leaving = max(0, sum(sats for _, sats, _ in coins) - change_sats)
+    paid = sum(sats for _, sats in payments)
+    # If the transaction has foreign inputs, it is unknown which outputs this wallet paid.
+    if len(coins) == len(tx.spends) and paid <= leaving:
+        return Spent(tx.txid, unsigned_tx, tuple(coins), leaving, leaving - paid, payments)
+    return Spent(tx.txid, unsigned_tx, tuple(coins), leaving, 0, ())
 
 
 def facts_for(

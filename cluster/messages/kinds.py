@@ -14,6 +14,15 @@ from enum import IntEnum
 from msgspec import Struct
 
 from cluster.messages.activity import Activity, ActivityQuery
+from cluster.messages.blocks import (
+    BlockPiece,
+    BlockQuery,
+    ChainUnavailable,
+    HeadersAnswer,
+    HeadersQuery,
+    ProofsAnswer,
+    ProofsQuery,
+)
 from cluster.messages.clocks import ClockAsk, ClockRelay, ClockReply
 from cluster.messages.closing import CloseReceipt, CloseRelay, CloseRequest
 from cluster.messages.drills import (
@@ -240,6 +249,13 @@ class Kind(IntEnum):
     COINS_ANSWER = 212
     ATTESTATIONS_QUERY = 213
     ATTESTATIONS_ANSWER = 214
+    HEADERS_QUERY = 215
+    HEADERS_ANSWER = 216
+    PROOFS_QUERY = 217
+    PROOFS_ANSWER = 218
+    BLOCK_QUERY = 219
+    BLOCK_PIECE = 220
+    CHAIN_UNAVAILABLE = 221
 
 
 class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -276,6 +292,7 @@ Body = (
     | SwapsAsk | SwapsRelay | SwapsReply | Members
     | Reserve | Reserved | BundleAsk | BundleReply | Bundle | BundleAnswer | Pool
     | OracleOffer | CoinsQuery | CoinsAnswer | AttestationsQuery | AttestationsAnswer
+    | HeadersQuery | HeadersAnswer | ProofsQuery | ProofsAnswer | BlockQuery | BlockPiece | ChainUnavailable
 )  # fmt: skip
 """The body of any message."""
 
@@ -403,6 +420,13 @@ KINDS: dict[Kind, KindRule] = {
     Kind.ATTESTATIONS_ANSWER: _rule(
         AttestationsAnswer, 32 * 1024, "node coordinator", "nothing", "is ignored"
     ),
+    Kind.HEADERS_QUERY: _rule(HeadersQuery, _SMALL, "node", "nothing", "another answer"),
+    Kind.HEADERS_ANSWER: _rule(HeadersAnswer, 42 * 1024, "coordinator", "nothing", "is ignored"),
+    Kind.PROOFS_QUERY: _rule(ProofsQuery, 251 * 1024, "node", "nothing", "another answer"),
+    Kind.PROOFS_ANSWER: _rule(ProofsAnswer, 257 * 1024, "coordinator", "nothing", "is ignored"),
+    Kind.BLOCK_QUERY: _rule(BlockQuery, 1024, "node", "nothing", "another answer"),
+    Kind.BLOCK_PIECE: _rule(BlockPiece, 489 * 1024, "coordinator", "nothing", "is ignored"),
+    Kind.CHAIN_UNAVAILABLE: _rule(ChainUnavailable, 2 * 1024, "coordinator", "nothing", "is ignored"),
     Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
     Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),
     Kind.BUNDLE_ASK: _rule(BundleAsk, _LARGE, "node client", "nothing", "another answer"),

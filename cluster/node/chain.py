@@ -17,7 +17,7 @@ from cluster.messages.kinds import NO_ID, Busy, Kind
 from cluster.node.ticket import Ticket
 from cluster.node.tickets import Tickets
 from cluster.records.log import Body
-from cluster.records.oracles import OracleConflict
+from cluster.records.oracles import FollowedFrom, OracleConflict
 from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
 from cluster.requests.subject import spend_id_of
 from cluster.wallets.wallet import Wallet
@@ -71,6 +71,7 @@ class ChainHandler:
         self.fault = ""
         self.conflicts: dict[bytes, OracleConflict] = {}
         """The stored proof against each oracle that has lied, by its key."""
+        self.followed_from: dict[bytes, int] = {}
 
     def apply(self, entry: Body) -> None:
         """Note a record of the chain tip, of a spend made without this node, or of an oracle's lie."""
@@ -80,6 +81,8 @@ class ChainHandler:
             self._unrequested[entry.txid] = entry.at_ms
         elif isinstance(entry, OracleConflict):
             self.conflicts[entry.key] = entry
+        elif isinstance(entry, FollowedFrom):
+            self.followed_from[entry.wallet_id] = entry.height
 
     def needs(self, entry: ChainSeen | UnrequestedSpend) -> bool:
         """Return True if this record must not be archived: it is the latest tip or a spend made without this node."""

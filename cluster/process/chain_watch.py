@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from chain.source import ChainFault, Disagreement, Source, Tip, unsigned
 from cluster.errors import ClusterError
-from cluster.judge.chain_report import ChainReport, Spent, WalletOnChain
+from cluster.judge.chain_report import ChainReport, Spent, WalletOnChain, spent_by
 from cluster.machine.step import Now
 from cluster.process.config import Config
 from cluster.process.driver import system_clock
@@ -208,17 +208,4 @@ def _spent(wallet_db: WalletDb, txid: bytes) -> Spent:
         coin = wallet_db.coin(point)
         if coin is not None:
             coins.append((point, coin.amount_sats, wallet_db.wallet.script(coin.path)))
-    payments = tuple(out for vout, out in enumerate(transaction.pays) if vout not in own)
-    change_sats = sum(sats for vout, (_, sats) in enumerate(transaction.pays) if vout in own)
-    leaving = max(0, sum(sats for _, sats, _ in coins) - change_sats)
-    paid = sum(sats for _, sats in payments)
-    # If the transaction has foreign inputs, it is unknown which outputs this wallet paid.
-    is_sole_payer = len(coins) == len(transaction.spends) and paid <= leaving
-    return Spent(
-        txid,
-        unsigned(raw),
-        tuple(coins),
-        leaving,
-        leaving - paid if is_sole_payer else 0,
-        payments if is_sole_payer else (),
-    )
+    return spent_by(transaction, unsigned(raw), coins, own)

@@ -65,6 +65,11 @@ class ServiceCalls:
         while not self._finished.empty():
             do(partial(self._coordinator.answer_wallet_request, *self._finished.get()))
 
+    def wake(self) -> None:
+        """Wake the event loop. Any thread may call this."""
+        with suppress(OSError):  # the coordinator has stopped
+            self._writer.send(b"\0")
+
     def pollables(self) -> tuple[int, ...]:
         """Return the file descriptor that becomes readable when a call finishes."""
         return (self._reader.fileno(),)
@@ -89,8 +94,7 @@ class ServiceCalls:
             reply = self._reply_to(message.body.request)
         finally:
             self._finished.put((message, reply))
-            with suppress(OSError):  # the coordinator has stopped
-                self._writer.send(b"\0")
+            self.wake()
 
     def _reply_to(self, request: bytes) -> WalletRelayReply:
         try:

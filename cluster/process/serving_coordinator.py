@@ -93,6 +93,7 @@ def serve_coordinator(
     optional gateway and notifier.
     """
     from cluster.admin.coordinator_handler import CoordinatorHandler
+    from cluster.process.prover_thread import ProverThread
     from cluster.process.relay import Relay, RelayingLinks
     from cluster.process.service_calls import ServiceCalls, call_service
 
@@ -122,6 +123,7 @@ def serve_coordinator(
             links = BothLinks(gateway, links)
         memory = CommitPipeline(party.store, on_record)
         calls = stack.enter_context(closing(ServiceCalls(coordinator, partial(call_service, party.datadir))))
+        prover = stack.enter_context(closing(ProverThread(coordinator, party.datadir, calls.wake)))
         notify: Callable[[], None] = (lambda: None) if services is None else _notifying(coordinator, services)
         look_at_nodes = _reach_watch(coordinator, on_reach)
 
@@ -131,6 +133,7 @@ def serve_coordinator(
 
         def on_turn() -> None:
             calls.deliver(driver.do)
+            prover.deliver(driver.do)
             notify()
             look_at_nodes()
 

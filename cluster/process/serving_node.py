@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from cluster.errors import StateError
 from cluster.keys.seed import Keys
 from cluster.machine.step import ApprovalPrompt, Notice, Now, Step
+from cluster.machine.turn import Turn
 from cluster.messages.kinds import NO_ID
 from cluster.process.committing import CommitPipeline, NoMirror, anchor_updater
 from cluster.process.control_socket import Reply
@@ -39,6 +40,7 @@ from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts
 from cluster.storage.anchor import Anchor
 from cluster.storage.archive import Archive
+from cluster.storage.datadir import DataDir
 from cluster.transport import (
     NodeEndpoint,
     NodeLinks,
@@ -59,7 +61,7 @@ if TYPE_CHECKING:  # imported late, so that a process loads neither another role
 
     JudgeOf = Callable[[Roster, bytes, RecordLog], Judge]
 
-__all__ = ["anchor_of", "node_of", "policy_judge", "serve_node"]
+__all__ = ["anchor_of", "follow_when_asked", "node_of", "policy_judge", "serve_node"]
 
 CARRIER_LOOK_S = 0.3
 
@@ -138,6 +140,7 @@ def serve_node(
         watch = CopyWatch()
         stack.callback(watch.close)
 
+        follow_when_asked(node, party.datadir, stack, has_backend=bool(party.config.chain))
         chain = _watch(party, node, stack)
         oracle_status = _oracle(party, keys, node, chain, stack, on_oracle)
 
@@ -244,6 +247,22 @@ def _carrier_watch(
             carrier.look(do)
 
     return look
+
+
+def follow_when_asked(node: Node, datadir: DataDir, stack: ExitStack, *, has_backend: bool) -> None:
+    """Load the follower of block proofs once a profile says `use: filters`."""
+    imports, is_loaded = LateImports(HOME, PACKAGES), False
+
+    def look(turn: Turn) -> None:
+        nonlocal is_loaded
+        if not is_loaded and node.oracles is not None and node.oracles.followed():
+            with suppress(StateError), imports.guarded():  # after an upgrade on disk, this needs a restart
+                from cluster.process.followers import Followers
+
+                followers, is_loaded = Followers(node, node.oracles, datadir, has_backend=has_backend), True
+                node.timers.append(stack.enter_context(closing(followers)).tick)
+
+    node.timers.append(look)
 
 
 def _open_invitation(node: Node, links: NodeLinks, request: Mapping[str, object]) -> Reply:

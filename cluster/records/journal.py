@@ -72,7 +72,7 @@ from cluster.records.offline import (
     PoolMoved,
     PoolRecord,
 )
-from cluster.records.oracles import OracleConflict
+from cluster.records.oracles import FollowedFrom, OracleConflict
 from cluster.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
 from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
@@ -436,6 +436,7 @@ KINDS: dict[str, type[Body]] = {
     "chain-seen": ChainSeen,
     "chain-facts": ChainFactsRecord,
     "spent-unheard": UnrequestedSpend,
+    "followed-from": FollowedFrom,
     "oracle-conflict": OracleConflict,
     "swap": SwapRecord,
     "swap-locked": SwapLocked,

@@ -1,9 +1,9 @@
-"""The record of a UTXO oracle's proven lie."""
+"""Records of a node that checks the attestations of UTXO oracles."""
 
 from __future__ import annotations
 
 from cluster.messages.oracles import Attested
-from cluster.messages.types import Bytes32
+from cluster.messages.types import Bytes32, Count
 from cluster.records.log import Body
 
 ORACLE_CONFLICT = "oracle-conflict"
@@ -16,3 +16,10 @@ class OracleConflict(Body, frozen=True):
     key: Bytes32
     first: Attested
     second: Attested
+
+
+class FollowedFrom(Body, frozen=True):
+    """The node follows a wallet by block proofs, and charges its budgets for others' spends above this height."""
+
+    wallet_id: Bytes32
+    height: Count

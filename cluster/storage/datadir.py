@@ -110,6 +110,11 @@ class DataDir:
         """Return the path of a wallet's database of UTXOs, labels and pending payments."""
         return self.path / f"coins-{wallet_id.hex()[:16]}.sqlite3"
 
+    def proven_files(self, wallet_id: bytes) -> tuple[Path, Path]:
+        """Return the paths of a wallet's coins as block proofs show them, and of the headers fetched for those."""
+        name = f"proven-{wallet_id.hex()[:16]}"
+        return self.path / f"{name}.coins", self.path / f"{name}-headers.sqlite3"
+
     @property
     def shown_file(self) -> Path:
         """The file of request ids that an approver's device has displayed."""

@@ -80,6 +80,8 @@ class OracleHandler:
         self._watched: dict[bytes, _Watched] = {}
         self._answered: dict[bytes, tuple[Callable[[Now], int], int, tuple[bytes, ...]]] = {}
         self._judged_with: object = None
+        self.is_busy = False
+        """True while the follower of blocks has work that needs no answer first."""
 
     # Facts.
 
@@ -202,7 +204,7 @@ class OracleHandler:
 
     def due(self, now: Now) -> int:
         """Return when `tick` must run next, on the monotonic clock."""
-        return now.monotonic_ms + _LOOK_EVERY_MS
+        return now.monotonic_ms + (0 if self.is_busy else _LOOK_EVERY_MS)
 
     def _ask(self, wallet_id: bytes, watched: _Watched, subjects: Iterable[Subject], turn: Turn) -> None:
         inputs = {NO_ID: (), **{subject.request_id: subject.spend.inputs for subject in subjects}}

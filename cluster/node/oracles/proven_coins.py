@@ -1,0 +1,125 @@
+"""A wallet's coins as of the last block whose proof was checked, with what is needed to undo the newest blocks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from hashlib import sha256
+
+from msgspec import Struct, field, msgpack
+
+from chain.blocks import without_witness
+from chain.source import ChainTx
+from cluster.judge.chain_report import ChainReport, Spent, WalletOnChain, spent_by
+from cluster.oracles.proofs import AttestedBlock, paid_to
+from policy.judging.facts import CoinFacts
+from policy.profile.oracles import OracleRule
+from taproot import OutPoint, WalletPath
+
+MAX_UNDONE = 100
+"""The most blocks that a reorganisation may undo."""
+
+_FORMAT = b"assent/proven-coins/1"
+
+
+class ProvenCoin(Struct, array_like=True, frozen=True):
+    """A coin with the height and timestamp of its block."""
+
+    amount_sats: int
+    script: bytes
+    height: int
+    time_s: int
+
+
+class CheckedBlock(Struct, array_like=True, frozen=True):
+    """A block whose proof was checked. `sixth_s` is the timestamp of the fifth block before it."""
+
+    header: bytes
+    attested: AttestedBlock
+    sixth_s: int
+    spent: tuple[tuple[OutPoint, ProvenCoin], ...] = ()
+
+
+class ProvenCoins(Struct, array_like=True):
+    """What the blocks from `start` to `height` do to a wallet.
+
+    `addresses` is the number of addresses on each branch that the next block is searched for. `blocks` are the newest
+    blocks, and `spends` has the spends that may not have been charged to budgets yet, each with its height.
+    """
+
+    start: int
+    height: int
+    addresses: tuple[int, int]
+    coins: dict[OutPoint, ProvenCoin] = field(default_factory=dict)
+    blocks: dict[int, CheckedBlock] = field(default_factory=dict)
+    spends: list[tuple[int, Spent]] = field(default_factory=list)
+
+    def add(
+        self,
+        header: bytes,
+        attested: AttestedBlock,
+        sixth_s: int,
+        transactions: Iterable[ChainTx],
+        scripts: Mapping[bytes, WalletPath],
+    ) -> None:
+        """Apply the next block. `transactions` are in block order, and include every spend of the wallet's coins."""
+        self.height += 1
+        spent: list[tuple[OutPoint, ProvenCoin]] = []
+        for tx in transactions:
+            inputs = [(point, self.coins.pop(point)) for point in tx.spends if point in self.coins]
+            own = list(paid_to(scripts, tx))
+            for point in own:
+                script, amount_sats = tx.pays[point.vout]
+                self.coins[point] = ProvenCoin(amount_sats, script, self.height, _time_s(header))
+            if inputs:
+                spent += inputs
+                coins = [(point, coin.amount_sats, coin.script) for point, coin in inputs]
+                spend = spent_by(tx, without_witness(tx), coins, {point.vout for point in own})
+                self.spends.append((self.height, spend))
+        self.blocks[self.height] = CheckedBlock(header, attested, sixth_s, tuple(spent))
+        self.blocks.pop(self.height - MAX_UNDONE - 1, None)
+
+    def undo_above(self, height: int) -> None:
+        """Undo the blocks above `height`, which must all be in `blocks`."""
+        for undone in range(self.height, height, -1):
+            self.coins.update(self.blocks.pop(undone).spent)
+        self.coins = {point: coin for point, coin in self.coins.items() if coin.height <= height}
+        self.spends = [(at, spend) for at, spend in self.spends if at <= height]
+        self.height = height
+
+    def report(self, wallet_id: bytes, spends_above: int) -> ChainReport | None:
+        """Return the wallet as a chain backend would report it, or None if no block is checked yet."""
+        if (tip := self.blocks.get(self.height)) is None:
+            return None
+        wallet = WalletOnChain(
+            sum(coin.amount_sats for coin in self.coins.values()),
+            {point: CoinFacts(coin.height, coin.time_s * 1000) for point, coin in self.coins.items()},
+            tuple(spend for height, spend in self.spends if height > spends_above),
+        )
+        return ChainReport(
+            "block proofs",
+            self.height,
+            tip.attested.block_hash[::-1],
+            _time_s(tip.header) * 1000,
+            {wallet_id: wallet},
+            sixth_ms=tip.sixth_s * 1000,
+        )
+
+    def encode(self, wallet_id: bytes, rule: OracleRule) -> bytes:
+        """Serialize this with a checksum that also covers the wallet and the oracles that were believed."""
+        body = msgpack.encode(self)
+        return _checksum(wallet_id, rule.need, rule.keys, body) + body
+
+    @classmethod
+    def decode(cls, data: bytes, wallet_id: bytes, rule: OracleRule) -> ProvenCoins | None:
+        """Return what `encode` wrote, or None if it is damaged or rests on other oracles."""
+        body = data[32:]
+        is_valid = data[:32] == _checksum(wallet_id, rule.need, rule.keys, body)
+        return msgpack.decode(body, type=cls) if is_valid else None
+
+
+def _checksum(wallet_id: bytes, need: int, keys: Sequence[bytes], body: bytes) -> bytes:
+    return sha256(msgpack.encode((_FORMAT, wallet_id, need, sorted(keys))) + body).digest()
+
+
+def _time_s(header: bytes) -> int:
+    return int.from_bytes(header[68:72], "little")

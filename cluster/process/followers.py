@@ -1,0 +1,61 @@
+"""Runs a `Follower` for each wallet of a node whose profile says `use: filters`."""
+
+from __future__ import annotations
+
+from cluster.machine.turn import Turn
+from cluster.messages.codec import Message
+from cluster.messages.kinds import Kind
+from cluster.node.node import Node
+from cluster.node.oracles.handler import OracleHandler
+from cluster.process.follower import Follower
+from cluster.storage.datadir import DataDir
+
+_ANSWERS = (
+    Kind.ATTESTATIONS_ANSWER,
+    Kind.HEADERS_ANSWER,
+    Kind.PROOFS_ANSWER,
+    Kind.BLOCK_PIECE,
+    Kind.CHAIN_UNAVAILABLE,
+)
+
+_BACKEND_WAIT_MS = 60_000
+"""How long a node waits for the first report of its own backend before it turns to proofs."""
+
+
+class Followers:
+    """Follows the wallets for which the node has no trusted backend of its own. `tick` must be one of its timers."""
+
+    def __init__(self, node: Node, oracles: OracleHandler, datadir: DataDir, *, has_backend: bool) -> None:
+        self._node, self._oracles, self._datadir = node, oracles, datadir
+        self._wait_ms = _BACKEND_WAIT_MS if has_backend else 0
+        self._from_ms: int | None = None
+        self._followers: dict[bytes, Follower] = {}
+        node.listeners.update(dict.fromkeys(_ANSWERS, self._receive))
+
+    def tick(self, turn: Turn) -> None:
+        """Start and stop followers as the profiles and the node's backend require, and let each do one step."""
+        now_ms, chain = turn.now.monotonic_ms, self._node.chain
+        if self._from_ms is None:
+            self._from_ms = now_ms + self._wait_ms
+        own = () if chain.news is None or chain.fault else chain.news.wallets
+        followed = self._oracles.followed() if now_ms >= self._from_ms else {}
+        rules = {wallet_id: rule for wallet_id, rule in followed.items() if wallet_id not in own}
+        for wallet_id, follower in list(self._followers.items()):
+            if rules.get(wallet_id) != follower.rule:
+                self._followers.pop(wallet_id).close()
+        self._oracles.is_busy = False
+        for wallet_id, rule in rules.items():
+            if wallet_id not in self._followers:
+                self._followers[wallet_id] = Follower(
+                    self._node, self._oracles, self._datadir, wallet_id, rule
+                )
+            self._oracles.is_busy |= self._followers[wallet_id].tick(turn)
+
+    def close(self) -> None:
+        """Close the followers' files."""
+        for follower in self._followers.values():
+            follower.close()
+
+    def _receive(self, message: Message, turn: Turn) -> None:
+        for follower in self._followers.values():
+            follower.receive(message, turn)
