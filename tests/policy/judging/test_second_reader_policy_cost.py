@@ -7,7 +7,8 @@ from profiles.harness import facts, output, profile, spend
 from policy.budget.book import Book
 from policy.budget.bookings import Booking, Scope
 from policy.budget.ledger import Ledger
-from policy.judging.judge import MAX_FINDINGS, judge
+from policy.judging.judge import judge
+from policy.judging.layer import MAX_FINDINGS
 from taproot import OutPoint
 
 SCRIPTS = tuple(b"\x00\x14" + number.to_bytes(20, "big") for number in range(1000))
