@@ -54,6 +54,7 @@ from cluster.requests.request_store import FAILED_WINDOW_MS, RequestStore
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 from policy.judging.rescuing import is_rescue
+from policy.judging.tags import awaits_chain
 from taproot import OutPoint
 
 MAX_REQUEST_LIFE_MS = 7 * 24 * 3_600_000
@@ -178,7 +179,9 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
 
     def starts_waiting(self, ticket: Ticket) -> bool:
         """Return True if the judgement imposes a delay that has not started yet."""
-        waits = ticket.judgement.decision is Decision.WAIT or ticket.judgement.role_wait is not None
+        judgement = ticket.judgement
+        is_delayed = judgement.decision is Decision.WAIT and not awaits_chain(judgement.codes)
+        waits = is_delayed or judgement.role_wait is not None
         return waits and self._waits.start_of(ticket.subject.spend_id, ticket) is None
 
     def unsent_notices(self, ticket: Ticket) -> tuple[str, ...]:

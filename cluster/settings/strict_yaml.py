@@ -52,6 +52,7 @@ _NUMBER_LIKE = re.compile(
     r"[-+]?(?:[0-9][0-9_]*|0[xob][0-9a-fA-F_]+|[0-9_]*\.[0-9_]+(?:[eE][-+]?[0-9]+)?|[0-9][0-9_]*\.|"
     r"[0-9][0-9_]*[eE][-+]?[0-9]+|\.(?:inf|Inf|INF|nan|NaN|NAN))"
 )
+_HEX_KEY = re.compile(r"[0-9a-fA-F]{64}")  # one key in 256 starts with `0b`, like a binary number
 _BOOLEAN_LIKE = frozenset({"yes", "no", "on", "off", "y", "n", "true", "false"})
 _RESERVED_WORDS = _BOOLEAN_LIKE | {"null"}
 # Characters that can make a person read the file differently from the program: control characters, unusual
@@ -393,7 +394,7 @@ class _Builder:
             )
         if _INTEGER.fullmatch(text):
             return int(text.replace("_", ""))
-        if _NUMBER_LIKE.fullmatch(text):
+        if _NUMBER_LIKE.fullmatch(text) and not _HEX_KEY.fullmatch(text):
             raise self._fail(
                 event,
                 self._next_path(),

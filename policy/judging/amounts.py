@@ -101,8 +101,12 @@ def amount_output(profile: Profile, facts: Facts) -> Findings:
 
 def _balance_sats(profile: Profile, facts: Facts, setting: Setting[int]) -> int | Finding:
     if facts.chain is None:
-        return Finding(profile.line(setting), "the balance is unknown: this node has no chain backend")
+        return Finding(profile.line(setting), f"the balance is unknown: {facts.no_chain}", lacks_chain=True)
     return facts.chain.balance_sats
+
+
+def _proven(facts: Facts) -> str:
+    return " (counting only proven coins)" if facts.chain is not None and facts.chain.is_lower_bound else ""
 
 
 def amount_share(profile: Profile, facts: Facts) -> Findings:
@@ -116,7 +120,7 @@ def amount_share(profile: Profile, facts: Facts) -> Findings:
     elif facts.leaving_sats * 10_000 > limit * balance:
         yield Finding(
             profile.line(AMOUNT_SHARE),
-            f"the spend takes {sats(facts.leaving_sats)} of {sats(balance)}; "
+            f"the spend takes {sats(facts.leaving_sats)} of {sats(balance)}{_proven(facts)}; "
             f"the maximum is {wording.share(limit)}",
         )
 
@@ -131,4 +135,7 @@ def amount_keep(profile: Profile, facts: Facts) -> Findings:
         yield balance
     elif balance - facts.leaving_sats < limit:
         stays = max(0, balance - facts.leaving_sats)
-        yield Finding(profile.line(AMOUNT_KEEP), f"{sats(stays)} would remain; the minimum is {sats(limit)}")
+        yield Finding(
+            profile.line(AMOUNT_KEEP),
+            f"{sats(stays)} would remain{_proven(facts)}; the minimum is {sats(limit)}",
+        )

@@ -21,8 +21,8 @@ from policy.profile.values import Value
 
 V = TypeVar("V", bound=Value)
 
-CHAIN = "this node's own chain backend"
-"""The `source` label of conditions and rules whose facts only a chain backend can supply."""
+CHAIN = "this node's own chain backend, or the profile's oracles"
+"""The `source` label of conditions and rules that need facts of the chain."""
 
 WHEN = "when"
 LIMITS = "limits"

@@ -15,6 +15,8 @@ from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from taproot import Locks, Network, OutPoint, Spend
 
+NO_CHAIN = "this node has no chain backend"
+
 
 class EarlierThreshold(Struct, frozen=True):
     """The t and n that a wallet had before a resharing, and the time of the last spend booked before that."""
@@ -186,13 +188,18 @@ class Facts(Struct, frozen=True, dict=True):
 
     @property
     def height(self) -> int | None:
-        """The current block height, or None if unknown. An air-gapped signer uses the spend's locktime instead."""
+        """The current block height, or None if unknown. An air-gapped signer takes the locktime if that is higher."""
+        tip_height = None if self.chain is None else self.chain.tip_height
         if not self.is_offline:
-            return None if self.chain is None else self.chain.tip_height
+            return tip_height
         spend = self.spend
-        return (
-            Locks.of(spend.version, spend.locktime, [coin.sequence for coin in spend.inputs]).height or None
-        )
+        locks = Locks.of(spend.version, spend.locktime, [coin.sequence for coin in spend.inputs])
+        return max(locks.height or 0, tip_height or 0) or None
+
+    @property
+    def no_chain(self) -> str:
+        """Why `chain` is None, for the text of a reason."""
+        return NO_CHAIN if self.chain_unknown is None else "this node has no fresh view of the chain"
 
     @property
     def leaving_sats(self) -> int:

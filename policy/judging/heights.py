@@ -1,4 +1,4 @@
-"""The block height used to judge swaps: from the chain backend, or else estimated from the clock."""
+"""The block height used to judge swaps: from the chain backend or oracles, or else estimated from the clock."""
 
 from __future__ import annotations
 
@@ -20,6 +20,8 @@ def heights(facts: Facts) -> tuple[int, int] | None:
     """Return lower and upper bounds for the tip height, or None if unknown. The spend must contain a swap."""
     if facts.chain is not None:
         return facts.chain.tip_height, facts.chain.tip_height
+    if facts.chain_unknown is not None:  # an estimate could allow what the oracles' height would not
+        return None
     output, swap = facts.spend.swaps[0]
     if swap.invoice.network is Network.REGTEST:  # a proven invoice is for the wallet's network
         return output.said_height, output.said_height

@@ -3,19 +3,19 @@
 Everything fails closed. A rule that raises refuses, and an undecidable deny rule applies. An undecidable tier
 approves nothing, and its requirements are added to those of the tier that does match, so missing facts never
 make a judgement more permissive. A spend that nothing approves is refused. A profile and its base are both
-judged, and the stricter outcome wins.
+judged, and the stricter outcome wins. With oracles, missing facts delay a spend: see `policy.judging.uncertain`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import reduce
 
 from msgspec.structs import replace
 
 from policy.judging import tags
 from policy.judging.deciding import Decided
-from policy.judging.facts import Facts, WalletFacts
+from policy.judging.facts import ChainFacts, Facts, WalletFacts
 from policy.judging.layer import Layer, error_reason, judge_layer
 from policy.judging.refunding import with_refund
 from policy.judging.rescuing import with_rescue
@@ -35,10 +35,29 @@ def judge(profile: Profile, facts: Facts) -> Judgement:
 
 
 def _judged(profile: Profile, facts: Facts) -> Judgement:
-    layers = [
-        judge_layer(profile, facts),
-        *(_prefixed(judge_layer(base, facts), base) for base in _bases(profile)),
-    ]
+    files = [(file, _usable(file, facts)) for file in (profile, *_bases(profile))]
+    facts = files[0][1]
+    usual = _merged([judge_layer(*file) for file in files], profile, facts)
+    if facts.chain_unknown is None and not (
+        isinstance(facts.chain, ChainFacts) and facts.chain.is_lower_bound
+    ):
+        return usual
+    from policy.judging.uncertain import with_uncertain_chain  # imported late: only oracles lead here
+
+    return with_uncertain_chain(usual, files, lambda layers: _merged(layers, profile, facts))
+
+
+def _usable(profile: Profile, facts: Facts) -> Facts:
+    """Hide what oracles say from a file that names none, or an extension could choose the facts for its base."""
+    by_oracles = facts.chain_unknown is not None or (
+        isinstance(facts.chain, ChainFacts) and facts.chain.from_oracles
+    )
+    return replace(facts, chain=None, chain_unknown=None) if by_oracles and profile.oracles is None else facts
+
+
+def _merged(judged: Sequence[Layer], profile: Profile, facts: Facts) -> Judgement:
+    """Combine the results of a profile and of each of its bases, in that order."""
+    layers = [judged[0], *map(_prefixed, judged[1:], _bases(profile))]
     decided = [result for layer in layers for result in layer.decided]
     conditions, unsatisfiable = _conditions(decided, profile, facts)
     reasons = [*(reason for layer in layers for reason in layer.reasons), *unsatisfiable]

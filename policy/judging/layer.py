@@ -12,6 +12,7 @@ from policy.judging.deciding import Decided, decide
 from policy.judging.facts import Facts
 from policy.judging.registry import RULES
 from policy.judging.role_waits import with_role_wait
+from policy.judging.rules import Finding
 from policy.profile.profile import Clause, Deny, Profile, Tier
 from policy.verdict import Outcome, Reason
 
@@ -63,12 +64,18 @@ def rule_reasons(profile: Profile, facts: Facts) -> list[Reason]:
         before = len(reasons)
         try:
             for finding in tag.check(profile, facts):
-                reasons.append(Reason(tag.name, finding.line, finding.text, Outcome.REFUSE))
+                reasons.append(_reason(tag.name, finding, facts))
                 if len(reasons) - before == MAX_FINDINGS:
                     break
         except Exception as error:
             reasons[before:] = [error_reason(tag.name, error)]
     return reasons
+
+
+def _reason(tag: str, finding: Finding, facts: Facts) -> Reason:
+    if finding.lacks_chain and (unknown := facts.chain_unknown) is not None:
+        return Reason(unknown.tag, finding.line, f"{finding.text}: {unknown.text}", Outcome.WAIT)
+    return Reason(tag, finding.line, finding.text, Outcome.REFUSE)
 
 
 class Hit(Struct, frozen=True):

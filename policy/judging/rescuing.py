@@ -2,7 +2,8 @@
 
 A spend whose outputs all go there is judged twice: as an ordinary spend, and as a rescue. A rescue is subject
 only to the baseline, the deny rules, its own fee limit and its approvals, which always include the owner's.
-Budgets, amount limits, intents and freezes do not apply. The more permissive judgement wins.
+Budgets, amount limits, intents and freezes do not apply. The more permissive judgement wins. In a profile
+that names oracles, neither do deny rules on the chain, or whoever silences the oracles could stop a rescue.
 """
 
 from __future__ import annotations
@@ -13,8 +14,10 @@ from functools import lru_cache
 
 from msgspec import structs
 
+from policy.judging.condition import CHAIN
+from policy.judging.conditions import CONDITIONS
 from policy.judging.facts import Facts
-from policy.profile.profile import Clause, Profile, RescueRule, Tier, Written
+from policy.profile.profile import Clause, Deny, Profile, RescueRule, Tier, Written
 from policy.profile.setting import FEE_MAX, SETTINGS
 from policy.verdict import Judgement
 from taproot import Spend
@@ -63,10 +66,21 @@ def rescue_way(profile: Profile) -> Profile | None:
         profile,
         written=_written(profile),
         velocity=None,
+        deny=rescue_denies(profile),
         tiers=() if profile.rescue is None else (rescue_tier(profile.rescue),),
         intents=None,
         rescue=None,
         base=base,
+    )
+
+
+def rescue_denies(profile: Profile) -> tuple[Deny, ...]:
+    """Return the deny rules of one policy file that apply to a rescue."""
+    return tuple(
+        rule
+        for rule in profile.deny
+        if profile.oracles is None
+        or all(CONDITIONS[clause.key].source != CHAIN for clause in (*rule.clauses, *rule.unless))
     )
 
 

@@ -40,10 +40,14 @@ DUST_RATE_SATS_PER_VB = 3
 
 
 class Finding(Struct, frozen=True):
-    """A violation of one rule, with the profile line that sets the rule (0 for a built-in default)."""
+    """A violation of one rule, with the profile line that sets the rule (0 for a built-in default).
+
+    `lacks_chain` is True if the rule might pass with facts of the chain.
+    """
 
     line: int
     text: str
+    lacks_chain: bool = False
 
 
 Findings = Iterator[Finding]

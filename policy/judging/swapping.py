@@ -111,15 +111,19 @@ def swap_timeout(profile: Profile, facts: Facts) -> Findings:
     limits, latest = profile.swaps, profile.value(MAX_LOCKTIME_HEIGHT) or 0
     for output, swap in facts.spend.swaps:
         until, known = f"output {output.index} is locked until block {swap.timeout:_}", heights(facts)
-        if known is None:
-            yield Finding(0, f"{until}, and this node does not know the current height")
-        elif swap.timeout <= known[0]:
+        if known is None and (facts.chain_unknown is None or swap.timeout <= latest):
+            yield Finding(0, f"{until}, and this node does not know the current height", lacks_chain=True)
+        elif known is not None and swap.timeout <= known[0]:
             yield Finding(0, f"{until}, which has passed")
         elif swap.timeout > latest:
             yield Finding(
                 profile.line(MAX_LOCKTIME_HEIGHT), f"{until}; no refund after {latest:_} would be signed"
             )
-        elif limits is not None and (held_ms := (swap.timeout - known[1]) * BLOCK_MS) > limits.timeout_ms:
+        elif (
+            known
+            and limits is not None
+            and (held_ms := (swap.timeout - known[1]) * BLOCK_MS) > limits.timeout_ms
+        ):
             yield Finding(
                 limits.line, f"{until}, {remaining(held_ms)}; the maximum is {duration(limits.timeout_ms)}"
             )
@@ -156,9 +160,13 @@ def swap_open(profile: Profile, facts: Facts) -> Findings:
     if (limits := profile.swaps) is None or not facts.spend.swaps:
         return
     before = facts.open_swaps.keys() - ended_swaps(facts)
-    after = before | {swap.invoice.payment_hash for _, swap in facts.spend.swaps}
+    opened = {swap.invoice.payment_hash for _, swap in facts.spend.swaps}
+    after = before | opened
     if len(after) > max(limits.open, len(before)):
-        yield Finding(limits.line, f"{len(after):_} swaps would be open; the maximum is {limits.open:_}")
+        text = f"{len(after):_} swaps would be open; the maximum is {limits.open:_}"
+        yield Finding(
+            limits.line, text, lacks_chain=len(opened) <= limits.open
+        )  # the others may have timed out
 
 
 PROOFS: dict[str, Callable[[Profile, Facts], Findings]] = {

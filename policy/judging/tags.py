@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
+
 DENY = "policy-deny"
 UNLESS = "policy-unless"
 NO_TIER = "policy-no-tier"
@@ -29,3 +31,10 @@ CHAIN_QUORUM = "policy-chain-quorum"
 CHAIN_FRESH = "policy-chain-fresh"
 CHAIN_BEHIND = "policy-chain-behind"
 CHAIN_SLOW = "policy-chain-slow"
+
+CHAIN_TAGS = frozenset({CHAIN_QUORUM, CHAIN_FRESH, CHAIN_BEHIND, CHAIN_SLOW})
+
+
+def awaits_chain(codes: Collection[str]) -> bool:
+    """Return True if a verdict with these codes waits only for a fresh view of the chain, and not for a delay."""
+    return bool(codes) and CHAIN_TAGS.issuperset(codes)

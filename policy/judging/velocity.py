@@ -240,8 +240,13 @@ def blocks_between(profile: Profile, facts: Facts) -> Findings:
     least = profile.value(MIN_BLOCKS)
     if least is None:
         return
-    problem = _pace_of_locks(least, facts) if facts.is_offline else _pace(least, facts)
-    if problem is not None:
+    by_locks = facts.is_offline and profile.oracles is None
+    problem = _pace_of_locks(least, facts) if by_locks else _pace(least, facts)
+    if facts.chain_unknown is not None:
+        yield Finding(
+            profile.line(MIN_BLOCKS), "blocks since the last spend cannot be counted", lacks_chain=True
+        )
+    elif problem is not None:
         yield Finding(profile.line(MIN_BLOCKS), f"{problem}; the minimum between two spends is {least:_}")
 
 

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
+
 from policy.judging import velocity
 from policy.judging.condition import (
     CHAIN,
@@ -26,8 +28,6 @@ from policy.profile.wording import sats
 
 _SPEND, _WALLET = "the transaction", "the transaction and this node's own derivation of the wallet's scripts"
 _BOOK = "this node's record of what it signed, and its policy clock"
-NO_CHAIN = "this node has no chain backend"
-"""The reason why a condition that needs the chain is undecidable."""
 
 
 def _sent(_profile: Profile, facts: Facts) -> int:
@@ -59,13 +59,25 @@ def _fee_share(_profile: Profile, facts: Facts) -> int | str:
 
 def _balance_share(_profile: Profile, facts: Facts) -> int | str:
     if facts.chain is None:
-        return NO_CHAIN
+        return facts.no_chain
     balance_sats = facts.chain.balance_sats
     return -(-facts.leaving_sats * 10_000 // balance_sats) if balance_sats > 0 else "the balance is zero"
 
 
 def _remaining_balance(_profile: Profile, facts: Facts) -> int | str:
-    return NO_CHAIN if facts.chain is None else max(0, facts.chain.balance_sats - facts.leaving_sats)
+    return facts.no_chain if facts.chain is None else max(0, facts.chain.balance_sats - facts.leaving_sats)
+
+
+def _of_balance(condition: Condition, *, with_more: bool) -> Condition:
+    """Make a condition undecidable if hidden deposits could change it. A large enough balance gives `with_more`."""
+
+    def run(value: Value, profile: Profile, facts: Facts) -> Said:
+        said = condition.check(value, profile, facts)
+        if facts.chain is None or not facts.chain.is_lower_bound or said.holds in {with_more, None}:
+            return said
+        return Said(None, f"{said.text} (counting only proven coins; the balance may be higher)")
+
+    return replace(condition, check=run)
 
 
 def _bump(_profile: Profile, facts: Facts) -> Said:
@@ -106,6 +118,15 @@ def _read_velocity(node: Node, context: Context) -> Value:
     return read_velocity(node, context.readers.zone, context.zone)
 
 
+_SHARE_UP_TO, _SHARE_ABOVE = measured(
+    "balance_share", SHARE, _balance_share, "the share of the balance spent is",
+    "the share of the balance spent is", CHAIN, tags=("policy-balance-share", "policy-balance-share-above"),
+)  # fmt: skip
+_KEEPS = at_least(
+    "keeps", SATS, _remaining_balance, "the remaining balance is", "the remaining balance is", CHAIN,
+    tag="policy-balance-after",
+)  # fmt: skip
+
 AMOUNTS = (
     *measured(
         "sent", SATS, _sent, "others receive", "others receive", _WALLET,
@@ -119,14 +140,9 @@ AMOUNTS = (
         "each", SATS, _each, "the largest output to others is", "the largest output to others carries", _WALLET,
         tags=("policy-output-amount", "policy-output-above"),
     ),
-    *measured(
-        "balance_share", SHARE, _balance_share, "the share of the balance spent is",
-        "the share of the balance spent is", CHAIN, tags=("policy-balance-share", "policy-balance-share-above"),
-    ),
-    at_least(
-        "keeps", SATS, _remaining_balance, "the remaining balance is", "the remaining balance is", CHAIN,
-        tag="policy-balance-after",
-    ),
+    _of_balance(_SHARE_UP_TO, with_more=True),
+    _of_balance(_SHARE_ABOVE, with_more=False),
+    _of_balance(_KEEPS, with_more=True),
     *measured(
         "fee", SATS, _fee, "the fee is", "the fee is", _SPEND, tags=("policy-tier-fee", "policy-fee-above")
     ),

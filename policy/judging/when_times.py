@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 
 from policy.judging.condition import CHAIN, LIMITS, WHEN, Condition, Said, at_least, flag, ordered, typed
 from policy.judging.facts import ChainFacts, CoinFacts, Facts
-from policy.judging.when_amounts import NO_CHAIN
 from policy.profile.profile import Profile
 from policy.profile.read_values import Context, need_zone, read_hours, read_unit, read_words
 from policy.profile.tree import Node, ProfileError, need_text
@@ -98,9 +97,11 @@ def _replaceable(_profile: Profile, facts: Facts) -> Said:
 def _coins(facts: Facts) -> tuple[ChainFacts, list[CoinFacts]] | str:
     """Return the chain state and when each input confirmed. If either is unknown, return the reason as a string."""
     if facts.chain is None:
-        return NO_CHAIN
+        return facts.no_chain
     coins = [facts.chain.coins.get(coin.outpoint) for coin in facts.spend.inputs]
     if any(coin is None for coin in coins):
+        if facts.chain.from_oracles:
+            return "the oracles do not show every coin as confirmed and unspent"
         return "the chain backend does not know every coin"
     return facts.chain, [coin for coin in coins if coin is not None]
 
@@ -117,15 +118,20 @@ def _coin_age(_profile: Profile, facts: Facts) -> int | str:
     known = _coins(facts)
     if isinstance(known, str):
         return known
-    if facts.clock is None or facts.clock.in_doubt:
+    if facts.is_offline:  # it has no clock, so it counts to the newest block's timestamp
+        now_ms = known[0].tip_at_ms
+    elif facts.clock is None or facts.clock.in_doubt:
         return NO_CLOCK if facts.clock is None else IN_DOUBT
-    now_ms = facts.clock.now_ms
+    else:
+        now_ms = facts.clock.now_ms
     return min((0 if c.at_ms is None else max(0, now_ms - c.at_ms) for c in known[1]), default=0)
 
 
 def _tip(most_ms: int, _profile: Profile, facts: Facts) -> Said:
+    if facts.is_offline and facts.chain is not None:
+        return Said(None, "an air-gapped signer has no clock to tell the age of the newest block")
     if facts.chain is None:
-        return Said(None, NO_CHAIN)
+        return Said(None, facts.no_chain)
     if facts.clock is None or facts.clock.in_doubt:
         return Said(None, NO_CLOCK if facts.clock is None else IN_DOUBT)
     age_ms = max(0, facts.clock.now_ms - facts.chain.tip_at_ms)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from functools import cache
 from itertools import count
+from typing import TYPE_CHECKING
 
 from policy.judging.registry import TAGS
 from policy.profile.profile import SCHEMA, ChangeRule, IntentRule, Profile, Written
@@ -37,9 +38,12 @@ from policy.reading.rules import MAX_RULES, read_denies, read_tiers
 from policy.reading.swaps import read_swap_limits
 from taproot import Network
 
+if TYPE_CHECKING:
+    from policy.profile.oracles import OracleRule
+
 _TOP = (
     "schema", "name", "network", "extends", "zone", "evil_nodes", "receive_only", "leaves", "lists", "coins",
-    "baseline", "limits", "intents", "deny", "tiers", "rescue", "freeze", "drills", "change", "tests",
+    "baseline", "limits", "intents", "deny", "tiers", "rescue", "freeze", "drills", "change", "chain", "tests",
 )  # fmt: skip
 
 
@@ -87,6 +91,7 @@ def read_profile(tree: Node, readers: Readers, base: Profile | None = None) -> P
         lists={name: places for name, places in context.lists.items() if name in written_lists},
         base=base,
         swaps=read_swap_limits(limits.get("swaps")),
+        chain=_oracles(top.get("chain"), base),
         tests=read_cases(top.get("tests"), context, frozenset(tag.name for tag in TAGS)),
     )
 
@@ -189,6 +194,14 @@ def _zone(node: Node | None, readers: Readers, base: Profile | None) -> Zone | N
         return readers.zone(name)
     except ValueError as error:
         raise ProfileError(node.line, node.path, shown(str(error), 200)) from None
+
+
+def _oracles(node: Node | None, base: Profile | None) -> OracleRule | None:
+    if node is None:
+        return None
+    from policy.reading.oracles import read_oracles  # imported late: most profiles name no oracles
+
+    return read_oracles(node, base)
 
 
 # Lists.

@@ -24,7 +24,7 @@ from cluster.records.log import NO_WALLET
 from cluster.requests.subject import Subject, describe
 from curve import tagged_hash
 from policy.judging.conditions import CONDITIONS
-from policy.judging.when_amounts import NO_CHAIN
+from policy.judging.facts import NO_CHAIN
 from policy.profile.actions import Ask, Wait
 from policy.profile.profile import Clause, Deny
 from policy.profile.setting import SETTINGS
