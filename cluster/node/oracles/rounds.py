@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
@@ -50,6 +51,8 @@ class Rounds:
 
     def ask(self, asker: bytes, coins: Iterable[OutPoint], challenge: bytes, now: Now) -> CoinsQuery:
         """Begin a round, and return its query. Late answers to the round before it still count."""
+        if self._rounds:
+            self._accept(self._rounds[-1])
         asked = tuple((coin.txid, coin.vout) for coin in dict.fromkeys(coins))[:MAX_STATED_COINS]
         query = CoinsQuery(asker, self.rule.keys, challenge, asked)
         self._rounds = [*self._rounds[-1:], _Round(query, now)]
@@ -69,11 +72,21 @@ class Rounds:
         ):
             return None
         round_.answers[answer.key] = answer
-        if agreed := agreement(round_.answers.values(), self.rule.need):
-            self._agreed = agreed, round_.asked
-            if round_ is self._rounds[-1]:
-                self._rounds, self._failures = [round_], 0
+        # While answers differ, wait for the rest, or one liar could get a request refused by answering first.
+        said = Counter(
+            (each.statement.tip_height, each.statement.balance_sats) for each in round_.answers.values()
+        )
+        is_complete = len(round_.answers) == len(self.rule.oracles) or round_ is not self._rounds[-1]
+        is_accepted = (is_complete or max(said.values()) >= self.rule.need) and self._accept(round_)
+        if is_accepted and round_ is self._rounds[-1]:
+            self._rounds, self._failures = [round_], 0
         return round_.asked
+
+    def _accept(self, round_: _Round) -> bool:
+        agreed = agreement(round_.answers.values(), self.rule.need)
+        if agreed is not None:
+            self._agreed = agreed, round_.asked
+        return agreed is not None
 
     def view(self, now: Now) -> Agreed | ChainUnknown:
         """Return what the oracles agree on, or why nothing recent is known."""
