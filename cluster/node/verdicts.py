@@ -373,10 +373,12 @@ class Verdicts:
         few requests.
         """
         for ticket in self._tickets.live():
-            if ticket.judgement.decision is not Decision.REFUSE and not (
-                quietly and self._is_unchanged(ticket, turn)
-            ):
+            if ticket.judgement.decision is Decision.REFUSE:
+                continue
+            if not quietly or not self._is_unchanged(ticket, turn):
                 self.again(ticket, turn)
+            elif not ticket.judgement.approves:
+                self.judge_again(ticket, turn)  # for the reasons that the owner is shown
 
     def judge_after_votes(self, ticket: Ticket, turn: Turn) -> None:
         """Judge a request again after other nodes' verdicts. Only a change is sent, or it would be echoed for ever."""

@@ -10,6 +10,8 @@ from curve import SecretScalar, tagged_hash
 from policy.judging.facts import CoinFacts
 from taproot import read_spend
 
+DAY_MS = 86_400_000
+
 TENTH = """\
 schema: 1
 name: tenth
@@ -65,7 +67,8 @@ def report_of(wallet, psbts, now_ms, height=1_000, confirmations=6, more_sats=0)
     """Return a backend's report in which the inputs of `psbts` are confirmed. `more_sats` is in other coins."""
     inputs = [coin for psbt in psbts for coin in read_spend(psbt, wallet.public).inputs]
     outputs = {coin.outpoint: (coin.script_pubkey, coin.amount_sats) for coin in inputs}
-    coins = dict.fromkeys(outputs, CoinFacts(height - confirmations + 1, now_ms - 3_600_000))
+    mined_ms = (now_ms // DAY_MS - 1) * DAY_MS  # the same in reports that are made one after another
+    coins = dict.fromkeys(outputs, CoinFacts(height - confirmations + 1, mined_ms))
     held = WalletOnChain(more_sats + sum(sats for _, sats in outputs.values()), coins, (), outputs)
     wallets = {wallet.wallet_id: held}
     return ChainReport("a node", height, b"\x11" * 32, now_ms, wallets, sixth_ms=now_ms - 3_000_000)
