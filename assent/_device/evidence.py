@@ -1,4 +1,4 @@
-"""Verify evidence that a member broke the protocol. This needs no data directory and no network."""
+"""Verify evidence that a member broke the protocol, or an oracle lied. This needs no data directory or network."""
 
 from __future__ import annotations
 
@@ -7,9 +7,9 @@ from pathlib import Path
 
 from assent._device.roster import read_roster
 from cluster.errors import AuthenticationError, StateError, UsageError
-from cluster.evidence.dealing import DealingEvidence
-from cluster.evidence.file import MAX_FILE_BYTES, EvidenceError, read_evidence
-from cluster.evidence.proof import Evidence, Finding, NotProven, prove
+from cluster.evidence.file import MAX_FILE_BYTES, AnyEvidence, EvidenceError, read_evidence
+from cluster.evidence.oracles import OracleEvidence, prove_conflict
+from cluster.evidence.proof import Finding, NotProven, prove
 from cluster.messages.codec import encode
 from cluster.settings.user_files import read_user_file
 
@@ -27,12 +27,12 @@ class Assessment:
 def assess(content: bytes) -> Assessment:
     """Check the content of an evidence file. Raise UsageError if it is malformed."""
     try:
-        return Assessment(True, prove(_parse(content, "the evidence")).why)
+        return Assessment(True, _prove(_parse(content, "the evidence")).why)
     except NotProven as error:
         return Assessment(False, str(error))
 
 
-def verify_evidence_file(file: Path, roster_file: Path | None) -> tuple[Evidence | DealingEvidence, Finding]:
+def verify_evidence_file(file: Path, roster_file: Path | None) -> tuple[AnyEvidence, Finding]:
     """Return the evidence in a file and what it proves.
 
     Raises:
@@ -44,17 +44,25 @@ def verify_evidence_file(file: Path, roster_file: Path | None) -> tuple[Evidence
     except StateError as error:
         raise UsageError(str(error)) from None
     evidence = _parse(content, str(file))
-    if roster_file is not None and encode(read_roster(roster_file).first) != evidence.roster:
+    if (
+        roster_file is not None
+        and not isinstance(evidence, OracleEvidence)
+        and encode(read_roster(roster_file).first) != evidence.roster
+    ):
         raise AuthenticationError(
             f"{file} proves nothing: its roster differs from {roster_file}", code="evidence-wrong-roster"
         )
     try:
-        return evidence, prove(evidence)
+        return evidence, _prove(evidence)
     except NotProven as error:
         raise AuthenticationError(f"{file}: not proven: {error}", code="evidence-not-proven") from None
 
 
-def _parse(content: bytes, source: str) -> Evidence | DealingEvidence:
+def _prove(evidence: AnyEvidence) -> Finding:
+    return prove_conflict(evidence) if isinstance(evidence, OracleEvidence) else prove(evidence)
+
+
+def _parse(content: bytes, source: str) -> AnyEvidence:
     try:
         return read_evidence(content)
     except EvidenceError as error:

@@ -13,20 +13,25 @@ from assent.cli.output import words_table
 from assent.events import Level
 from assent.node import process_of
 from cluster.errors import UsageError, one_line
+from cluster.evidence.oracles import OracleEvidence
 from cluster.members.attempt import LieKind
+from cluster.records.oracles import ORACLE_CONFLICT
 from cluster.roster.roster import match_words
 from cluster.storage.files import write_public
 
 __all__ = ["evidence"]
 
-_WITHOUT_ADDRESSES = {kind.code for kind in LieKind if kind is not LieKind.WALLET_COPY_FALSE}
+_WITHOUT_ADDRESSES = {
+    ORACLE_CONFLICT,
+    *(kind.code for kind in LieKind if kind is not LieKind.WALLET_COPY_FALSE),
+}
 
 
 @click.group()
 def evidence() -> None:
     """List, export and verify proofs that a member broke the protocol.
 
-    A proof consists of messages that the member itself signed.
+    A proof consists of messages that the member itself signed. An oracle's contradictory attestations are one too.
     """
 
 
@@ -65,7 +70,7 @@ def evidence_export(call: Call, *, id_: str, out: Path) -> None:
 
     ID comes from `assent evidence list`. The file contains the request, the roster and the wallet's public
     data, so it reveals all of the wallet's addresses. Evidence about a change of nodes does not, unless it is a
-    false copy of a wallet.
+    false copy of a wallet. Evidence about an oracle reveals nothing of the wallet.
     """
     facts, content = _fetch(call, id_)
     write_public(out, content, replace=False)
@@ -90,12 +95,19 @@ def evidence_verify(call: Call, *, file: Path, roster_file: Path | None) -> None
 
     The file identifies the accused member through its own copy of the roster, which could be forged. So compare
     the roster fingerprint that this command shows with another member, or give a trusted roster with --roster.
+    Evidence about an oracle has no roster: compare the key that this command shows with the oracle's.
 
     The exit code is 0 if the evidence is valid, and 7 if it proves nothing.
     """
     proof, finding = verify_evidence_file(file, roster_file)
-    fingerprint, reason = match_words("roster", proof.roster), one_line(finding.why)
-    if roster_file is None:
+    if isinstance(proof, OracleEvidence):
+        kind, fingerprint = ORACLE_CONFLICT, []
+    else:
+        kind, fingerprint = proof.kind, list(match_words("roster", proof.roster))
+    reason = one_line(finding.why)
+    if not fingerprint:
+        call.output.talk("No roster vouches for an oracle. Compare its key with the one in your policy.")
+    elif roster_file is None:
         call.output.talk(
             "The evidence is valid for the roster with this fingerprint. Compare it with another member:"
         )
@@ -103,15 +115,15 @@ def evidence_verify(call: Call, *, file: Path, roster_file: Path | None) -> None
     call.output.give(
         {
             "holds": True,
-            "kind": proof.kind,
+            "kind": kind,
             "culprit": finding.name,
             "role": finding.role,
             "identity": finding.culprit.hex(),
             "why": reason,
-            "roster_compared": roster_file is not None,
-            "roster_words": list(fingerprint),
+            "roster_compared": roster_file is not None and bool(fingerprint),
+            "roster_words": fingerprint,
         },
-        f"proven: {finding.role} {finding.name}, {proof.kind}: {reason}\nits key: {finding.culprit.hex()}",
+        f"proven: {finding.role} {finding.name}, {kind}: {reason}\nits key: {finding.culprit.hex()}",
     )
 
 

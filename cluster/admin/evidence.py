@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
 from msgspec.structs import asdict, replace
@@ -12,7 +12,8 @@ from cluster.admin.request_fields import Json
 from cluster.admin.requests import GetEvidence
 from cluster.errors import StateError, UsageError
 from cluster.evidence.collecting import Archive, Caught
-from cluster.evidence.file import write_evidence
+from cluster.evidence.file import AnyEvidence, write_evidence
+from cluster.evidence.oracles import OracleEvidence, oracle_name
 from cluster.evidence.proof import FORKED, MAX_INDEX, Evidence
 from cluster.members.copies import (
     all_time_roster,
@@ -27,6 +28,7 @@ from cluster.messages.kinds import Kind, SignedMessage
 from cluster.records.heads import PeerDoubted
 from cluster.records.journal import ComplaintRecord, RequestRecord, read
 from cluster.records.log import Record
+from cluster.records.oracles import ORACLE_CONFLICT, OracleConflict
 from cluster.roster.roster import Roster
 from cluster.wallets.backup import Backup
 from cluster.wallets.wallet import Wallet
@@ -36,6 +38,8 @@ __all__ = ["EvidenceHandler", "WalletWithBackup"]
 
 _EVIDENCE_CODES = {Kind.ORDER: "order-false", Kind.FINAL: "final-false"}
 """The evidence code for a proven complaint about each kind of coordinator message."""
+
+_Found = ComplaintRecord | Caught | OracleConflict
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,10 +69,7 @@ class EvidenceHandler:
         prefix = GetEvidence.from_json(request).id
         archive = Archive(self._roster.first, self._records())
         everybody = with_distinct_names(all_time_roster(archive.history))
-        found: list[ComplaintRecord | Caught] = [
-            complaint for complaint in self._complaints() if complaint.evidence
-        ]
-        found += archive.lies()
+        found = [*self._stored(), *archive.lies()]
         if not prefix:
             return EvidenceList([_facts(one, everybody) for one in found])
         matches = [one for one in found if _id(one).startswith(prefix)]
@@ -77,23 +78,24 @@ class EvidenceHandler:
                 f"{len(matches)} pieces of evidence have an id that starts with {prefix}; see `assent evidence list`",
                 code="ambiguous-id" if matches else "unknown-id",
             )
-        [match] = matches
-        facts = _facts(match, everybody)
-        evidence = (
-            archive.evidence(match) if isinstance(match, Caught) else self._evidence(match, archive.history)
-        )
+        [item] = matches
+        facts = _facts(item, everybody)
+        match item:
+            case Caught():
+                evidence: AnyEvidence = archive.evidence(item)
+            case OracleConflict():
+                evidence = OracleEvidence(item.key, item.first, item.second)
+            case ComplaintRecord():
+                evidence = self._evidence(item, archive.history)
         return EvidenceFile(**asdict(facts), file=write_evidence(evidence, facts.about).decode())
 
-    def _complaints(self) -> list[ComplaintRecord]:
-        complaints: list[ComplaintRecord] = []
+    def _stored(self) -> Iterator[_Found]:
         for record in self._records():
-            entry = read(record) if record.kind in {"complaint", "peer-doubted"} else None
-            if isinstance(entry, ComplaintRecord):
-                complaints.append(entry)
+            entry = read(record) if record.kind in {"complaint", "peer-doubted", "oracle-conflict"} else None
+            if isinstance(entry, OracleConflict) or (isinstance(entry, ComplaintRecord) and entry.evidence):
+                yield entry
             elif isinstance(entry, PeerDoubted):
-                messages = (entry.older, entry.newer)
-                complaints.append(ComplaintRecord(entry.at_ms, entry.node, FORKED, messages))
-        return complaints
+                yield ComplaintRecord(entry.at_ms, entry.node, FORKED, (entry.older, entry.newer))
 
     def _evidence(self, complaint: ComplaintRecord, history: History) -> Evidence:
         header = open_inner(complaint.evidence[-1], *Kind).header
@@ -132,7 +134,9 @@ def _with_all_epochs(backup: Backup, history: History, wallet_id: bytes) -> Back
     return backup.with_links(links, verified_history(history.first, links).current.number)
 
 
-def _facts(found: ComplaintRecord | Caught, roster: Roster) -> EvidenceShown:
+def _facts(found: _Found, roster: Roster) -> EvidenceShown:
+    if isinstance(found, OracleConflict):
+        return EvidenceShown(_id(found), oracle_name(found.key), "oracle", ORACLE_CONFLICT, found.at_ms)
     about, code = (
         (found.lie.liar, found.lie.what.code) if isinstance(found, Caught) else (found.about, _kind(found))
     )
@@ -148,8 +152,8 @@ def _kind(complaint: ComplaintRecord) -> str:
     return _EVIDENCE_CODES.get(open_inner(complaint.evidence[-1], *Kind).header.kind, complaint.code)
 
 
-def _id(found: ComplaintRecord | Caught) -> str:
-    if isinstance(found, ComplaintRecord):
+def _id(found: _Found) -> str:
+    if not isinstance(found, Caught):
         return tagged_hash("assent/evidence", encode(found)).hex()[:16]
     lie, epochs = found.lie, (epoch.id for epoch in found.epochs)
     parts = (lie.liar, *map(encode, lie.proof), *epochs, lie.what.code.encode())

@@ -9,15 +9,26 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.evidence.dealing import KINDS, DealingEvidence
+from cluster.evidence.oracles import OracleEvidence
 from cluster.evidence.proof import Evidence
 from cluster.members.share_chain import is_share_link
 from cluster.members.statements import NodeProposal, read_statement
 from cluster.messages.codec import decode, encode
 from cluster.messages.kinds import SignedMessage
 from cluster.messages.members import Link, Statement
+from cluster.messages.oracles import Attested
+from cluster.records.oracles import ORACLE_CONFLICT
 from cluster.wallets.backup import Backup
 
-__all__ = ["FORMAT", "MAX_FILE_BYTES", "VERSION", "EvidenceError", "read_evidence", "write_evidence"]
+__all__ = [
+    "FORMAT",
+    "MAX_FILE_BYTES",
+    "VERSION",
+    "AnyEvidence",
+    "EvidenceError",
+    "read_evidence",
+    "write_evidence",
+]
 
 FORMAT = "assent-evidence"
 """The value of the file's `format` field."""
@@ -31,8 +42,13 @@ LINKED_VERSION = 2
 RESHARED_VERSION = 3
 """The format version of a file about resharing, or whose links include a change of nodes."""
 
+ORACLE_VERSION = 4
+"""The format version of a file about an oracle."""
+
 MAX_FILE_BYTES = 8 * 1024 * 1024
 """Size limit of a file: more than the largest request and order and the roster links, in hex."""
+
+AnyEvidence = Evidence | DealingEvidence | OracleEvidence
 
 S = TypeVar("S", bound=Struct)
 
@@ -75,15 +91,32 @@ class _DealingFile(Struct, frozen=True, forbid_unknown_fields=True):
     statements: tuple[tuple[str, str, str], ...]
 
 
+class _OracleFile(Struct, frozen=True, forbid_unknown_fields=True):
+    """The JSON form of evidence about an oracle. Each attestation has its filter's hash and the previous header."""
+
+    format: str
+    version: int
+    kind: str
+    key: str
+    attestations: tuple[tuple[str, str, str], tuple[str, str, str]]
+
+
 class _Head(Struct, frozen=True):
     format: str
     version: int
     kind: str = ""
 
 
-def write_evidence(evidence: Evidence | DealingEvidence, about: str) -> bytes:
+def write_evidence(evidence: AnyEvidence, about: str) -> bytes:
     """Serialise evidence as JSON. `about` is the name of the accused."""
-    file = _file_of(evidence, about) if isinstance(evidence, Evidence) else _dealing_file_of(evidence, about)
+    match evidence:
+        case Evidence():
+            file: Struct = _file_of(evidence, about)
+        case DealingEvidence():
+            file = _dealing_file_of(evidence, about)
+        case OracleEvidence(key, first, second):
+            attestations = (_attested_hex(first), _attested_hex(second))
+            file = _OracleFile(FORMAT, ORACLE_VERSION, ORACLE_CONFLICT, key.hex(), attestations)
     return msgspec.json.format(msgspec.json.encode(file), indent=2) + b"\n"
 
 
@@ -118,6 +151,10 @@ def _dealing_file_of(evidence: DealingEvidence, about: str) -> _DealingFile:
     )
 
 
+def _attested_hex(attested: Attested) -> tuple[str, str, str]:
+    return attested.attestation.hex(), attested.filter_hash.hex(), attested.previous_header.hex()
+
+
 def _version_with(links: tuple[Link, ...]) -> int:
     if any(map(_concerns_nodes, links)):
         return RESHARED_VERSION
@@ -131,11 +168,13 @@ def _concerns_nodes(link: Link) -> bool:
         return False
 
 
-def read_evidence(data: bytes) -> Evidence | DealingEvidence:
+def read_evidence(data: bytes) -> AnyEvidence:
     """Parse an evidence file without verifying its claim. Raise EvidenceError if it is malformed."""
     if len(data) > MAX_FILE_BYTES:
         raise EvidenceError(f"the file is over {MAX_FILE_BYTES} bytes")
     head = _parsed(data, _Head)
+    if head == _Head(FORMAT, ORACLE_VERSION, ORACLE_CONFLICT):
+        return _oracle_evidence_in(_parsed(data, _OracleFile))
     if head.format != FORMAT or not VERSION <= head.version <= RESHARED_VERSION:
         raise _unsupported(head)
     is_dealing = head.version == RESHARED_VERSION and head.kind in KINDS
@@ -158,7 +197,7 @@ def _parsed(data: bytes, form: type[S]) -> S:
 def _unsupported(head: _Head) -> EvidenceError:
     return EvidenceError(
         f"unsupported evidence format {head.format} {head.version}; this program reads {FORMAT} {VERSION}, "
-        f"and {LINKED_VERSION} or {RESHARED_VERSION} with links"
+        f"and {LINKED_VERSION} or {RESHARED_VERSION} with links, and {ORACLE_VERSION} about an oracle"
     )
 
 
@@ -181,3 +220,11 @@ def _dealing_evidence_in(file: _DealingFile) -> DealingEvidence:
     statements = tuple(Statement(*map(bytes.fromhex, statement)) for statement in file.statements)
     evidence = DealingEvidence(file.kind, accused, roster, _links_in(file.links), parent, target, statements)
     return decode(encode(evidence), DealingEvidence)
+
+
+def _oracle_evidence_in(file: _OracleFile) -> OracleEvidence:
+    try:
+        first, second = (Attested(*map(bytes.fromhex, parts)) for parts in file.attestations)
+        return decode(encode(OracleEvidence(bytes.fromhex(file.key), first, second)), OracleEvidence)
+    except ValueError as error:
+        raise EvidenceError(f"the evidence file is damaged ({error})") from None
