@@ -119,7 +119,11 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
 
 
 def _log_alarm(log: Log, notice: Notice) -> None:
-    commands = {"member-change": "assent member list", "lie-proven": "assent evidence list"}
+    commands = {
+        "member-change": "assent member list",
+        "lie-proven": "assent evidence list",
+        "oracle-conflict": "assent evidence list",
+    }
     see = commands.get(notice.code, "assent status")
     log.warning("alarm", code=notice.code, what=notice.text, see=see, message=notice.text)
 

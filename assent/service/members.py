@@ -1,9 +1,9 @@
-"""Keeps the wallet service level with changes of members, and tells people of those that are open."""
+"""Keeps the wallet service level with changes of members, and tells people of them and of alarms about oracles."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from contextlib import closing, suppress
 from datetime import UTC, datetime
 from threading import Thread
@@ -22,8 +22,9 @@ from assent.service.delivery.posting import NotDelivered, Poster
 from assent.service.events import ServiceTrouble
 from assent.service.retrying import Retry
 from cluster.admin.member_replies import MemberChange, MembersShown
+from cluster.admin.replies import Alarm
 from cluster.admin.resharing_replies import ResharingShown
-from cluster.errors import AuthenticationError, PeerError
+from cluster.errors import AuthenticationError, PeerError, StateError
 from cluster.keys.seed import Keys
 from cluster.process.control_socket import process_at
 from cluster.process.party import opened
@@ -35,6 +36,8 @@ _ASK_NODE_EVERY_S = 2.0
 
 _ASK_COORDINATOR_EVERY_S = 600.0
 """How often a client without a running node asks for new links. Any other connection brings them too."""
+
+_ASK_ALARMS_EVERY_S = 30.0
 
 _LONGEST_RETRY_S = 600.0
 
@@ -51,15 +54,15 @@ def start_following(progress: Progress, datadir: DataDir, keys: Keys, settings: 
 
 
 class _MemberNotice(NamedTuple):
-    """A notification about a change or a resharing. It is sent once for each `key`."""
+    """A notification about a change, a resharing or an alarm. It is sent once for each `key`."""
 
     key: tuple[object, ...]
-    about: MemberChange | ResharingShown
+    about: MemberChange | ResharingShown | Alarm
     text: str
     needs_reply: bool
 
     def body(self) -> bytes:
-        kind = "member-change" if isinstance(self.about, MemberChange) else "resharing"
+        kind = {MemberChange: "member-change", ResharingShown: "resharing", Alarm: "alarm"}[type(self.about)]
         return json.encode(
             {"type": kind, "timestamp": datetime.now(UTC), "data": self.about, "text": self.text}
         )
@@ -73,6 +76,7 @@ class MemberFollower:
         self._channels = [(entry, Retry(_LONGEST_RETRY_S)) for entry in settings.notify]
         self._stored: object = None
         self._told: set[tuple[object, ...]] = set()
+        self._ask_alarms_at = 0.0
         self._done_before: set[tuple[str, int]] | None = None
         self._ask_coordinator_at = time.monotonic() + _ASK_COORDINATOR_EVERY_S
 
@@ -92,6 +96,7 @@ class MemberFollower:
             if (shown := members_at_node(node)) is not None:
                 self._copy_links(Node(node), shown)
                 self._notify(shown)
+            self._notify_alarms(Node(node))
         elif time.monotonic() >= self._ask_coordinator_at:
             self._ask_coordinator_at = time.monotonic() + _ASK_COORDINATOR_EVERY_S
             with suppress(PeerError, AuthenticationError), opened(self._datadir, "client") as party:
@@ -110,7 +115,20 @@ class MemberFollower:
         """
         if self._done_before is None:
             self._done_before = {_sharing(r) for r in shown.resharings if r.stage == "done"}
-        notices = (*_notices(shown), *_resharing_notices(shown, self._done_before))
+        self._tell((*_notices(shown), *_resharing_notices(shown, self._done_before)))
+
+    def _notify_alarms(self, node: Node) -> None:
+        """Tell each channel of every alarm about oracles once, and again if it returns after it has ended."""
+        if not self._channels or time.monotonic() < self._ask_alarms_at:
+            return
+        self._ask_alarms_at = time.monotonic() + _ASK_ALARMS_EVERY_S
+        with suppress(PeerError, StateError):  # the node has just stopped
+            notices = tuple(_alarm_notices(node.status().heads.alarms))
+            raised = {notice.key for notice in notices}
+            self._told = {news for news in self._told if news[1] != "alarm" or news[1:] in raised}
+            self._tell(notices)
+
+    def _tell(self, notices: Sequence[_MemberNotice]) -> None:
         for number, (entry, retry) in enumerate(self._channels, 1):
             for notice in notices:
                 news = (number, *notice.key)
@@ -147,6 +165,18 @@ def _resharing_notices(shown: MembersShown, skipped: set[tuple[str, int]]) -> It
             text = f"{_RESHARING_TEXTS[state]} For details, run: assent member list\n{shown.limit}"
             key = (*_sharing(resharing), resharing.changes, state)
             yield _MemberNotice(key, resharing, text, needs_reply=is_stuck)
+
+
+def _alarm_notices(alarms: Sequence[Alarm]) -> Iterator[_MemberNotice]:
+    for alarm in alarms:
+        if alarm.code == "oracle-conflict":
+            what = "has proof that one of its oracles lied"
+        elif alarm.code.startswith("policy-chain-"):
+            what = f"has no fresh view of the chain ({alarm.code}), so rules that need the chain wait"
+        else:
+            continue
+        text = f"Node {alarm.about} {what}. For details, run there: assent doctor"
+        yield _MemberNotice(("alarm", alarm.code), alarm, text, needs_reply=False)
 
 
 def _sharing(resharing: ResharingShown) -> tuple[str, int]:

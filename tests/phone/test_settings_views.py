@@ -329,6 +329,19 @@ def test_troubles_reach_home_but_a_wait_for_peers_only_after_the_first_moments(h
     looked(phone, "devices-troubles")
 
 
+def test_alarms_about_oracles_reach_home(handler):
+    at = handler()
+    phone, heads = at.phone, at.worker.ask({"do": "status"})["heads"]
+    for code, shown, absent in (
+        ("policy-chain-fresh", "no recent news of the Bitcoin network", "has lied"),
+        ("oracle-conflict", "An oracle in your rules has lied", "no recent news"),
+    ):
+        answers(at, "status", heads=heads | {"alarms": [{"code": code, "about": "phone", "do": ""}]})
+        phone.reload()
+        phone.reads(shown)
+        assert absent not in phone.text
+
+
 def test_a_new_wallet_is_approved_and_its_backup_asked_for(handler, looked):
     at = handler()
     world, phone, charter = at.world, at.phone, at.world.charter(1, "holidays")

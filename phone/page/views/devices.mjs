@@ -25,6 +25,7 @@ const trust = (app, label, peer) => button(label, async () => { await app.proven
 function troubles(app, status) {
   const { heads, wrong_clocks: clocks = {} } = status, checking = isChecking(app);
   const resume = () => [el("p", {}, t("devices.resume.why")), trust(app, t("devices.resume"), "")];
+  const isRaised = (pattern) => heads?.alarms?.some(({ code }) => pattern.test(code));
   const isWaiting = heads && !heads.quarantine && !heads.settled && heads.waits_for > 0;
   const isOverdue = isWaiting && (!isChecking(app, ANSWERED_MS) || heads.peers.some((peer) => peer.hidden && heads.waits_of.includes(peer.name)));
   const awaited = isWaiting && (heads.waits_for === 1 ? oneOf : names)(heads.waits_of);
@@ -33,6 +34,8 @@ function troubles(app, status) {
     isOverdue && { kind: "wait", title: t("devices.unproven"), text: t("devices.unproven.text", { names: awaited }), more: resume },
     status.clock_off_ms && { kind: "bad", title: t("devices.own-clock"), text: skew("devices.own-clock", status.clock_off_ms) },
     ...Object.entries(clocks).map(([name, ms]) => ({ kind: "bad", title: t("devices.other-clock", { name }), text: skew("devices.other-clock", ms, name) })),
+    isRaised(/^policy-chain-/) && { kind: "wait", title: t("devices.no-view"), text: t("devices.no-view.text", { first: firstDevice() }) },
+    isRaised(/^oracle-conflict$/) && { kind: "bad", title: t("devices.oracle-lied"), text: t("devices.oracle-lied.text") },
     status.policies?.length === 0 && { kind: "bad", title: t("devices.no-rules"), text: t("devices.no-rules.text"), view: "change" },
     Object.keys(status.unread ?? {}).length > 0 && { kind: "bad", title: t("devices.unread"), text: t("devices.unread.text") },
     status.trouble && !checking && {
