@@ -21,6 +21,7 @@ from cluster.records.clocks import HourRecord, RecoveredRecord
 from cluster.records.journal import AnswerRecord, FinalRecord, PolicyRecord, SignedRecord, UsedRecord
 from cluster.records.log import NO_WALLET
 from cluster.records.members import NodeJoined
+from cluster.records.offline import OfflineRunRecord
 from cluster.records.sources import ChainFactsRecord, UnrequestedSpend
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
@@ -44,6 +45,7 @@ class _Book:
     exhausted_by: str = "a recovery"
     signed_in: dict[bytes, Wallet] = field(default_factory=dict)
     ahead_ms: int = 0
+    is_air_gapped: bool = False
     booked: set[tuple[bytes, bytes]] = field(default_factory=set)
     totals: dict[tuple[bytes, Velocity], RuleTotals] = field(default_factory=dict)
 
@@ -88,7 +90,7 @@ def every_budget(run: Run) -> Result:
 
 
 def _node(run: Run, chain: RecordLog, result: Result) -> _Book:
-    book = _Book()
+    book = _Book(is_air_gapped=any(chain.of(OfflineRunRecord)))
     for entry in chain.entries:
         match entry.body:
             case PolicyRecord() as kept:
@@ -145,9 +147,7 @@ def _check_signed(
     def broken(text: str) -> None:
         result.findings.append(Finding(chain.name, chain.file, text, entry.height, record.request_id))
 
-    if record.height is not None and record.height != book.heights.get(
-        record.request_id, _lock_of(run, record)
-    ):
+    if record.height is not None and record.height not in _heights(run, record, book):
         broken("the recorded block height differs from the one used in the policy check")
     spend = _spend(run, record, book.used.get(entry.wallet_id, (0, 0)))
     if isinstance(spend, str):
@@ -372,6 +372,15 @@ def _complete(wallets: Sequence[Wallet], books: Iterable[_Book]) -> list[tuple[t
         for key in spends
         if key in counted and len(times[key]) >= fewest[key]
     ]
+
+
+def _heights(run: Run, record: SignedRecord, book: _Book) -> set[int | None]:
+    """Return the block heights with which a spend can have been judged."""
+    lock, tip = _lock_of(run, record), book.heights.get(record.request_id)
+    if tip is None:
+        return {lock}
+    # An air-gapped signer takes the higher of the two, and the bundle that it signed may have had no statements.
+    return {lock, max(lock or 0, tip)} if book.is_air_gapped else {tip}
 
 
 def _lock_of(run: Run, record: SignedRecord) -> int | None:
