@@ -6,10 +6,7 @@ import os
 import time
 from collections.abc import Iterator
 from contextlib import closing
-from enum import StrEnum
 from pathlib import Path
-
-from msgspec import Struct
 
 from assent._client.backend_advice import uses_private_chain
 from assent._client.backup_copies import has_complete_copy_outside, has_copy_outside, has_shares_outside
@@ -22,6 +19,7 @@ from assent._device.anchors import is_on_data_disk
 from assent._device.checklist import Check, open_checks
 from assent._device.own_addresses import wallet_with
 from assent._device.policy_upgrade import report_upgrade
+from assent._device.problems import Problem, ProblemCode, Reminder
 from assent._device.processes import ServiceState, is_service_running
 from assent._device.profile_files import wall_ms
 from assent._device.service_settings import RESTART_ADVICE, needs_restart, settings_fault
@@ -47,79 +45,11 @@ CONNECT_S = 5.0
 
 _LOOPBACK = ("tcp://127.", "tcp://localhost:", "tcp://[::1]:")
 
-
-class ProblemCode(StrEnum):
-    """The kinds of problem. The values appear in the JSON output and do not change."""
-
-    NO_ANCHOR = "no-anchor"
-    ANCHOR_MISSING = "anchor-away"
-    ANCHOR_ON_DATA_DISK = "anchor-beside"
-    STOPPED = "stopped"
-    SERVICE_STOPPED = "service-stopped"
-    SERVICE_SETTINGS = "service-settings"
-    SERVICE_OUTDATED = "service-restart-needed"
-    COORDINATOR_UNREACHABLE = "coordinator-away"
-    WRONG_CLOCK = "clock"
-    CLOCK_IN_DOUBT = "clock-in-doubt"
-    NO_POLICY = "no-policy"
-    DEVICE_REMOVED = "device-removed"
-    MEMBER_CHANGE_OPEN = "member-change-open"
-    MEMBER_SUSPENDED = "member-suspended"
-    EPOCH_UNACKNOWLEDGED = "epoch-unacknowledged"
-    RESHARING_UNFINISHED = "resharing-unfinished"
-    RESHARING_STUCK = "resharing-stuck"
-    OLDER_RELEASE = "older-release"
-    NO_BACKUP_ELSEWHERE = "no-copy-outside"
-    BACKUP_COPY_OUTDATED = "copy-outdated"
-    SINGLE_LOSS = "single-loss"
-    NO_RESCUE = "no-rescue"
-    ONE_MACHINE = "one-machine"
-    CHAIN_UNREACHABLE = "chain-away"
-    NO_DRILL = "no-drill"
-    NO_DEPOSIT = "no-deposit"
-    NO_PAYMENT = "no-payment"
-    LOSSES_UNCHECKED = "losses-unchecked"
-
-    @property
-    def is_reminder(self) -> bool:
-        """True if a healthy wallet can have this finding, so that it must not fail a script or a monitor."""
-        return self in _REMINDERS
-
-
 _CHECKLIST_CODES = {
     Check.DRILL: ProblemCode.NO_DRILL,
     Check.RECEIVE: ProblemCode.NO_DEPOSIT,
     Check.SEND: ProblemCode.NO_PAYMENT,
 }
-_REMINDERS = {
-    ProblemCode.CLOCK_IN_DOUBT,
-    ProblemCode.BACKUP_COPY_OUTDATED,
-    ProblemCode.NO_RESCUE,
-    ProblemCode.LOSSES_UNCHECKED,
-    *_CHECKLIST_CODES.values(),
-}
-
-
-class Problem(Struct, frozen=True):
-    """One problem or reminder: `text` says what is wrong, and `do` says how to fix it."""
-
-    code: ProblemCode
-    text: str
-    do: str
-
-    @property
-    def is_reminder(self) -> bool:
-        """True if this finding must not fail a script or a monitor."""
-        return self.code.is_reminder
-
-
-class _Unconfirmed(Problem, frozen=True):
-    """A finding from records that may be out of date."""
-
-    @property
-    def is_reminder(self) -> bool:
-        """True, since the problem may have ended."""
-        return True
 
 
 def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
@@ -137,7 +67,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
     problems: list[Problem] = []
     if config.role == "node":
         problems += _check_anchor(datadir, config)
-        problems += _check_node(Node(datadir), config)
+        problems += _check_node(Node(datadir), config, progress)
         report_upgrade(Node(datadir), progress)
         problems += _check_losses(Node(datadir), progress)
     problems += _check_service_settings(datadir if config.is_client_or_viewer else datadir.beside("client"))
@@ -170,7 +100,7 @@ def _check_members(datadir: DataDir, config: Config) -> Iterator[Problem]:
             ProblemCode.EPOCH_UNACKNOWLEDGED,
             ProblemCode.RESHARING_UNFINISHED,
         }
-        yield (_Unconfirmed if is_stale else Problem)(ProblemCode(code), text, do)
+        yield (Reminder if is_stale else Problem)(ProblemCode(code), text, do)
 
 
 def _check_service(datadir: DataDir, progress: Progress) -> Iterator[Problem]:
@@ -225,7 +155,7 @@ def _check_anchor(datadir: DataDir, config: Config) -> Iterator[Problem]:
         yield Problem(ProblemCode.ANCHOR_ON_DATA_DISK, text, fix)
 
 
-def _check_node(node: Node, config: Config) -> Iterator[Problem]:
+def _check_node(node: Node, config: Config, progress: Progress) -> Iterator[Problem]:
     if not node.is_running():
         text = "this node is not running, so it cannot sign"
         yield Problem(ProblemCode.STOPPED, text, "start it with `assent run`")
@@ -240,6 +170,10 @@ def _check_node(node: Node, config: Config) -> Iterator[Problem]:
     if not status.policies:
         text = "this node has no active policy, so it refuses every request"
         yield Problem(ProblemCode.NO_POLICY, text, "set one with `assent policy set FILE`")
+    if status.oracle or status.oracle_views:
+        from assent._device.oracle_checks import oracle_problems
+
+        yield from oracle_problems(status, progress)
     yield from _check_backups(node.datadir, status)
     if status.wallets and not config.coordinators:
         yield from _check_separate_machines(node, status.wallets[0].name)

@@ -6,7 +6,7 @@ import re
 from datetime import UTC, datetime
 
 import click
-from msgspec import Struct, to_builtins
+from msgspec import to_builtins
 
 from assent._client.cluster_status import ClusterStatus, NodeReport, cluster_status
 from assent._client.coordinator import require_coordinator
@@ -21,7 +21,7 @@ from assent.events import Level
 from assent.node import Coordinator, Node
 from cluster.admin.facts import is_drill_due
 from cluster.admin.replies import CoordinatorStatus, NodeStatus, StoreShown
-from cluster.errors import one_line
+from cluster.errors import ClusterError, one_line
 from cluster.machine.clock_skew import format_skew
 from cluster.messages.states import ChangeState, Stage, StoreState
 from cluster.process.config import read_config
@@ -32,10 +32,11 @@ from cluster.storage.datadir import DataDir
 __all__ = ["status"]
 
 _ALARM = re.compile(
-    r"\b(?:FROZEN|QUARANTINE|NO POLICY|DOUBTED|FAILED|NOT FOLLOWED|NOT BELIEVED|CANNOT BE ASKED|STUCK)\b"
+    r"\b(?:FROZEN|QUARANTINE|NO POLICY|DOUBTED|FAILED|NOT FOLLOWED|NOT BELIEVED|CANNOT BE ASKED|STUCK"
+    r"|NOT FRESH|CONFLICT)\b"
 )
 _WARNING = re.compile(
-    r"\b(?:HIDDEN|UNREACHABLE|records unproven|not running|drill is due|clock is|waiting for you: [1-9]"
+    r"\b(?:HIDDEN|UNREACHABLE|SILENT|records unproven|not running|drill is due|clock is|waiting for you: [1-9]"
     r"|change of members|suspended|no acknowledgement|older release|has been removed|are unfinished)"
 )
 
@@ -62,20 +63,44 @@ def status(call: Call) -> None:
         case "client" | "viewer":
             with as_client(call, pays=True, reads=True, before_unlock=require_coordinator) as client:
                 cluster, clock_warning = cluster_status(client)
-            _print_with_service(call.output, datadir, cluster, _client_lines(cluster, clock_warning))
+            _print_with_service(
+                call.output, datadir, to_builtins(cluster), _client_lines(cluster, clock_warning)
+            )
         case "coordinator":
             coordinator = Coordinator(datadir).status()
             _print(call.output, datadir, to_builtins(coordinator), _coordinator_lines(coordinator))
         case _:
             node = Node(datadir).status()
-            _print_with_service(call.output, datadir, node, _lines(node))
+            routed, rows = _routed_beside(datadir)
+            _print_with_service(call.output, datadir, to_builtins(node) | routed, [*_lines(node), *rows])
 
 
-def _print_with_service(output: Output, datadir: DataDir, facts: Struct, rows: list[str]) -> None:
+def _routed_beside(datadir: DataDir) -> tuple[dict[str, object], list[str]]:
+    """Return the JSON fields and the lines about oracles of the coordinator that runs on this device, if any."""
+    beside = datadir.beside("coordinator")
+    if not process_at(beside.control_socket):
+        return {}, []
+    try:
+        facts = Coordinator(beside).status()
+    except ClusterError:  # the node's `link` line shows that its coordinator fails
+        return {}, []
+    fields = {"oracles_offered": facts.oracles_offered, "oracle_links": facts.oracle_links}
+    return {name: to_builtins(value) for name, value in fields.items() if value}, _routed_lines(facts)
+
+
+def _routed_lines(facts: CoordinatorStatus) -> list[str]:
+    if not facts.oracles_offered and not facts.oracle_links:
+        return []
+    from assent.cli.oracle_status import coordinator_lines
+
+    return coordinator_lines(facts)
+
+
+def _print_with_service(output: Output, datadir: DataDir, facts: dict[str, object], rows: list[str]) -> None:
     """Print a status with the state of the wallet service, which is null in JSON if the device has no client."""
     is_running, is_viewer = is_service_running(datadir), read_config(datadir).role == "viewer"
     service = [] if is_running is None else [f"  {ServiceState(is_running, is_viewer).describe()}"]
-    _print(output, datadir, {**to_builtins(facts), "service_running": is_running}, [*rows, *service])
+    _print(output, datadir, {**facts, "service_running": is_running}, [*rows, *service])
 
 
 def _print(output: Output, datadir: DataDir, facts: dict[str, object], rows: list[str]) -> None:
@@ -137,13 +162,17 @@ def _coordinator_lines(facts: CoordinatorStatus) -> list[str]:
         rows += [f"  push to {name} FAILED: {why}" for name, why in facts.door.push_failures.items()]
     rows += [f"  node {node.name}: {node.reach}" for node in facts.nodes]
     rows += [f"  wallet {wallet.name}: {wallet.stage}" for wallet in facts.wallets]
-    return rows + _message_lines(facts)
+    return rows + _routed_lines(facts) + _message_lines(facts)
 
 
 def _lines(facts: NodeStatus) -> list[str]:
     rows, store = _head_lines(facts), facts.state_store
     rows += [] if store is None else [f"  state store {store.where}: {_store_state(store)}"]
     rows += _chain_lines(facts)
+    if facts.oracle or facts.oracle_views:
+        from assent.cli.oracle_status import node_lines
+
+        rows += node_lines(facts)
     rows += [f"  link {name}: {state}" for name, state in facts.links.items()]
     for wallet in facts.wallets:
         rows.append(f"  wallet {wallet.name}: {wallet.stage}")

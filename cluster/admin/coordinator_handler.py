@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from msgspec import UNSET, Struct
 
 from cluster.admin.facts import called, complaints_shown
 from cluster.admin.member_files import board_copy
@@ -64,6 +64,7 @@ class CoordinatorHandler:
     def _status(self, now: Now) -> CoordinatorStatus:
         coordinator, roster = self._coordinator, self._coordinator.roster
         counts, makings = coordinator.signing.jobs.counts(), coordinator.keygen.makings.values()
+        offered = {roster.name_of(node): key.hex() for node, key in coordinator.oracles.offered.items()}
         return CoordinatorStatus(
             role="coordinator",
             name=roster.name_of(self._identity),
@@ -77,6 +78,7 @@ class CoordinatorHandler:
             requests={state: counts.get(state, 0) for state in STATES},
             complaints=complaints_shown(coordinator.complaints.counts, roster),
             dropped=complaints_shown(coordinator.complaints.dropped, roster),
+            oracles_offered=offered or UNSET,
         )
 
     def _backup(self, name: str) -> BackupFile:

@@ -17,6 +17,7 @@ from cluster.admin.replies import (
     Heads,
     Hold,
     NodeWallet,
+    OracleView,
     PeerShown,
     Quarantined,
     Receipt,
@@ -40,7 +41,7 @@ from cluster.wallets.backup import backup_of, write_backup
 from policy.profile.spend_words import Earlier
 from taproot import script_to_address
 
-__all__ = ["chain_shown", "grants_facts", "heads_facts", "replaced_here", "wallet_of_node"]
+__all__ = ["chain_shown", "grants_facts", "heads_facts", "replaced_here", "views_shown", "wallet_of_node"]
 
 
 def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> NodeWallet:
@@ -140,6 +141,15 @@ def chain_shown(node: Node) -> ChainShown | None:
     )
 
 
+def views_shown(node: Node, now: Now) -> tuple[OracleView, ...]:
+    """Return the view of the chain of each wallet whose profile names oracles."""
+    if node.oracles is None:
+        return ()
+    from cluster.admin.oracle_facts import oracle_views  # imported late: most profiles name no oracles
+
+    return oracle_views(node, now)
+
+
 def _quarantine(node: Node) -> Quarantined | None:
     record = node.heads.quarantine
     if record is None:
@@ -180,6 +190,10 @@ def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
             yield Alarm(PEER_HIDDEN, name_of(identity), "ask its owner whether the node is running")
     for code in node.chain.alarms(now.wall_ms):
         yield Alarm(code, name_of(node.me), "run `assent chain test` and `assent history`")
+    if node.oracles is not None:
+        from cluster.admin.oracle_facts import oracle_alarms
+
+        yield from oracle_alarms(node, now)
 
 
 def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletProposal) -> BackupFile:

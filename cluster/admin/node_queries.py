@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
-from msgspec import Struct
+from msgspec import UNSET, Struct
 
 from cluster.admin import app_views, bundles, replies, requests
 from cluster.admin.facts import called, complaints_shown
@@ -15,6 +15,7 @@ from cluster.admin.node_facts import (
     chain_shown,
     grants_facts,
     heads_facts,
+    views_shown,
     wallet_of_node,
 )
 from cluster.admin.pending import (
@@ -155,6 +156,7 @@ class NodeQueries:
             verdicts=dict(node.signing.verdicts.counts),
             clock_missing=tuple(map(roster.name_of, node.clocks.missing(now))),
             date_to_confirm_ms=now.wall_ms if node.clocks.lacks_one_voucher(now) else None,
+            oracle_views=views_shown(node, now) or UNSET,
         )
 
     def _wallets(self, now: Now) -> list[replies.NodeWallet]:

@@ -6,7 +6,7 @@ field added later needs a default, because an older process does not send it.
 
 from __future__ import annotations
 
-from msgspec import Struct
+from msgspec import UNSET, Struct, UnsetType
 
 from cluster.admin.pending import (
     ChangeShown,
@@ -228,6 +228,52 @@ class EvidenceShown(Struct, frozen=True):
     at_ms: int
 
 
+class OracleShown(Struct, frozen=True):
+    """An oracle that a profile names. `age_ms` and `height` are of its last answer, and None before the first."""
+
+    name: str
+    key: str
+    age_ms: int | None
+    height: int | None
+    is_asked: bool  # no filters are fetched while the node's own backend works
+    is_silent: bool
+    has_conflict: bool
+    backends: tuple[str, ...]
+
+
+class OracleView(Struct, frozen=True):
+    """A wallet's view of the chain. Unless it is fresh, `fault` is the tag of the demand that failed `fault_ms` ago."""
+
+    wallet: str
+    use: str
+    need: int
+    own_backend: bool
+    height: int | None
+    fault: str
+    why: str
+    do: str
+    fault_ms: int
+    is_starting: bool  # the node has only just begun to ask these oracles
+    oracles: tuple[OracleShown, ...]
+
+
+class OwnOracle(Struct, frozen=True):
+    """A node as an oracle. `silent` says why it signs nothing and `attests` why it attests no blocks, or is ""."""
+
+    key: str
+    silent: str
+    attests: str
+    height: int | None  # of the newest block that it attests
+    first: int | None = None
+
+
+class OracleLink(Struct, frozen=True):
+    """A coordinator's link to a standalone oracle, with the age of its last answer."""
+
+    address: str
+    answered_ms: int | None
+
+
 class NodeStatus(Struct, frozen=True):
     """The status of a node, as shown by `assent status`.
 
@@ -262,6 +308,13 @@ class NodeStatus(Struct, frozen=True):
     verdicts: dict[str, int] = {}  # stored since this start, by decision
     clock_missing: tuple[str, ...] = ()  # the peers that have not confirmed an untrusted clock
     date_to_confirm_ms: int | None = None  # the wall time, if it lacks only the owner's confirmation
+    oracle_views: tuple[OracleView, ...] | UnsetType = UNSET  # UNSET is false, and absent from the JSON
+    oracle: OwnOracle | UnsetType = UNSET
+
+    @property
+    def awaits_backend(self) -> bool:
+        """True if no chain backend has reported or failed since the start."""
+        return self.chain is None and not self.chain_trouble
 
 
 class NodeReach(Struct, frozen=True):
@@ -305,6 +358,8 @@ class CoordinatorStatus(Struct, frozen=True):
     dropped: tuple[Complaint, ...]
     traffic: dict[str, int] = {}
     door: GatewayStatus | None = None
+    oracles_offered: dict[str, str] | UnsetType = UNSET  # oracle keys, by node name
+    oracle_links: tuple[OracleLink, ...] | UnsetType = UNSET
 
 
 class GrantLeftHere(Struct, frozen=True):

@@ -51,7 +51,7 @@ groups:
         annotations:
           summary: "The {{ $labels.role }} {{ $labels.name }} has no policy, and refuses everything."
       - alert: AssentAlarm
-        expr: assent_alarm{code!~"peer-hidden|rollback-unproven|chain-stands-still"} == 1
+        expr: assent_alarm{code!~"peer-hidden|rollback-unproven|chain-stands-still|policy-chain-.*|oracle-conflict"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -95,6 +95,29 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.role }} {{ $labels.name }} has seen no new block for four hours."
+      - alert: AssentViewNotFresh
+        expr: assent_oracle_view_fresh == 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} has no fresh view of the chain for wallet {{ $labels.wallet }}."
+      - alert: AssentOracleSilent
+        expr: assent_oracle_up == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} does not hear oracle {{ $labels.oracle }}."
+      - alert: AssentOracleConflict
+        expr: assent_oracle_conflict == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} has proof that oracle {{ $labels.oracle }} lied."
+      - alert: AssentOwnOracleSilent
+        expr: assent_own_oracle_signing == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} is an oracle, but signs nothing."
       - alert: AssentWalletFailing
         expr: assent_unhealthy_reason{code="wallet-failing"} == 1
         for: 5m

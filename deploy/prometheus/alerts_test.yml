@@ -113,6 +113,10 @@ tests:
     input_series:
       - series: assent_alarm{role="node", name="a", code="spent-unheard", about="a"}
         values: _x10 1+0x20
+      - series: assent_alarm{role="node", name="a", code="policy-chain-fresh", about="a"}
+        values: 1+0x20
+      - series: assent_alarm{role="node", name="a", code="oracle-conflict", about="a"}
+        values: 1+0x20
       - series: assent_alarm{role="node", name="a", code="peer-hidden", about="b"}
         values: 1+0x30
     alert_rule_test:
@@ -210,6 +214,54 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, role: service, name: a, code: chain-stale}
             exp_annotations: {summary: "The service a has seen no new block for four hours."}
+  - name: AssentViewNotFresh
+    interval: 1m
+    input_series:
+      - series: assent_oracle_view_fresh{role="node", name="a", wallet="main"}
+        values: 1+0x9 0+0x20
+    alert_rule_test:
+      - {alertname: AssentViewNotFresh, eval_time: 24m, exp_alerts: []}
+      - alertname: AssentViewNotFresh
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: critical, role: node, name: a, wallet: main}
+            exp_annotations: {summary: "The node a has no fresh view of the chain for wallet main."}
+  - name: AssentOracleSilent
+    interval: 1m
+    input_series:
+      - series: assent_oracle_up{role="node", name="a", wallet="main", oracle="home"}
+        values: 1+0x9 0+0x20
+    alert_rule_test:
+      - {alertname: AssentOracleSilent, eval_time: 19m, exp_alerts: []}
+      - alertname: AssentOracleSilent
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, role: node, name: a, wallet: main, oracle: home}
+            exp_annotations: {summary: "The node a does not hear oracle home."}
+  - name: AssentOracleConflict
+    interval: 1m
+    input_series:
+      - series: assent_oracle_conflict{role="node", name="a", wallet="main", oracle="home"}
+        values: 0+0x9 1+0x20
+    alert_rule_test:
+      - {alertname: AssentOracleConflict, eval_time: 9m, exp_alerts: []}
+      - alertname: AssentOracleConflict
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: critical, role: node, name: a, wallet: main, oracle: home}
+            exp_annotations: {summary: "The node a has proof that oracle home lied."}
+  - name: AssentOwnOracleSilent
+    interval: 1m
+    input_series:
+      - series: assent_own_oracle_signing{role="node", name="a"}
+        values: 1+0x9 0+0x20
+    alert_rule_test:
+      - {alertname: AssentOwnOracleSilent, eval_time: 19m, exp_alerts: []}
+      - alertname: AssentOwnOracleSilent
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, role: node, name: a}
+            exp_annotations: {summary: "The node a is an oracle, but signs nothing."}
   - name: AssentWalletFailing
     interval: 1m
     input_series:

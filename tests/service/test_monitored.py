@@ -159,7 +159,14 @@ def test_each_query_of_the_dashboard_runs(watched: Watched) -> None:
     empty = {
         re.search(r"assent_(\w+)", query)[1] for query in queries if not watched.prometheus.values(query)
     }
-    assert empty == {"unhealthy_reason", "alarm", "state_store_up", "state_store_lag_records"}
+    of_oracles = {
+        "oracle_age_seconds",
+        "oracle_height",
+        "oracle_view_fresh",
+        "oracle_up",
+        "own_oracle_signing",
+    }
+    assert empty == {"unhealthy_reason", "alarm", "state_store_up", "state_store_lag_records", *of_oracles}
     assert empty < METRICS.keys()
 
 

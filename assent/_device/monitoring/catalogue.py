@@ -57,6 +57,15 @@ METRICS: Mapping[str, Metric] = {
     "alarm": Metric("1 for each alarm in `assent status`, by the node that it is about.", ("code", "about")),
     "state_store_up": Metric("1 if the node's records reach its state store."),
     "state_store_lag_records": Metric("Records that the state store lacks."),
+    # Nodes whose policy names oracles, and nodes that are oracles.
+    "oracle_view_fresh": Metric("1 if the wallet's view of the chain is fresh.", ("wallet",)),
+    "oracles_needed": Metric("Oracles that must agree.", ("wallet",)),
+    "oracle_up": Metric("1 if the oracle's last answer is recent enough to count.", ("wallet", "oracle")),
+    "oracle_age_seconds": Metric("Age of the oracle's last valid answer.", ("wallet", "oracle")),
+    "oracle_height": Metric("Height of the oracle's tip in that answer.", ("wallet", "oracle")),
+    "oracle_conflict": Metric("1 if this node has proof that the oracle lied.", ("wallet", "oracle")),
+    "own_oracle_signing": Metric("1 if this node is an oracle and signs, and 0 while it is silent."),
+    "own_oracle_attesting": Metric("1 if this oracle also attests blocks."),
     # Nodes and wallet services.
     "coordinator_up": Metric("1 if a coordinator is connected. A service connects only for a request."),
     "chain_backend_up": Metric("1 if the last try to reach the chain backend worked."),

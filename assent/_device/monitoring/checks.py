@@ -40,6 +40,8 @@ class ReasonCode(StrEnum):
     CHAIN_STALE = "chain-stale"
     CHAIN_DISTRUSTED = "chain-distrusted"
     WALLET_FAILING = "wallet-failing"
+    VIEW_NOT_FRESH = "view-not-fresh"
+    OWN_ORACLE_SILENT = "own-oracle-silent"
 
 
 # Anybody who can connect may read these, so they are fixed texts without names, paths or addresses.
@@ -62,6 +64,8 @@ _TEXTS = {
     ReasonCode.CHAIN_STALE: "the chain backend has had no new block for hours; see `assent chain test`",
     ReasonCode.CHAIN_DISTRUSTED: "the chain backends disagree, or their tip went back; see `assent status`",
     ReasonCode.WALLET_FAILING: "the wallet service cannot work on a wallet; read its log",
+    ReasonCode.VIEW_NOT_FRESH: "a wallet has no fresh view of the chain, so rules on it wait; see `assent doctor`",
+    ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
 }
 
 
@@ -131,6 +135,10 @@ def _node_faults(node: NodeStatus) -> Iterator[ReasonCode]:
     if node.chain is not None and node.chain.fault:
         is_stale = node.chain.fault == "chain-stands-still"
         yield ReasonCode.CHAIN_STALE if is_stale else ReasonCode.CHAIN_DISTRUSTED
+    if any(view.fault and not view.is_starting for view in node.oracle_views or ()):
+        yield ReasonCode.VIEW_NOT_FRESH
+    if node.oracle and node.oracle.silent and not node.awaits_backend:
+        yield ReasonCode.OWN_ORACLE_SILENT
 
 
 def _service_faults(service: ServiceStatus, network: str) -> Iterator[ReasonCode]:

@@ -31,6 +31,7 @@ def process_samples(reading: Reading, version: str) -> Iterator[Sample]:
             yield from _member(node, heard)
             yield from _signer(node)
             yield from _connections(node)
+            yield from _oracles(node)
         case CoordinatorStatus() as coordinator:
             yield from _member(coordinator, {node.name: node.reach == "online" for node in coordinator.nodes})
         case ServiceStatus() as service:
@@ -70,6 +71,23 @@ def _connections(node: NodeStatus) -> Iterator[Sample]:
     if node.chain is not None:  # one backend serves all of a node's wallets
         yield Sample("chain_height", node.chain.height, ("",))
         yield Sample("chain_tip_age_seconds", max(0, int(time.time()) - node.chain.tip_time), ("",))
+
+
+def _oracles(node: NodeStatus) -> Iterator[Sample]:
+    if node.oracle:
+        yield Sample("own_oracle_signing", not node.oracle.silent)
+        yield Sample("own_oracle_attesting", not node.oracle.silent and not node.oracle.attests)
+    for view in node.oracle_views or ():
+        yield Sample("oracle_view_fresh", not view.fault, (view.wallet,))
+        yield Sample("oracles_needed", view.need, (view.wallet,))
+        for oracle in view.oracles:
+            labels = (view.wallet, oracle.name)
+            yield Sample("oracle_conflict", oracle.has_conflict, labels)
+            if oracle.is_silent or oracle.age_ms is not None:
+                yield Sample("oracle_up", not oracle.is_silent, labels)
+            if oracle.age_ms is not None and oracle.height is not None:
+                yield Sample("oracle_age_seconds", oracle.age_ms // 1000, labels)
+                yield Sample("oracle_height", oracle.height, labels)
 
 
 def _service(service: ServiceStatus) -> Iterator[Sample]:

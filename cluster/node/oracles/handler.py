@@ -56,6 +56,7 @@ class _Watched:
     rounds: dict[bytes, Rounds] = field(default_factory=dict)
     proven: ProvenView | None = None
     lag: Lag = field(default_factory=Lag)
+    began: Now | None = None
     failing_since: Now | None = None
     told: str = ""
 
@@ -225,6 +226,7 @@ class OracleHandler:
     def _check(self, wallet_id: bytes, watched: _Watched, turn: Turn) -> None:
         """Compare a wallet's tip with the other nodes', and tell the owner once of a view that stays unusable."""
         now, wallet = turn.now, self._wallets[wallet_id]
+        watched.began = watched.began or now
         profile, height = self._judge.profiles.profile_for(wallet_id), self._height(wallet_id, watched, now)
         if profile is not None and height is not None:
             evil = evil_nodes(profile, self._judge.wallet_facts(wallet))
@@ -268,4 +270,5 @@ class OracleHandler:
                 view if isinstance(view, ChainUnknown) else None,
                 0 if since is None else now.monotonic_ms - since.monotonic_ms,
                 tuple(oracles),
+                now.monotonic_ms - (watched.began or now).monotonic_ms,
             )

@@ -45,3 +45,4 @@ class ViewStatus:
     fault: ChainUnknown | None
     fault_ms: int
     oracles: tuple[OracleStatus, ...]
+    watched_ms: int  # since the start, or since the profile named these oracles

@@ -6,16 +6,15 @@ import json
 import re
 import socket
 import sqlite3
-import threading
 import time
-from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 import yaml
 from msgspec import to_builtins
 from worlds.btcd import MINER
+from worlds.control_sockets import answering
 from worlds.paper_money import Pocket, a_home
 from worlds.prometheus import REPOSITORY, values_in
 
@@ -24,8 +23,10 @@ from assent._device.monitoring import Role, device_parties, health, metrics_text
 from assent._device.monitoring.catalogue import METRICS
 from assent._device.monitoring.checks import ReasonCode, faults_of
 from assent._device.monitoring.service_status import FollowedWallet, ServiceStatus
+from assent._device.oracle_checks import oracle_problems
 from assent.cli.commands import run
 from assent.events import ignore
+from assent.node import Node
 from assent.service.events import ChainChecked
 from assent.service.status import StatusBoard
 from cluster.errors import ConfigError, UsageError
@@ -97,24 +98,6 @@ def device(tmp_path_factory: pytest.TempPathFactory) -> dict[str, DataDir]:
     return {role: DataDir(path, "regtest") for role, path in parties.items()}
 
 
-@contextmanager
-def answering(datadir: DataDir, handler: Callable[[object], Reply]) -> Iterator[None]:
-    done = threading.Event()
-    with closing(ControlServer(datadir.control_socket, handler)) as server:
-
-        def serve() -> None:
-            while not done.wait(0.002):
-                server.service()
-
-        thread = threading.Thread(target=serve)
-        thread.start()
-        try:
-            yield
-        finally:
-            done.set()
-            thread.join()
-
-
 def codes(*datadirs: DataDir, **options: bool) -> list[str]:
     result = health(datadirs, **options)
     assert result.ok == (not result.reasons)
@@ -157,6 +140,15 @@ def test_each_state_of_a_node_shows(device, change: dict, code: str | None, metr
     assert [reason.code for reason in result.reasons] == ([code] if code else [])
     assert (values_in(text)[metric], values_in(text)["healthy"]) == (value, not code)
     assert "secret" not in text.decode() + json.dumps(to_builtins(result))
+
+
+def test_an_oracle_that_awaits_its_backends_first_report_is_no_fault(device: dict[str, DataDir]) -> None:
+    silent = NODE | {"oracle": {"key": "ab", "silent": "not synced yet", "attests": "", "height": None}}
+    for chain, is_fault in ((None, False), (CHAIN, True)):
+        with answering(device["node"], lambda request, chain=chain: silent | {"chain": chain}):
+            assert codes(device["node"]) == ["own-oracle-silent"] * is_fault
+            [problem] = oracle_problems(Node(device["node"]).status(), ignore)
+        assert problem.is_reminder != is_fault
 
 
 def test_a_freeze_is_not_a_fault(device: dict[str, DataDir]) -> None:

@@ -1,0 +1,88 @@
+"""The findings of `assent doctor`."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from msgspec import Struct
+
+__all__ = ["Problem", "ProblemCode", "Reminder"]
+
+
+class ProblemCode(StrEnum):
+    """The kinds of problem. The values appear in the JSON output and do not change."""
+
+    NO_ANCHOR = "no-anchor"
+    ANCHOR_MISSING = "anchor-away"
+    ANCHOR_ON_DATA_DISK = "anchor-beside"
+    STOPPED = "stopped"
+    SERVICE_STOPPED = "service-stopped"
+    SERVICE_SETTINGS = "service-settings"
+    SERVICE_OUTDATED = "service-restart-needed"
+    COORDINATOR_UNREACHABLE = "coordinator-away"
+    WRONG_CLOCK = "clock"
+    CLOCK_IN_DOUBT = "clock-in-doubt"
+    NO_POLICY = "no-policy"
+    DEVICE_REMOVED = "device-removed"
+    MEMBER_CHANGE_OPEN = "member-change-open"
+    MEMBER_SUSPENDED = "member-suspended"
+    EPOCH_UNACKNOWLEDGED = "epoch-unacknowledged"
+    RESHARING_UNFINISHED = "resharing-unfinished"
+    RESHARING_STUCK = "resharing-stuck"
+    OLDER_RELEASE = "older-release"
+    NO_BACKUP_ELSEWHERE = "no-copy-outside"
+    BACKUP_COPY_OUTDATED = "copy-outdated"
+    SINGLE_LOSS = "single-loss"
+    NO_RESCUE = "no-rescue"
+    ONE_MACHINE = "one-machine"
+    CHAIN_UNREACHABLE = "chain-away"
+    NO_DRILL = "no-drill"
+    NO_DEPOSIT = "no-deposit"
+    NO_PAYMENT = "no-payment"
+    LOSSES_UNCHECKED = "losses-unchecked"
+    VIEW_NOT_FRESH = "view-not-fresh"
+    ORACLE_SILENT = "oracle-silent"
+    ORACLE_UNHEARD = "oracle-unheard"
+    NO_SPARE_ORACLE = "no-spare-oracle"
+    ORACLES_SHARE_BACKEND = "oracles-share-backend"
+    ORACLE_CONFLICT = "oracle-conflict"
+    OWN_ORACLE_SILENT = "own-oracle-silent"
+    OWN_ORACLE_NOT_ATTESTING = "own-oracle-not-attesting"
+
+    @property
+    def is_reminder(self) -> bool:
+        """True if a healthy wallet can have this finding, so that it must not fail a script or a monitor."""
+        return self in _REMINDERS
+
+
+_REMINDERS = {
+    ProblemCode.CLOCK_IN_DOUBT,
+    ProblemCode.BACKUP_COPY_OUTDATED,
+    ProblemCode.NO_RESCUE,
+    ProblemCode.LOSSES_UNCHECKED,
+    ProblemCode.NO_DRILL,
+    ProblemCode.NO_DEPOSIT,
+    ProblemCode.NO_PAYMENT,
+}
+
+
+class Problem(Struct, frozen=True):
+    """One problem or reminder: `text` says what is wrong, and `do` says how to fix it."""
+
+    code: ProblemCode
+    text: str
+    do: str
+
+    @property
+    def is_reminder(self) -> bool:
+        """True if this finding must not fail a script or a monitor."""
+        return self.code.is_reminder
+
+
+class Reminder(Problem, frozen=True):
+    """A finding that is no fault here, for example because it may be out of date or may end by itself."""
+
+    @property
+    def is_reminder(self) -> bool:
+        """True, whatever the code."""
+        return True

@@ -1,0 +1,60 @@
+"""The lines of `assent status` about UTXO oracles."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from assent._device.oracle_words import age, last_answer
+from cluster.admin.replies import CoordinatorStatus, NodeStatus, OracleView, OwnOracle
+from cluster.errors import one_line
+
+__all__ = ["coordinator_lines", "node_lines"]
+
+
+def node_lines(status: NodeStatus) -> list[str]:
+    """Format the node's own work as an oracle, and its views of the chain through oracles."""
+    rows = list(_own_lines(status.oracle)) if status.oracle else []
+    for view in status.oracle_views or ():
+        rows += _view_lines(view)
+    return list(map(one_line, rows))
+
+
+def coordinator_lines(status: CoordinatorStatus) -> list[str]:
+    """Format the oracles to which a coordinator passes queries."""
+    rows = [f"  node {node} offers oracle key {key}" for node, key in (status.oracles_offered or {}).items()]
+    for link in status.oracle_links or ():
+        state = (
+            "no answer since this start"
+            if link.answered_ms is None
+            else f"answered {age(link.answered_ms)} ago"
+        )
+        rows.append(f"  standalone oracle at {link.address}: {state}")
+    return list(map(one_line, rows))
+
+
+def _own_lines(oracle: OwnOracle) -> Iterator[str]:
+    yield f"  this node is an oracle, with key {oracle.key}"
+    if oracle.silent:
+        yield f"    SILENT: {oracle.silent}"
+    elif oracle.attests:
+        yield f"    it signs coin statements, but attests no blocks: {oracle.attests}"
+    else:
+        height = "" if oracle.height is None else f" {oracle.first or 0:_} to {oracle.height:_}"
+        yield f"    it signs coin statements and attests blocks{height}"
+
+
+def _view_lines(view: OracleView) -> Iterator[str]:
+    source = f"{view.use} of {view.need} of {len(view.oracles)} oracles"
+    if view.own_backend:
+        source = f"this node's own backend, or else by {source}"
+    yield f"  the chain for wallet {view.wallet}, by {source}: {_state(view)}"
+    for oracle in view.oracles:
+        marks = ["SILENT"] * oracle.is_silent + ["CONFLICT (assent evidence list)"] * oracle.has_conflict
+        yield f"    oracle {oracle.name}: {', '.join([last_answer(oracle), *marks])}"
+
+
+def _state(view: OracleView) -> str:
+    if not view.fault:
+        return "fresh" if view.height is None else f"fresh, block {view.height:_}"
+    state = "waiting" if view.is_starting else "NOT FRESH"
+    return f"{state} for {age(view.fault_ms)} ({view.fault}): {view.why}"
