@@ -89,8 +89,10 @@ class BlockSync:
 
     def fetch_headers(self, goal: int, now_s: int) -> Steps[None]:
         """Store the coordinator's headers up to height `goal`, once their work and difficulty are checked."""
+        if self.is_attested(goal) and not self._claims.have_left(self.hash_at, goal):
+            return
         headers, locator = self._headers, self._headers.locator(0)
-        while not self.is_attested(goal):
+        while True:
             located = tuple((headers.height_of(known) or 0, known[::-1]) for known in locator)
             batch = (yield from _ask(HeadersQuery(located), HeadersAnswer)).headers
             if not batch:

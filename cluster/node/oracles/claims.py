@@ -78,6 +78,11 @@ class Claims:
         heights = sorted((tip.height for tip in self.tips), reverse=True)
         return heights[self._need - 1] if len(heights) >= self._need else None
 
+    def have_left(self, hash_at: Callable[[int], bytes], height: int) -> bool:
+        """Return True if enough oracles have a tip, at `height` or below, that is not in the chain of `hash_at`."""
+        left = (tip.height <= height and tip.block_hash != hash_at(tip.height) for tip in self.tips)
+        return sum(left) >= self._need
+
     def attested(self, height: int, block_hash: bytes) -> AttestedBlock | None:
         """Return the block if enough different oracles attest it at this height, all with the same filter."""
         votes = Counter(claim.filter_hash for claim in self._about(height, block_hash).values())

@@ -31,12 +31,15 @@ class ProvenCoin(Struct, array_like=True, frozen=True):
 
 
 class CheckedBlock(Struct, array_like=True, frozen=True):
-    """A block whose proof was checked. `sixth_s` is the timestamp of the fifth block before it."""
+    """A block whose proof was checked. `sixth_s` is the timestamp of the fifth block before it.
+
+    `spent` has the wallet's coins that each of its transactions spends, by txid.
+    """
 
     header: bytes
     attested: AttestedBlock
     sixth_s: int
-    spent: tuple[tuple[OutPoint, ProvenCoin], ...] = ()
+    spent: dict[bytes, dict[OutPoint, ProvenCoin]]
 
 
 class ProvenCoins(Struct, array_like=True):
@@ -44,6 +47,8 @@ class ProvenCoins(Struct, array_like=True):
 
     `addresses` is the number of addresses on each branch that the next block is searched for. `blocks` are the newest
     blocks, and `spends` has the spends that may not have been charged to budgets yet, each with its height.
+    `unconfirmed` has the coins of each spend that a reorganisation undid, by txid. As with a chain backend, they are
+    not reported until a block has a conflicting spend, since the first one is likely to be mined again.
     """
 
     start: int
@@ -52,6 +57,7 @@ class ProvenCoins(Struct, array_like=True):
     coins: dict[OutPoint, ProvenCoin] = field(default_factory=dict)
     blocks: dict[int, CheckedBlock] = field(default_factory=dict)
     spends: list[tuple[int, Spent]] = field(default_factory=list)
+    unconfirmed: dict[bytes, frozenset[OutPoint]] = field(default_factory=dict)
 
     def add(
         self,
@@ -63,25 +69,28 @@ class ProvenCoins(Struct, array_like=True):
     ) -> None:
         """Apply the next block. `transactions` are in block order, and include every spend of the wallet's coins."""
         self.height += 1
-        spent: list[tuple[OutPoint, ProvenCoin]] = []
+        spent = {}
         for tx in transactions:
-            inputs = [(point, self.coins.pop(point)) for point in tx.spends if point in self.coins]
+            inputs = {point: self.coins.pop(point) for point in tx.spends if point in self.coins}
             own = list(paid_to(scripts, tx))
             for point in own:
                 script, amount_sats = tx.pays[point.vout]
                 self.coins[point] = ProvenCoin(amount_sats, script, self.height, _time_s(header))
             if inputs:
-                spent += inputs
-                coins = [(point, coin.amount_sats, coin.script) for point, coin in inputs]
+                spent[tx.txid] = inputs
+                self._confirm(tx)
+                coins = [(point, coin.amount_sats, coin.script) for point, coin in inputs.items()]
                 spend = spent_by(tx, without_witness(tx), coins, {point.vout for point in own})
                 self.spends.append((self.height, spend))
-        self.blocks[self.height] = CheckedBlock(header, attested, sixth_s, tuple(spent))
+        self.blocks[self.height] = CheckedBlock(header, attested, sixth_s, spent)
         self.blocks.pop(self.height - MAX_UNDONE - 1, None)
 
     def undo_above(self, height: int) -> None:
         """Undo the blocks above `height`, which must all be in `blocks`."""
         for undone in range(self.height, height, -1):
-            self.coins.update(self.blocks.pop(undone).spent)
+            for txid, inputs in self.blocks.pop(undone).spent.items():
+                self.coins.update(inputs)
+                self.unconfirmed[txid] = frozenset(inputs)
         self.coins = {point: coin for point, coin in self.coins.items() if coin.height <= height}
         self.spends = [(at, spend) for at, spend in self.spends if at <= height]
         self.height = height
@@ -90,9 +99,11 @@ class ProvenCoins(Struct, array_like=True):
         """Return the wallet as a chain backend would report it, or None if no block is checked yet."""
         if (tip := self.blocks.get(self.height)) is None:
             return None
+        withheld = frozenset().union(*self.unconfirmed.values())
+        coins = {point: coin for point, coin in self.coins.items() if point not in withheld}
         wallet = WalletOnChain(
-            sum(coin.amount_sats for coin in self.coins.values()),
-            {point: CoinFacts(coin.height, coin.time_s * 1000) for point, coin in self.coins.items()},
+            sum(coin.amount_sats for coin in coins.values()),
+            {point: CoinFacts(coin.height, coin.time_s * 1000) for point, coin in coins.items()},
             tuple(spend for height, spend in self.spends if height > spends_above),
         )
         return ChainReport(
@@ -115,6 +126,20 @@ class ProvenCoins(Struct, array_like=True):
         body = data[32:]
         is_valid = data[:32] == _checksum(wallet_id, rule.need, rule.keys, body)
         return msgpack.decode(body, type=cls) if is_valid else None
+
+    def _confirm(self, tx: ChainTx) -> None:
+        """Forget the unconfirmed spend that is `tx`, or those that it replaces, with their descendants."""
+        self.unconfirmed.pop(tx.txid, None)
+        replaced = {txid for txid, inputs in self.unconfirmed.items() if not inputs.isdisjoint(tx.spends)}
+        while replaced:
+            self.unconfirmed = {
+                txid: inputs for txid, inputs in self.unconfirmed.items() if txid not in replaced
+            }
+            replaced = {
+                txid
+                for txid, inputs in self.unconfirmed.items()
+                if any(point.txid in replaced for point in inputs)
+            }
 
 
 def _checksum(wallet_id: bytes, need: int, keys: Sequence[bytes], body: bytes) -> bytes:
