@@ -5,15 +5,23 @@ from __future__ import annotations
 import lzma
 import random
 import subprocess
+from contextlib import closing
 from pathlib import Path
 
 import pytest
+from worlds.btcd import FAUCET, MINER, Btcd
+from worlds.btcd import program as btcd_program
 from worlds.outside import outside_data
 
 from bench.blocks import ANYONE, Blocks, transaction
 from chain.blocks import transactions
 from chain.spend_filters import spend_filter
+from cluster.machine.step import Now
+from cluster.messages.oracles import AttestationsQuery
 from cluster.oracles.attestations import Attestation, attest, hash256
+from cluster.process.attester import Attester
+from cluster.walletdb.backend_config import NodeBackend
+from cluster.walletdb.backends import connect_backends
 from curve import SecretScalar
 
 pytestmark = pytest.mark.slow
@@ -75,6 +83,31 @@ def test_a_chain_of_1000_blocks_has_the_same_filters_and_filter_headers(txoo):
 def test_a_full_mainnet_block_has_the_same_filter_and_filter_header(txoo):
     block = lzma.decompress(outside_data("mainnet-866342.bin.xz").read_bytes())
     assert_same_filters(txoo, [block], bytes(range(32)))
+
+
+@pytest.mark.skipif(not btcd_program().exists(), reason="needs btcd: make peers")
+def test_what_an_oracle_attests_on_btcd_is_accepted_and_has_the_filter_headers_of_txoo(txoo, tmp_path):
+    first, tip, now = 430, 443, Now(NOW_S * 1000, 0, 0)
+    oracle = Attester(tmp_path / "oracle", "regtest", SecretScalar.from_bytes(b"\x07" * 32), first)
+    with Btcd(tmp_path / "btcd", FAUCET) as btcd:
+        btcd.mine(tip - 3)  # segwit is active by then
+        for _ in range(3):
+            btcd.give(MINER, 10_000)
+            btcd.mine(1)
+        with closing(connect_backends(tmp_path / "headers", "regtest", [NodeBackend(btcd.where)])) as source:
+            list(oracle.follow(source, now))
+        blocks = {
+            at: bytes.fromhex(btcd("getblock", btcd("getblockhash", at), 0)) for at in range(first, tip + 1)
+        }
+    assert blocks[tip][80] == 2
+    filters = txoo(("block", block) for block in blocks.values())
+    claims = [
+        f"{hash256(block[:80]).hex()} {height} {answer.split()[1]}"
+        for (height, block), answer in zip(blocks.items(), filters, strict=True)
+    ]
+    answer = oracle.answer(AttestationsQuery(bytes(32), (oracle.key,), first, len(blocks)), now)
+    accepted = txoo(("verify", oracle.key, signed.attestation) for signed in (*answer.blocks, answer.tip))
+    assert accepted == [*(f"{claim} 0" for claim in claims), f"{claims[-1]} {NOW_S}"]
 
 
 def test_attestations_are_accepted_and_read_alike_for_keys_of_either_parity(txoo):
