@@ -27,6 +27,7 @@ PARTS = (
     "service",
     "wallet",
     "swaps",
+    "oracles",
     "joining",
     "phone",
 )
