@@ -45,6 +45,15 @@ tiers:
 
 rescue: {to: rescue, fee: 200_000sat, then: {ask: {match: true}}}   # all funds can go there even while frozen
 
+# A phone has no chain backend. To write a rule such as `when: {balance_share_above: 10%}`, name nodes that have
+# `oracle: true`, each with its 64 hex digits. See docs/policy.md#oracles.
+# chain:
+#   oracles:
+#     home: KEY
+#     office: KEY
+#     friend: KEY
+#   need: 2          # more than half
+
 change: {nodes: [home], cooldown: 24h}
 
 tests:

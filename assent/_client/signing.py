@@ -19,6 +19,7 @@ from cluster.errors import Waiting
 from cluster.messages.kinds import Decision, SignerPart
 from cluster.process.device_connection import ClientConnection, now
 from cluster.requests.subject import Signed, Subject
+from policy.judging.tags import awaits_chain
 from taproot import SignedTransaction
 
 __all__ = ["RequestTooShort", "SigningResult", "ask", "obtain_signature", "record_if_ended", "submit"]
@@ -188,6 +189,8 @@ def _round_trip_error(view: SigningView, verdicts: Verdicts) -> Waiting:
 def _needs_a_round_trip(view: SigningView) -> bool:
     """Return True if all reachable nodes have answered and too few approve, so an air-gapped signer is needed."""
     reachable = [node.verdict for node in view.nodes.values() if node.reach != "unreachable"]
+    if any(verdict is not None and awaits_chain(verdict.codes) for verdict in reachable):
+        return False
     approving = sum(verdict is not None and verdict.decision is Decision.APPROVE for verdict in reachable)
     return bool(view.nodes) and None not in reachable and approving < view.subject.route.approvals
 

@@ -12,7 +12,7 @@ from cluster.machine.clock_skew import format_skew
 from cluster.requests.age_reports import reason_codes
 from cluster.requests.match_words import request_words
 from cluster.requests.subject import request_number
-from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS, awaits_chain
 
 ABSENCES = {
     "unreachable": "cannot be reached",
@@ -34,12 +34,18 @@ def with_codes(text: str, codes: Collection[str]) -> str:
     return f"{text} ({', '.join(reasons)})" if reasons else text
 
 
+def needs_owner(codes: Collection[str]) -> bool:
+    """Return False if a verdict that asks, with these codes, lacks only approvers and not the node's owner."""
+    lacking = set(reason_codes(codes)) - CHAIN_TAGS
+    return not lacking or not lacking <= APPROVER_CODES
+
+
 def approval_advice(node: str, codes: Collection[str], request_id: bytes, *, is_phone: bool = False) -> str:
     """Return who must approve a request for `node`, and how."""
     command = f"run `assent approve {_short(request_id)}`"
     if not APPROVER_CODES & set(codes):
         return f"{node}'s owner: {IN_THE_APP if is_phone else command} on {node}"
-    if set(reason_codes(codes)) <= APPROVER_CODES:
+    if not needs_owner(codes):
         return f"the approvers in {node}'s policy: {command} on each approver's device"
     owner = f"{IN_THE_APP} on {node}, and {command}" if is_phone else f"{command} on {node} and"
     return f"{node}'s owner and the approvers in its policy: {owner} on each approver's device"
@@ -192,6 +198,9 @@ class NodeDelays(Event, frozen=True):
 
     def describe(self) -> str:
         """Return the node's name and the command that explains the delay."""
+        if awaits_chain(self.codes):
+            waits = with_codes(f"{self.node} waits for a fresh view of the chain", self.codes)
+            return f"{waits}; if this takes more than a minute, run `assent status` on {self.node}"
         command = f"`assent explain {_short(self.request_id)}`"
         return f"waiting for {with_codes(self.node, self.codes)}: run {command} on {self.node} to see why"
 

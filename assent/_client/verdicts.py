@@ -26,6 +26,7 @@ from assent._client.signing_events import (
     RemedyKnown,
     RequestIdentified,
     SignersAwaited,
+    needs_owner,
     with_codes,
 )
 from assent.events import Event, Progress
@@ -39,7 +40,15 @@ from cluster.requests.approvals import VERDICT_LIFE_MS
 from cluster.requests.offers import NONCES_USED
 from cluster.requests.votes import Votes
 from cluster.roster.roster import Roster
-from policy.judging.tags import ASK, ASK_NUMBER
+from policy.judging.tags import (
+    ASK,
+    ASK_NUMBER,
+    CHAIN_BEHIND,
+    CHAIN_FRESH,
+    CHAIN_QUORUM,
+    CHAIN_SLOW,
+    awaits_chain,
+)
 from policy.profile.wording import remaining
 
 __all__ = [
@@ -48,6 +57,7 @@ __all__ = [
     "Verdicts",
     "decided",
     "gap_limit_advice",
+    "has_judged",
     "last_answers",
     "report_news",
     "short_request_id",
@@ -84,6 +94,24 @@ REMEDIES = {
     "add new nonces",
 }
 """Advice by verdict code, for problems that an owner's approval cannot solve."""
+
+_VIEW_REMEDIES = {
+    code: f"{code}: that node has no fresh view of the chain, because {cause}; {remedy}"
+    for code, cause, remedy in (
+        (CHAIN_QUORUM, "too few of its oracles answer or agree", "start them, and run `assent status` on it"),
+        (
+            CHAIN_FRESH,
+            "what it knows is too old",
+            "check its clock, and its oracles' clocks and chain backends",
+        ),
+        (
+            CHAIN_BEHIND,
+            "other nodes know later blocks",
+            "check the chain backends of that node and its oracles",
+        ),
+        (CHAIN_SLOW, "too few blocks have come lately", "check that its oracles' chain backends have peers"),
+    )
+}
 
 _CLOCK_REMEDY = "rollback-unproven: that node continues by itself once the clocks are correct"
 
@@ -145,11 +173,11 @@ class Verdicts:
             code for node in self._nodes.values() if node.verdict is not None for code in node.verdict.codes
         }
         before = [RequestIdentified(request_id)] if self._held_up else []
-        after: list[Event] = [RemedyKnown(remedy) for remedy in self.remedies()]
+        after: list[Event] = [RemedyKnown(remedy) for remedy in self.remedies(is_early=True)]
         # A node asks for the number only after an approval without it, but `assent approve` prompts for it earlier.
         if ASK_NUMBER in codes or (ASK in codes and self.names(Decision.ASK)):
             after.insert(0, NumberNeeded(request_id, is_certain=ASK_NUMBER in codes))
-        if view.open and self.names(*_HOLDING):
+        if view.open and not all(awaits_chain(each) for _, each in self._deciding(_HOLDING)):
             after[:0] = self.approvals_missing(view)
         if view.open and self.have_answered() and (awaited := self.signers_awaited()):
             # Each renewed verdict gives a slightly different time, which is no news.
@@ -181,7 +209,7 @@ class Verdicts:
     def have_answered(self) -> bool:
         """Return True if every reachable node has judged the request."""
         given = [node.verdict for node in self._nodes.values() if node.reach != "unreachable"]
-        return bool(given) and all(verdict is not None and UNPROVEN not in verdict.codes for verdict in given)
+        return bool(given) and all(verdict is not None and has_judged(verdict.codes) for verdict in given)
 
     def signers_awaited(self) -> SignersAwaited | None:
         """Return the nodes for which a policy still waits, and until when (`quorum.or_after`), or None."""
@@ -205,7 +233,7 @@ class Verdicts:
         There is at most one string for the nodes' owners, and one for the approvers that the policies name.
         """
         asking, command = self._deciding([Decision.ASK]), f"run `assent approve {short_request_id(view)}`"
-        by_owner = [name for name, codes in asking if not codes or not set(codes) <= APPROVER_CODES]
+        by_owner = [name for name, codes in asking if needs_owner(codes)]
         by_approvers = [name for name, codes in asking if APPROVER_CODES & set(codes)]
         missing = view.subject.route.approvals - len(self.names(Decision.APPROVE))
         some = f"{missing} of " if 0 < missing < len(by_owner) else ""
@@ -226,14 +254,13 @@ class Verdicts:
             return f"{some}{', '.join(names)} must approve: {command} on {computers}, or {IN_THE_APP} on {phones}"
         return f"{command} on {computers}, and {IN_THE_APP} on {phones}"
 
-    def remedies(self) -> list[str]:
+    def remedies(self, *, is_early: bool = False) -> list[str]:
         """Return advice for each problem that the nodes reported and that approving would not fix, such as a
-        gap limit.
+        gap limit. With `is_early`, leave out a wait for oracles, which usually ends within seconds.
         """
-        codes = {
-            code for node in self._nodes.values() if node.verdict is not None for code in node.verdict.codes
-        }
-        remedies = REMEDIES | ({UNPROVEN: _CLOCK_REMEDY} if self.wrong_clocks() else {})
+        given = (node.verdict.codes for node in self._nodes.values() if node.verdict is not None)
+        codes = {code for each in given if not (is_early and awaits_chain(each)) for code in each}
+        remedies = REMEDIES | _VIEW_REMEDIES | ({UNPROVEN: _CLOCK_REMEDY} if self.wrong_clocks() else {})
         return [remedy for code, remedy in remedies.items() if code in codes]
 
     def reached(self, *reaches: str) -> list[str]:
@@ -306,7 +333,8 @@ class Verdicts:
             return ApprovalGiven(name) if name in self._held_up else NodeApproved(name)
         if decision is Decision.REFUSE:
             return NodeRefused(name, codes)
-        self._held_up.add(name)
+        if not awaits_chain(codes):
+            self._held_up.add(name)
         if decision is Decision.ASK:
             return ApprovalAwaited(name, codes, request_id, name in self._phones)
         return NodeDelays(name, codes, request_id)
@@ -322,6 +350,11 @@ class Verdicts:
         new = [event for event in events if event not in self._reported]
         self._reported.update(new)
         return new
+
+
+def has_judged(codes: Collection[str]) -> bool:
+    """Return False if a verdict with these codes only says that the node cannot judge the request yet."""
+    return UNPROVEN not in codes and not awaits_chain(codes)
 
 
 def last_answers(roster: Roster, view: SigningView) -> tuple[NodeVerdict, ...]:
@@ -355,7 +388,7 @@ def decided(decision: Decision, codes: Collection[str]) -> str:
     """Describe a node's decision in words, such as `approves` or `asks its owner`."""
     if decision is not Decision.ASK or not APPROVER_CODES & set(codes):
         return _DECISIONS[Decision(decision)]
-    is_theirs = set(reason_codes(codes)) <= APPROVER_CODES
+    is_theirs = not needs_owner(codes)
     return "asks the approvers" if is_theirs else "asks its owner and the approvers"
 
 
@@ -363,7 +396,11 @@ def _may_sign_at_once(view: SigningView) -> bool:
     """Return True if the nodes that approve or have yet to answer are enough for a signature."""
     ruled_out = sum(
         node.reach in {"unreachable", "version-mismatch", "misbehaved"}
-        or (node.verdict is not None and node.verdict.decision is not Decision.APPROVE)
+        or (
+            node.verdict is not None
+            and node.verdict.decision is not Decision.APPROVE
+            and not awaits_chain(node.verdict.codes)
+        )
         for node in view.nodes.values()
     )
     return len(view.subject.wallet.charter.members) - ruled_out >= view.subject.route.approvals

@@ -9,6 +9,7 @@ from assent.cli.output import foreign
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.pending import Approvals, Payment, RequesterSays, RequestShown
 from cluster.errors import one_line
+from policy.judging.tags import awaits_chain
 
 __all__ = ["after_rejection", "approval_rows", "people_in", "spend_rows", "spend_rows_of", "status_rows"]
 
@@ -49,6 +50,8 @@ def spend_rows_of(request: RequestShown) -> list[str]:
 def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
     """Return a request's status at a node, who has answered, and where to find the number that approval needs."""
     status = _ENDED.get(request.state) or _OPEN.get(request.decision, request.decision)
+    if request.state == "open" and awaits_chain(request.codes):
+        status = "waiting for a fresh view of the chain; `assent status` shows the oracles"
     rows = [f"  status: {status}"]
     if request.approvals is not None:
         rows += approval_rows(request.approvals, people)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sequence
 from heapq import nsmallest
 
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from cluster.admin.app_views import invoices_of
 from cluster.judge.judgement import Judge, OwnerReply, Replies
@@ -15,7 +15,7 @@ from cluster.requests.wallet_payloads import PaymentShown
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from policy.judging.judge import judge as judge_by
-from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS
 from policy.profile.actions import Ask
 from policy.profile.profile import Profile
 from policy.profile.spend_words import Unusual
@@ -65,6 +65,10 @@ def needs_of(judge: Judge, subject: Subject, roster: Roster, me: bytes, now: Now
     if profile is None:
         return {**needs, "required": [], **_people((), roster), "own": "refuse", "own_codes": ["policy-none"]}
     facts = judge.facts(subject, Replies(OwnerReply(True, judge.budget_time(now), matched=True)), now)
+    if (
+        facts.chain_unknown is not None
+    ):  # oracles are asked only about requests, so show all that may be needed
+        facts = replace(facts, chain_unknown=replace(facts.chain_unknown, is_pending=False))
     result = judge_by(profile, facts)
     own = _own_word(result)
     return {
@@ -79,7 +83,7 @@ def needs_of(judge: Judge, subject: Subject, roster: Roster, me: bytes, now: Now
 
 def _own_word(result: Judgement) -> str:
     if result.outcome is Outcome.ASK:
-        return "approve" if {ASK_PEOPLE, ASK_DISTINCT} >= set(result.codes) else "wait"
+        return "approve" if {ASK_PEOPLE, ASK_DISTINCT, *CHAIN_TAGS} >= set(result.codes) else "wait"
     return result.outcome.name.lower()
 
 

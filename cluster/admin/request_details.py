@@ -21,7 +21,7 @@ from cluster.node.ticket import Ticket
 from cluster.requests.notes import read_note
 from cluster.requests.subject import Subject
 from cluster.roster.roster import Roster
-from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
+from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, awaits_chain
 
 if TYPE_CHECKING:
     from cluster.devices.person import Person
@@ -128,7 +128,11 @@ def _approvals(
     """
     members, route = subject.wallet.charter.members, subject.route
     nodes = {roster.name_of(members[index].identity): index for index in sorted(route.nodes)}
-    decisions = {name: Decision.ASK if item is None else item.decision for name, item in verdicts.items()}
+    # A node that waits for its oracles has not answered yet, and runs no delay.
+    decisions = {
+        name: Decision.ASK if item is None or awaits_chain(item.codes) else item.decision
+        for name, item in verdicts.items()
+    }
     refusing = frozenset(index for name, index in nodes.items() if decisions.get(name) is Decision.REFUSE)
     approvals = Approvals([], [], [], [], [], route.approvals, subject.possible_without(refusing))
     groups = {

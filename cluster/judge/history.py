@@ -28,6 +28,7 @@ from cluster.records.log import Record
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import parse_request
 from cluster.wallets.wallet import Wallet
+from policy.judging.tags import awaits_chain
 from policy.trying.simulate import Event
 from policy.verdict import Outcome
 
@@ -53,6 +54,7 @@ def history_of(
     """
     requests: deque[_Request] = deque(maxlen=newest)
     outcomes: dict[bytes, Outcome] = {}
+    waiting: dict[bytes, Outcome] = {}
     signed: set[bytes] = set()
     for height, record in enumerate(records):
         with replaying(record, height):
@@ -64,12 +66,14 @@ def history_of(
                 case RequestRecord(request=request):
                     message = open_inner(request, Kind.REQUEST)
                     requests.append(_Request(message, entry.at_ms, judge.frozen(wallet.wallet_id)))
-                case JudgedRecord(request_id=request_id, decision=decision):
-                    outcomes.setdefault(request_id, Outcome(decision))
+                case JudgedRecord(request_id=request_id, decision=decision, codes=codes):
+                    # With oracles, the first verdict often only waits for their answers.
+                    (waiting if awaits_chain(codes) else outcomes).setdefault(request_id, Outcome(decision))
                 case SignedRecord(request_id=request_id):
                     signed.add(request_id)
                 case _:
                     pass
+    outcomes = waiting | outcomes
     events: list[Event] = []
     for past in requests:
         if (request_id := past.message.header.request_id) in outcomes:

@@ -184,6 +184,13 @@ def _plain(pair: _Pair) -> Iterator[Part]:
     if old.change != new.change:
         text = f"`change`: {change_words(old.change)} -> {change_words(new.change)}"
         yield "change", now.change.line, text, replace(old, change=new.change)
+    if old.oracles != new.oracles and (was.chain or now.chain):
+        from policy.comparing.oracle_words import (
+            oracle_change,  # imported late: most profiles name no oracles
+        )
+
+        text = f"`chain`: {oracle_change(was.oracles, now.oracles)}"
+        yield "chain", 0 if now.chain is None else now.chain.line, text, replace(old, oracles=new.oracles)
 
 
 def _length(length_ms: int | None) -> str:

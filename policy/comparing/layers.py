@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from policy.comparing.implying import Ground, ground_of
-from policy.judging.rescuing import rescue_tier
+from policy.judging.rescuing import reads_chain, rescue_tier
 from policy.profile.profile import ChangeRule, Clause, Deny, IntentRule, Profile, RescueRule, Tier
 from policy.profile.setting import FEE_MAX, SETTINGS
 from policy.profile.swap_limits import SwapLimits
-from policy.profile.values import CoinSet
+from policy.profile.values import CoinSet, Plain
 from policy.profile.windows import Velocity
 from taproot import Network
 
@@ -19,6 +19,7 @@ class Layer:
     """One policy file's own rules in comparable form: no line numbers, and nothing inherited from a parent.
 
     `tiers` is None if the file relies on its parent's tiers. `settings` has one value per entry of SETTINGS.
+    `oracles` are those that give this file its facts, even if a parent names them.
     """
 
     name: str
@@ -38,6 +39,7 @@ class Layer:
     drills: int | None
     swaps: SwapLimits | None
     refuses_swaps: bool
+    oracles: Plain
 
 
 Layers = tuple[Layer, ...]
@@ -79,6 +81,7 @@ def _layer(profile: Profile, listed: frozenset[bytes]) -> Layer:
         profile.drills.value if profile.base is not None else profile.drills_a_day,
         profile.swaps,
         profile.swaps is None and profile.base is None,
+        None if profile.oracles is None else profile.oracles.plain(),
     )
 
 
@@ -108,6 +111,7 @@ def rescue_ways(layers: Layers) -> Layers | None:
                 for index, setting in enumerate(SETTINGS)
             ),
             velocity=(),
+            deny=tuple(rule for rule in layer.deny if layer.oracles is None or not reads_chain(rule)),
             tiers=None if layer.rescue is None else (rescue_tier(layer.rescue),),
             intents=None,
             rescue=None,

@@ -16,7 +16,7 @@ from policy.comparing.implying import Fit, Ground, Held, Known, clash, covers, d
 from policy.comparing.layers import Layer, Layers, rescue_ways
 from policy.profile.profile import ChangeRule, Deny, IntentRule
 from policy.profile.setting import SETTINGS, Stricter
-from policy.profile.values import CoinSet
+from policy.profile.values import CoinSet, Plain
 from policy.profile.windows import Velocity
 from policy.quorum import MAX_TOLD_SETS
 
@@ -31,6 +31,24 @@ def at_least_as_strict(new: Layers, old: Layers, effort: Effort) -> bool:
 
 def _network(new: Layers, old: Layers) -> bool:
     return {layer.network for layer in new} == {layer.network for layer in old}
+
+
+def _oracles(new: Layers, old: Layers, effort: Effort) -> bool:
+    """Return True if the oracles are the same, and no rule has moved between files that do and do not use them.
+
+    Even removing oracles can loosen: a swap's height is then estimated, an air-gapped signer counts blocks by
+    locktime, and a stale chain backend is believed.
+    """
+    sources = {layer.oracles for layer in old}
+    if sources != {layer.oracles for layer in new}:
+        return False
+
+    def using(source: Plain, layers: Layers) -> Layers:
+        return tuple(layer for layer in layers if layer.oracles == source)
+
+    return len(sources) == 1 or all(
+        at_least_as_strict(using(source, new), using(source, old), effort) for source in sources
+    )
 
 
 def _evil(new: Layers, old: Layers) -> bool:
@@ -380,5 +398,5 @@ PARTS: tuple[Callable[[Layers, Layers], bool], ...] = (
 )  # fmt: skip
 """The cheap comparisons, which run first. Each returns True if the new layers are at least as strict."""
 
-COSTLY: tuple[Callable[[Layers, Layers, Effort], bool], ...] = (_velocity, _deny, _tiers, _rescue)
+COSTLY: tuple[Callable[[Layers, Layers, Effort], bool], ...] = (_oracles, _velocity, _deny, _tiers, _rescue)
 """The comparisons whose cost is quadratic or worse in a profile's size, and which are charged to an `Effort`."""

@@ -13,6 +13,7 @@ from policy.explaining.budgets import MEASURES, Budget, stand
 from policy.explaining.grounds import Look, layer_of
 from policy.explaining.prose_words import CONDITION_WORDS, counted, listed, people_words
 from policy.judging import tags
+from policy.judging.condition import CHAIN
 from policy.judging.conditions import CONDITIONS
 from policy.judging.facts import Facts
 from policy.judging.rules import dust_limit
@@ -56,10 +57,22 @@ def _less(setting: Setting[int], what: str, amount: Callable[[Facts], int]) -> A
     return advise
 
 
+_GET_THE_CHAIN = "configure a chain backend (`chain` in config.yaml), name oracles in this policy file"
+
+
+def _is_hidden(look: Look) -> bool:
+    """Return True if the facts come from oracles that only an extending file names."""
+    return look.facts.chain is not None and look.facts.chain.from_oracles and look.profile.oracles is None
+
+
+def _view(remedy: str) -> Advise:
+    return _fixed(f"a fresh view of the chain: {remedy}; `assent status` shows each oracle")
+
+
 def _chain(setting: Setting[int], other: str) -> Advise:
     def advise(look: Look) -> str:
-        if look.facts.chain is None:
-            return f"configure a chain backend (`chain` in config.yaml), or remove {setting.key}"
+        if look.facts.chain is None or _is_hidden(look):
+            return f"{_GET_THE_CHAIN}, or remove {setting.key}"
         return f"{other}, or {look.setting(setting)}"
 
     return advise
@@ -138,8 +151,9 @@ def _condition(look: Look) -> str:
         return "change the spend, or change that condition"
     words = CONDITION_WORDS[clause.key](clause.value, look.profile.zone)
     condition = CONDITIONS[clause.key]
-    if "chain" in condition.source and look.facts.chain is None:
-        return f"configure a chain backend (`chain` in config.yaml), or remove `{clause.key}` (line {clause.line})"
+    has_source = look.facts.chain is not None or look.facts.chain_unknown is not None
+    if condition.source == CHAIN and (not has_source or _is_hidden(look)):
+        return f"{_GET_THE_CHAIN}, or remove `{clause.key}` (line {clause.line})"
     if "clock" in condition.source and look.blind:
         return look.blind
     verb = "allows it" if clause in tier.limits else "matches"
@@ -316,6 +330,10 @@ ADVICE: dict[str, Advise] = {
     tags.QUORUM_POLICY: _fixed(
         "activate one of the listed policies on that node, or list its new policy in the tier"
     ),
+    tags.CHAIN_QUORUM: _view("enough oracles and a coordinator must be running"),
+    tags.CHAIN_FRESH: _view("check this node's clock, and the oracles' clocks and chain backends"),
+    tags.CHAIN_BEHIND: _view("the chain backends behind this node's view must catch up"),
+    tags.CHAIN_SLOW: _view("wait for more blocks, and check that the oracles' chain backends have peers"),
     "policy-swap": _fixed("add `limits.swaps` to the profile (docs/howto/pay-an-invoice.md)"),
     "policy-invoice-form": _fixed("ask the payee for another invoice, and copy it in full"),
     "policy-invoice-network": _fixed("ask the payee for an invoice of this wallet's network"),

@@ -6,8 +6,10 @@ from collections.abc import Iterator
 from dataclasses import replace
 
 from policy.judging import velocity
-from policy.judging.conditions import said_of
+from policy.judging.condition import CHAIN
+from policy.judging.conditions import CONDITIONS, said_of
 from policy.judging.facts import Facts
+from policy.judging.layer import matching_tiers
 from policy.profile.actions import Action, Ask
 from policy.profile.profile import Clause, Profile, Tier
 from policy.profile.windows import Rolling, Velocity
@@ -15,11 +17,15 @@ from policy.profile.windows import Rolling, Velocity
 __all__ = ["Cause", "asked_because", "asks_of"]
 
 Cause = dict[str, str | int]
-"""`why` is `amount`, `payee`, `budget`, `fee`, `always`, `people` or `other`. It may have `limit_sats`, `window_ms`."""
+"""`why` is `amount`, `payee`, `budget`, `fee`, `balance`, `chain`, `always`, `people` or `other`.
+
+It may have `limit_sats` and `window_ms`. `chain` means that the node has no fresh view of the chain.
+"""
 
 _AMOUNT = frozenset({"sent_up_to", "total_up_to", "each_up_to"})
 _PAYEE = frozenset({"pays_only", "paid_before", "listed_for"})
 _FEE = frozenset({"fee_up_to", "fee_rate_up_to", "fee_share_up_to"})
+_BALANCE = frozenset({"balance_share_up_to", "keeps"})
 
 
 def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
@@ -27,23 +33,27 @@ def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
     causes: list[Cause] = []
     for layer, tier in _matching(profile, facts):
         if (ask := tier.then.ask) is not None:
-            causes += _nearest_miss(layer, tier, facts)
+            causes += _nearest_miss(layer, tier, facts) + _own_causes(layer, tier, facts)
             causes += [{"why": "people"}] if ask.people.groups or ask.distinct else []
     return _distinct(causes) or [{"why": "always"}]
 
 
 def asks_of(profile: Profile, facts: Facts) -> list[Ask]:
-    """Return the approvals that the matching tiers of a profile and its bases ask for."""
+    """Return the approvals that the matching and the undecidable tiers of a profile and its bases ask for."""
     return [tier.then.ask for _, tier in _matching(profile, facts) if tier.then.ask is not None]
 
 
 def _matching(profile: Profile | None, facts: Facts) -> Iterator[tuple[Profile, Tier]]:
     while profile is not None:
-        for tier in profile.tiers:
-            if not _misses(tier, profile, facts):
-                yield profile, tier
-                break
+        tiers = matching_tiers(profile, facts)
+        yield from ((profile, tier) for tier in (*tiers.undecided, tiers.fitting) if tier is not None)
         profile = profile.base
+
+
+def _own_causes(profile: Profile, asking: Tier, facts: Facts) -> list[Cause]:
+    """Return why a tier that asks may match, if it is undecidable or is for a large share of the balance."""
+    is_large = any(clause.key == "balance_share_above" for clause in asking.clauses)
+    return [{"why": "balance"}] if is_large and facts.chain is not None else _misses(asking, profile, facts)
 
 
 def _nearest_miss(profile: Profile, asking: Tier, facts: Facts) -> list[Cause]:
@@ -63,18 +73,25 @@ def _misses(tier: Tier, profile: Profile, facts: Facts) -> list[Cause]:
     if any(clause.key in _AMOUNT and holds is False for clause, holds in results):
         results = [(clause, holds) for clause, holds in results if not isinstance(clause.value, Velocity)]
     causes: list[Cause] = [
-        {"why": "other"} if holds is None else _cause(clause, profile, facts)
+        _undecided(clause, facts) if holds is None else _cause(clause, profile, facts)
         for clause, holds in results
         if not holds
     ]
     if tier.unless and all(said_of(clause, profile, facts).holds is not False for clause in tier.unless):
-        causes.append({"why": "other"})
+        causes += [_undecided(clause, facts) for clause in tier.unless]
     return _distinct(causes)
+
+
+def _undecided(clause: Clause, facts: Facts) -> Cause:
+    lacks_view = facts.chain_unknown is not None and CONDITIONS[clause.key].source == CHAIN
+    return {"why": "chain" if lacks_view else "other"}
 
 
 def _cause(clause: Clause, profile: Profile, facts: Facts) -> Cause:
     if clause.key in _AMOUNT and isinstance(clause.value, int):
         return {"why": "amount", "limit_sats": clause.value}
+    if clause.key in _BALANCE:
+        return {"why": "balance"}
     if isinstance(clause.value, Velocity):
         return _budget(clause.value, profile, facts)
     return {"why": "payee" if clause.key in _PAYEE else "fee" if clause.key in _FEE else "other"}

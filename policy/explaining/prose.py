@@ -7,6 +7,7 @@ The sentences are generated from the typed values that the judge uses, never fro
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 
 from policy.explaining.prose_words import (
     CONDITION_WORDS,
@@ -25,6 +26,9 @@ from policy.profile.windows import Zone
 from policy.profile.wording import duration, sats
 from policy.quorum import Conditions
 from taproot.spend import node_of
+
+if TYPE_CHECKING:
+    from policy.profile.oracles import OracleRule
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,6 +77,10 @@ def _about(profile: Profile) -> list[Sentence]:
     if profile.evil_nodes is not None:
         text = f"The wallet's limits hold even with {counted(profile.evil_nodes, 'malicious node')}."
         sentences.append(Sentence("About", 0, text))
+    if profile.chain is not None:
+        sentences += [
+            Sentence("About", profile.chain.line, text) for text in _oracles(profile, profile.chain)
+        ]
     for name, destinations in sorted(profile.lists.items()):
         nodes = sum(bool(node_of(script)) for script in destinations.scripts)
         count = len(destinations.scripts) - nodes - (INVOICES in destinations.scripts)
@@ -83,6 +91,21 @@ def _about(profile: Profile) -> list[Sentence]:
         entries = "the payees of a file that is not available" if destinations.missing else entries
         sentences.append(Sentence("About", 0, f"The list `{name}` holds {entries}{own}."))
     return sentences
+
+
+def _oracles(profile: Profile, rule: OracleRule) -> list[str]:
+    names = listed([f"`{oracle.name}`" for oracle in rule.oracles])
+    who = f"the oracle {names}" if len(rule.oracles) == 1 else f"{rule.need} of the oracles {names}"
+    how = (
+        "attested filters, which prove only a minimum balance"
+        if rule.by_filters
+        else "signed statements on coins"
+    )
+    rescue = " Deny rules on the chain do not apply to a rescue." if profile.rescue_scripts else ""
+    return [
+        f"Without a chain backend it believes {who}, by {how}.",
+        f"While it has no fresh view of the chain, a spend that depends on it waits or asks.{rescue}",
+    ]
 
 
 def _always(profile: Profile) -> list[Sentence]:

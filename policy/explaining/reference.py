@@ -12,6 +12,7 @@ from policy.explaining.reference_text import (
     HEAD,
     JUDGEMENT,
     LATER,
+    ORACLES,
     PLACES,
     RULES,
     SWAPS,
@@ -69,6 +70,7 @@ _KEYS = (
     ),
     ("`drills`", "`{a_day: 10}` or `none`: how many drills a day this node takes part in; default 10"),
     ("`change`", "the approvals and the delay needed to replace this profile with a looser one"),
+    ("`chain`", "the oracles that a node without a chain backend believes; see [below](#oracles)"),
     ("`tests`", "test cases with their expected verdicts; `assent policy test` runs them"),
 )
 
@@ -197,6 +199,7 @@ def reference() -> str:
         "The exceptions are `max_inputs`, up to 1,700, and `max_outputs`, up to 3,200.\n\n",
         _table(("setting", "meaning", "default", "stricter"), (_setting(setting) for setting in SETTINGS)),
         LATER,
+        ORACLES,
         SWAPS,
         BAD_DAYS,
         _table(("in `rescue`", "meaning"), _RESCUE),
@@ -244,6 +247,7 @@ _CODE = {
     "grants": "judging/granting",
     "quorum": "quorum",
     "rejections": "judging/role_waits",
+    "oracles": "judging/uncertain",
     "conditions": "judging/conditions",
 }
 """The module that assigns the tags of each group, for tags without their own rule function."""
@@ -251,7 +255,7 @@ _CODE = {
 
 def _tag(tag: Tag) -> tuple[str, ...]:
     keys = [*(setting.key for setting in tag.settings), *tag.keys]
-    code = f"`policy/{_CODE.get(tag.group, 'judging/judge')}.py`"
+    code = f"`policy/{_CODE.get(tag.group, 'judging/layer')}.py`"
     if tag.check is not None:
         code = f"`{tag.check.__module__.replace('.', '/')}.py` {getattr(tag.check, '__name__', '')}"
     return (f"`{tag.name}`", tag.checks, ", ".join(f"`{key}`" for key in keys) or "nothing", tag.source, code)

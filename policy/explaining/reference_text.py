@@ -67,6 +67,7 @@ Every failure and every missing fact fails closed.
   Its requirements are added to those of the later tier that matches, so an untrusted clock or a missing chain backend
   never selects a more permissive tier.
 - An undecidable `unless` does not exempt a spend from a deny rule, and does keep it from matching a tier.
+- With [oracles](#oracles), a spend waits instead of being refused for missing facts of the chain.
 
 """
 
@@ -174,6 +175,62 @@ After a recovery, every window counts as full until its length has passed.
 
 """
 
+ORACLES = """\
+## Oracles
+
+A node without a chain backend can learn the balance, the height and the age of coins from oracles.
+
+```yaml
+chain:
+  oracles:           # name: x-only public key; a plain list of keys also works
+    home: 79be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798
+    office: c6047f9441ed7d6d3045406e95c07cd85c778e4b8cef3ca7abac09b95c709ee5
+    friend: f9308a019258c31049344f85f89d5229b531c845836f99b08601f113bce036f9
+  need: 2
+  use: statements
+```
+
+| in `chain` | meaning |
+| --- | --- |
+| `oracles` | 1 to 16 different keys; the names are only for display |
+| `need` | how many must agree: more than half; that many liars can deceive the node |
+| `use: statements` | the default: nodes of this cluster sign the balance and the spend's coins on request |
+| `use: filters` | any oracle attests blocks, and the node checks the proofs; not for phones and air-gapped signers |
+| `{key: KEY, signs: each-block}` | with filters: this oracle's word is fresh for 2 hours instead of 10 minutes |
+
+A node with a working backend of its own uses that instead.
+Adding, changing or removing the section is delayed like a loosening; renaming an oracle is no change.
+An extending file inherits the section and cannot name other oracles.
+If only the extending file has one, the base's rules get no facts from it.
+
+### Without a fresh view
+
+The verdict then carries one of the [four tags](#oracles-1) `policy-chain-*`.
+
+- A spend that does not depend on the chain is judged as usual, and so is a refusal that no fact could change.
+- A spend that only the missing facts would refuse **waits**.
+  Nobody is asked, no delay starts, and nothing freezes.
+  Every swap waits, and so does every spend under `amount.share`, `amount.keep` or `pace.min_blocks`.
+- An undecidable tier's `ask`, `wait` and `quorum` apply, so the owner can approve a payment while oracles are away.
+  For the few seconds in which the oracles' first answers are expected, such a spend waits.
+  If it is approved or its delay starts, a tier with `notify` tells the owner that it "may have matched".
+- A [rescue](#freezes-and-rescues) never waits.
+  Deny rules with a condition on the chain do not apply to it.
+
+### With filters
+
+Deposits can be hidden, so the balance is a lower bound, and a condition is decided only if every higher balance agrees.
+`balance_share_up_to` and `keeps` are true or undecidable, and `balance_share_above` is false or undecidable.
+What they leave undecidable fails closed, and does not wait.
+
+### On an air-gapped signer
+
+The statements come in the bundle, and are only known to be younger than the request.
+`pace.min_blocks` counts to the oracles' tip, and `coin_age` to its timestamp, which can be two hours off.
+`tip_within` needs a clock, and cannot be used.
+
+"""
+
 SWAPS = """\
 ## Lightning invoices
 
@@ -189,7 +246,7 @@ Without `limits.swaps`, every swap is refused; an extending file can only lower 
 | `timeout` | the time until a refund is possible, at ten minutes a block; 1,008 blocks are `7d` | `14d` |
 | `open` | the number of swaps of one wallet that are open at once | `3` |
 
-Without a chain backend, a node estimates the height from its clock and a checkpoint of 2026-02-25.
+Without a chain backend or oracles, a node estimates the height from its clock and a checkpoint of 2026-02-25.
 The checkpoint is block 938,343, and on signet block 293,175.
 The estimate allows blocks to be 3 % faster or slower, which widens `timeout` by 11 days for each year since then.
 On testnet4 there is no checkpoint, so the node refuses; on regtest it trusts the height in the request.
@@ -225,6 +282,7 @@ Shortening `by_others_up_to` loosens the policy, and is delayed like any other l
 A spend whose outputs all go to `rescue.to` is judged twice: as an ordinary spend, and as a rescue.
 The more permissive judgement wins.
 A rescue is subject to the baseline, the deny rules and its own `fee`, and always needs the owner's approval.
+In a profile with [oracles](#oracles), deny rules with a condition on the chain do not apply to it.
 Budgets, amount limits, other fee limits, tiers, grants, intents and freezes do not apply.
 It therefore works in an emergency, and on a node that was just recovered from its seed phrase.
 With `extends`, a rescue may pay only destinations that both files allow, and none if the base has no `rescue`.

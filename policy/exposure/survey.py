@@ -107,6 +107,12 @@ class Survey:
         )
 
 
+ORACLES_ASSUMED = (
+    "losses assume that oracles say whatever suits a thief; who can sign assumes that enough of them answer, "
+    "although a lost node may be one"
+)
+
+
 def survey(
     profiles: Mapping[Role, Profile],
     *,
@@ -142,6 +148,7 @@ def survey(
     notes += (
         [] if thefts.complete else ["too many rules depend on earlier spends; some cases were not checked"]
     )
+    notes += [ORACLES_ASSUMED] if any(profile.oracles for profile in every) else []
     return Survey(threshold, roles, bands, kept, _rescue(bands, kept), losses, tuple(notes), unchecked(every))
 
 

@@ -104,7 +104,7 @@ INTENTS = tuple(
     _rule(name, "intents", check, _INTENT, keys=("intents",)) for name, check in intending.CHECKS.items()
 )
 _PROOF = "the invoice, and this node's own derivation of the swap output"
-_HEIGHT = "this node's chain backend, or else its clock and a checkpoint"
+_HEIGHT = "this node's chain backend or oracles, or else its clock and a checkpoint"
 _LOCKED = "this node's record of the swaps that were signed"
 
 SWAPS = (
@@ -222,6 +222,28 @@ DECISIONS = (
     ),
 )  # fmt: skip
 
+VIEWS = tuple(
+    Tag(name, "oracles", f"Wait, if the spend depends on the chain, {until}.", source, keys=("chain",))
+    for name, until, source in (
+        (tags.CHAIN_QUORUM, "until `need` oracles agree", "the oracles' signatures"),
+        (
+            tags.CHAIN_FRESH,
+            "until their word and the newest block are recent",
+            "the oracles, the policy clock",
+        ),
+        (
+            tags.CHAIN_BEHIND,
+            "while other nodes have been 3 blocks ahead for 10 minutes",
+            "the nodes' heartbeats",
+        ),
+        (
+            tags.CHAIN_SLOW,
+            "while fewer than 6 mainnet blocks came in 4 hours",
+            "block times, the policy clock",
+        ),
+    )
+)
+
 
 def _condition_tags() -> tuple[Tag, ...]:
     return tuple(
@@ -239,5 +261,5 @@ def _condition_tags() -> tuple[Tag, ...]:
     )
 
 
-TAGS: tuple[Tag, ...] = (*RULES, *DECISIONS, *_condition_tags())
+TAGS: tuple[Tag, ...] = (*RULES, *DECISIONS, *VIEWS, *_condition_tags())
 """Every tag (rule code) that a verdict's reason can carry."""

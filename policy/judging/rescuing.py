@@ -66,7 +66,7 @@ def rescue_way(profile: Profile) -> Profile | None:
         profile,
         written=_written(profile),
         velocity=None,
-        deny=rescue_denies(profile),
+        deny=tuple(rule for rule in profile.deny if profile.oracles is None or not reads_chain(rule)),
         tiers=() if profile.rescue is None else (rescue_tier(profile.rescue),),
         intents=None,
         rescue=None,
@@ -74,14 +74,9 @@ def rescue_way(profile: Profile) -> Profile | None:
     )
 
 
-def rescue_denies(profile: Profile) -> tuple[Deny, ...]:
-    """Return the deny rules of one policy file that apply to a rescue."""
-    return tuple(
-        rule
-        for rule in profile.deny
-        if profile.oracles is None
-        or all(CONDITIONS[clause.key].source != CHAIN for clause in (*rule.clauses, *rule.unless))
-    )
+def reads_chain(rule: Deny) -> bool:
+    """Return True if a deny rule has a condition on the chain. With oracles, it then does not apply to a rescue."""
+    return any(CONDITIONS[clause.key].source == CHAIN for clause in (*rule.clauses, *rule.unless))
 
 
 def rescue_tier(rule: RescueRule) -> Tier:

@@ -14,7 +14,7 @@ from policy.linting.budgets import budgets
 from policy.linting.names import names
 from policy.linting.offline import offline
 from policy.linting.remarks import NOTHING_KNOWN, Known, Remark, Severity
-from policy.linting.rules import rules
+from policy.linting.rules import GET_THE_CHAIN, rules
 from policy.linting.swaps import swaps
 from policy.linting.tiers import tiers
 from policy.profile.profile import Profile
@@ -47,13 +47,17 @@ def _whole(profile: Profile, known: Known) -> Iterator[Remark]:
             profile.tiers_line, "tiers", "are missing, so everything is refused",
             "write a tier, or `receive_only: true` if that is intended",
         )  # fmt: skip
-    for tag in () if known.is_offline else RULES:
+    if profile.oracles is not None:
+        from policy.linting.oracles import oracles  # imported late: most profiles name no oracles
+
+        yield from oracles(profile, profile.oracles)
+    for tag in () if known.is_offline or profile.oracles is not None else RULES:
         for setting in tag.settings:
             if tag.source == CHAIN and setting.key in profile.written:
                 yield Remark.warning(
                     profile.line(setting), setting.key,
                     "needs a chain backend; a node without one refuses every spend",
-                    "configure one (`chain` in config.yaml; docs/howto/your-own-node.md)",
+                    GET_THE_CHAIN,
                 )  # fmt: skip
 
 

@@ -14,6 +14,10 @@ from policy.profile.windows import Calendar
 
 _CLOCK = ("days", "hours", "before", "since")
 
+GET_THE_CHAIN = (
+    "configure one (`chain` in config.yaml; docs/howto/your-own-node.md), or name oracles in the profile"
+)
+
 
 @dataclass(frozen=True, slots=True)
 class Rule:
@@ -63,7 +67,7 @@ def rules(profile: Profile, known: Known) -> Iterator[Remark]:
         yield from _contradicts(rule)
         yield from _excused(rule)
         yield from _past(rule, known)
-        yield from _no_source(rule)
+        yield from _no_source(rule) if profile.oracles is None else ()
         if not clocked:
             for remark in _clock(rule):
                 clocked = True
@@ -186,5 +190,5 @@ def _no_source(rule: Rule) -> Iterator[Remark]:
         yield Remark.warning(
             clause.line, path,
             f"needs a chain backend; at a node without one, {effect}",
-            "configure one (`chain` in config.yaml; docs/howto/your-own-node.md)",
+            GET_THE_CHAIN,
         )  # fmt: skip

@@ -47,6 +47,6 @@ def swaps(profile: Profile, known: Known) -> Iterator[Remark]:
     if limits.timeout_ms < _USUAL_BLOCKS * BLOCK_MS:
         text = f"is less than the {_USUAL_BLOCKS:_} blocks that providers usually require"
         yield Remark.note(limits.line, "limits.swaps.timeout", text, "write `14d`")
-    if profile.network not in {Network.REGTEST, *CHECKPOINTS}:
+    if profile.network not in {Network.REGTEST, *CHECKPOINTS} and root.oracles is None:
         text = f"needs a chain backend on {profile.network.value}"
         yield Remark.note(limits.line, "limits.swaps", text, "configure one (`chain` in config.yaml)")

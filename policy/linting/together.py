@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping
 
 from policy.exposure.losses import DAY, Loss
 from policy.exposure.places import layers
-from policy.exposure.survey import Role, Survey
+from policy.exposure.survey import ORACLES_ASSUMED, Role, Survey
 from policy.linting.remarks import Remark, Severity
 from policy.profile.profile import Profile
 from policy.profile.values import CoinSet
@@ -18,7 +18,11 @@ def lint_set(profiles: Mapping[Role, Profile], found: Survey) -> tuple[Remark, .
     remarks = [
         *_signable(found), *_rescue(profiles, found), *_losses(profiles, found), *_outvoted(profiles, found)
     ]  # fmt: skip
-    remarks += [Remark.note(0, "set", note, "check fewer rules at a time") for note in found.notes]
+    remarks += [
+        Remark.note(0, "set", note, "check fewer rules at a time")
+        for note in found.notes
+        if note != ORACLES_ASSUMED
+    ]
     return tuple(sorted(remarks, key=lambda remark: -remark.severity))
 
 

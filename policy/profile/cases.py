@@ -74,13 +74,18 @@ class CaseSpent:
 
 @dataclass(frozen=True, slots=True)
 class CaseChain:
-    """A test case's chain state: the balance, the tip, and the depth and age of every coin."""
+    """A test case's chain state: the balance, the tip, and the depth and age of every coin.
+
+    `fault` is the tag of the demand that the view fails, or "". `is_lower_bound` is None to follow the profile.
+    """
 
     balance_sats: int = 100_000_000
     tip_height: int = 900_000
     tip_age_ms: int = 600_000
     confirmations: int = 6
     coin_age_ms: int = 3_600_000
+    fault: str = ""
+    is_lower_bound: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from typing import TypeVar
 
 from curve import tagged_hash
+from policy.judging.tags import CHAIN_TAGS
 from policy.profile.cases import (
     Case,
     CaseChain,
@@ -354,7 +355,7 @@ def _spent(node: Node, context: Context) -> CaseSpent:
 
 
 def _chain(node: Node) -> CaseChain:
-    fields = Fields(node, ("balance", "tip", "tip_age", "confirmations", "coin_age"))
+    fields = Fields(node, ("balance", "tip", "tip_age", "confirmations", "coin_age", "fault", "lower_bound"))
     default = CaseChain()
     return CaseChain(
         _unit(fields.get("balance"), SATS) or default.balance_sats,
@@ -362,7 +363,18 @@ def _chain(node: Node) -> CaseChain:
         _unit(fields.get("tip_age"), DURATION) or default.tip_age_ms,
         _unit(fields.get("confirmations"), COUNT) or default.confirmations,
         _unit(fields.get("coin_age"), DURATION) or default.coin_age_ms,
+        _maybe(fields.get("fault"), _fault) or "",
+        _maybe(fields.get("lower_bound"), read_bool),
     )
+
+
+def _fault(node: Node) -> str:
+    hint = "write quorum, fresh, behind or slow"
+    word = need_text(node, hint)
+    tag = f"policy-chain-{word.removeprefix('policy-chain-')}"
+    if tag not in CHAIN_TAGS:
+        raise ProfileError(node.line, node.path, f"`{shown(word, 40)}` is not a fault of the view; {hint}")
+    return tag
 
 
 def _intent(node: Node, context: Context) -> CaseIntent:

@@ -11,10 +11,20 @@ from curve import tagged_hash
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from policy.budget.clock import ClockReading
-from policy.judging.facts import AgeFacts, ChainFacts, CoinFacts, Facts, OwnerSaid, PersonSaid, WalletFacts
+from policy.judging.facts import (
+    AgeFacts,
+    ChainFacts,
+    ChainUnknown,
+    CoinFacts,
+    Facts,
+    OwnerSaid,
+    PersonSaid,
+    WalletFacts,
+)
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from policy.judging.judge import judge
+from policy.judging.tags import CHAIN_QUORUM
 from policy.profile.cases import Case, CaseGrant, CasePayment, CaseSpent
 from policy.profile.made_up_swaps import SOME_NODE, made_up_lockup
 from policy.profile.profile import Profile
@@ -103,7 +113,8 @@ def facts_of(profile: Profile, case: Case) -> Facts:
         initiator_roles=case.client.roles,
         clock=ClockReading(case.at_ms, in_doubt=case.in_doubt),
         book=_book(case, spend),
-        chain=_chain(case, spend),
+        chain=_chain(profile, case, spend),
+        chain_unknown=_unknown(profile, case),
         owner_said=None
         if owner is None
         else OwnerSaid(owner.yes, case.at_ms - owner.ago_ms, owner.matched, owner.unlocked),
@@ -232,16 +243,27 @@ def _booking(case: Case, spend: Spend, index: int, spent: CaseSpent) -> Booking:
     )
 
 
-def _chain(case: Case, spend: Spend) -> ChainFacts | None:
-    chain = case.chain
-    if chain is None:
+def _unknown(profile: Profile, case: Case) -> ChainUnknown | None:
+    if profile.oracles is None:
         return None
+    if case.chain is None:
+        return ChainUnknown(CHAIN_QUORUM, "no facts of the chain were given")
+    return ChainUnknown(case.chain.fault, "set by the test case") if case.chain.fault else None
+
+
+def _chain(profile: Profile, case: Case, spend: Spend) -> ChainFacts | None:
+    chain, oracles = case.chain, profile.oracles
+    if chain is None or chain.fault:
+        return None
+    by_filters = oracles is not None and oracles.by_filters
     where = CoinFacts(chain.tip_height - chain.confirmations + 1, case.at_ms - chain.coin_age_ms)
     return ChainFacts(
         chain.tip_height,
         case.at_ms - chain.tip_age_ms,
         chain.balance_sats,
         {coin.outpoint: where for coin in spend.inputs if coin.refund is None},
+        from_oracles=oracles is not None,
+        is_lower_bound=by_filters if chain.is_lower_bound is None else chain.is_lower_bound,
     )
 
 

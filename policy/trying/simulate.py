@@ -17,9 +17,10 @@ from msgspec.structs import replace
 from curve import tagged_hash
 from policy.budget.book import Book
 from policy.budget.clock import ClockReading
-from policy.judging.facts import AgeFacts, Facts
+from policy.judging.facts import AgeFacts, ChainUnknown, Facts
 from policy.judging.judge import judge
 from policy.judging.swapping import ended_swaps
+from policy.judging.tags import CHAIN_QUORUM
 from policy.profile.cases import Case
 from policy.profile.profile import Profile
 from policy.profile.spend_words import describe
@@ -29,6 +30,9 @@ from taproot import OutPoint
 
 MAX_REASONS = 3
 """The maximum number of reasons reported for each difference."""
+
+_NOT_REPLAYED = ChainUnknown(CHAIN_QUORUM, "a replay has no facts of the chain")
+"""A draft that names oracles is judged as if they were away."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +93,7 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
             people=(),
             waiting_since_ms=None,
             age=AgeFacts(),
+            chain_unknown=_NOT_REPLAYED if profile.oracles and event.facts.chain is None else None,
             listed_since_ms=listed,
             lockups=lockups,
             open_swaps=open_swaps.setdefault(wallet, {}),

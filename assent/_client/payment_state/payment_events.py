@@ -11,8 +11,7 @@ from msgspec.structs import replace
 from assent._client.payment_state.event_log import Change, EventApproval, EventPayment, EventType
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment, Status
-from assent._client.verdicts import NodeVerdict
-from cluster.messages.states import UNPROVEN
+from assent._client.verdicts import NodeVerdict, has_judged
 from cluster.records.payments import StopReason
 from cluster.walletdb.database import WalletDb
 
@@ -153,7 +152,7 @@ def _shown(state: PaymentState, payment: Payment, facts: _Facts) -> EventPayment
 
 def _approval(verdicts: Sequence[NodeVerdict], *, is_open: bool) -> EventApproval:
     def names(decision: str) -> tuple[str, ...]:
-        return tuple(v.node for v in verdicts if v.decision == decision and UNPROVEN not in v.codes)
+        return tuple(v.node for v in verdicts if v.decision == decision and has_judged(v.codes))
 
     asked, delaying = (names("ask"), names("wait")) if is_open else ((), ())
     return EventApproval(names("approve"), names("refuse"), asked, delaying)

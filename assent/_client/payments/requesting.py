@@ -16,12 +16,12 @@ from assent._client.payments.drafting import as_usage_error
 from assent._client.records import reading_records
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from assent._client.verdicts import NodeVerdict, Verdicts, last_answers
+from assent._client.verdicts import NodeVerdict, Verdicts, has_judged, last_answers
 from cluster.devices.asked import ClientRequest, stored_request
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
 from cluster.messages.kinds import Decision
-from cluster.messages.states import UNPROVEN, StatusState
+from cluster.messages.states import StatusState
 from cluster.records.payments import PaymentKind
 from cluster.requests.age_reports import wait_in
 from cluster.requests.subject import Subject
@@ -160,7 +160,7 @@ def store_verdicts(
 ) -> None:
     """Store verdicts and replies for `assent payments`. A policy's delay extends any deadline but an invoice's."""
     is_delayed = any(
-        (answer.decision == "wait" and UNPROVEN not in answer.codes) or wait_in(answer.codes) is not None
+        (answer.decision == "wait" and has_judged(answer.codes)) or wait_in(answer.codes) is not None
         for answer in answers
     )
     if answers:

@@ -10,13 +10,12 @@ from typing import NamedTuple
 
 from assent._client.payment_state.event_log import EventPayment, EventType, WalletEvent
 from assent._client.payment_state.model import Attempt
-from assent._client.signing_events import APPROVER_CODES
+from assent._client.signing_events import APPROVER_CODES, needs_owner
 from assent._client.verdicts import NodeVerdict
 from assent.service.delivery.posting import event_body
 from cluster.errors import one_line
 from cluster.messages.states import UNPROVEN
 from cluster.records.payments import Role
-from cluster.requests.age_reports import reason_codes
 
 __all__ = ["Notice", "asked_in", "event_notice", "request_notice", "still_asking"]
 
@@ -65,7 +64,7 @@ def request_notice(event: WalletEvent, attempt: Attempt, *, amounts: bool) -> No
     payment, verdicts = event.payment, still_asking(event, attempt)
     assert payment is not None
     assert payment.request_id is not None
-    by_owner = [v.node for v in verdicts if not v.codes or not set(reason_codes(v.codes)) <= APPROVER_CODES]
+    by_owner = [v.node for v in verdicts if needs_owner(v.codes)]
     by_approvers = [v.node for v in verdicts if APPROVER_CODES & set(v.codes)]
     groups = {"the owner of": by_owner, "the approvers in the policy of": by_approvers}
     asked = "; ".join(f"{who} {', '.join(nodes)}" for who, nodes in groups.items() if nodes)

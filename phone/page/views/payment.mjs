@@ -7,7 +7,7 @@ import { alarmBanner } from "./alarm.mjs";
 import { freezing } from "./approval.mjs";
 import { carry } from "./carry.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
-import { awaitedRoles, whyOthersRefused, whyRefused } from "./reasons.mjs";
+import { awaitedRoles, whyNoView, whyOthersRefused, whyRefused } from "./reasons.mjs";
 import { claim } from "./spend.mjs";
 import { isRefusedByOwner, isRefusedHere, stageOfRequest, toneOf } from "./stages.mjs";
 import { NO_ANSWERS, answerLines, timeline } from "./timeline.mjs";
@@ -34,6 +34,7 @@ function nextStep(app, one) {
   if (maySignWithout(one)) return [one.stage === "rules-refuse" && whyRefused(request.codes), one.payment?.device !== app.state.name && t("payment.may-freeze")];
   if (one.stage === "refused") return [whyOthersRefused(one.payment.approvals)];
   if (one.stage === "delayed") return [request.wait_ms > 0 && t("payment.delay-left", { length: length(request.wait_ms) })];
+  if (one.stage === "no-view") return whyNoView(request.codes);
   if (!isOthersTurn(one)) return [];
   return [
     app.connection !== "down" && request?.said && request.kept_by.length === 0 && t("payment.undelivered"),

@@ -8,6 +8,7 @@ import { forgetPayment } from "./payment-facts.mjs";
 import { whyRefused } from "./reasons.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
 import { stageOfPayment } from "./stages.mjs";
+import { awaitsChain } from "./stages.mjs";
 
 const SPEEDS = [2, 6, 144];
 
@@ -31,7 +32,7 @@ export function whoApproves({ needs }) {
     el("p", {}, count > 0 ? t("review.others", { count, names: others }) : t("review.alone")),
     needs.required?.length > 0 && el("p", {}, t("review.required", { names: names(needs.required.map(quoted)) })),
     needs.people_needed > 0 && el("p", {}, t("review.people", { count: needs.people_needed, names: names(needs.people) })),
-    needs.own === "wait" && el("p", {}, t("review.delay")));
+    needs.own === "wait" && el("p", {}, t(awaitsChain(needs.own_codes) ? "review.chain" : "review.delay")));
 }
 
 const redraft = async (app, order) => app.go("review", { ...(await app.phone.act("draft", order)), order }, { replace: true });

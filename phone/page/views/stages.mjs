@@ -3,7 +3,7 @@
 
 // "out" and "in" mean that money has moved, "open" that it may, and "stopped" that it did not.
 const TONES = {
-  open: ["queued", "waiting", "asked", "approved", "sign-again", "delayed", "refused-here", "rules-refuse", "cancelling", "ended"],
+  open: ["queued", "waiting", "asked", "approved", "sign-again", "delayed", "no-view", "refused-here", "rules-refuse", "cancelling", "ended"],
   out: ["signed", "broadcast", "confirmed", "fee-only", "swap-sent", "swap-claimed", "swap-paid", "swap-refund-due"],
   in: ["incoming", "received"],
   stopped: ["blocked", "refused", "expired", "rejected", "conflict", "duplicate", "failed", "withdrawn", "cancelled", "swap-refunded", "reverted"],
@@ -37,6 +37,9 @@ export const isRefusedByOwner = (request) => request.said === false || request.c
 
 export const isRefusedHere = (request) => request.said === false || request.decision === "refuse";
 
+// A verdict with only these tags waits for the node's oracles, and runs no delay.
+export const awaitsChain = (codes = []) => codes.length > 0 && codes.every((code) => code.startsWith("policy-chain-"));
+
 export function stageOfRequest(request, isAsked = false) {
   const { state, decision, said, approvals } = request;
   if (state === "final") return "signed";
@@ -47,7 +50,7 @@ export function stageOfRequest(request, isAsked = false) {
   if (!["open", "may-be-signed"].includes(state)) return "ended";
   if (state === "may-be-signed" && decision === "ask") return "sign-again";
   if (isAsked) return "asked";
-  if (decision === "wait") return "delayed";
+  if (decision === "wait") return awaitsChain(request.codes) ? "no-view" : "delayed";
   return said || decision === "approve" ? "approved" : "waiting";
 }
 

@@ -2,7 +2,7 @@
 import { el, icon } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { moment, names, until } from "../words.mjs";
-import { toneOf } from "./stages.mjs";
+import { awaitsChain, toneOf } from "./stages.mjs";
 
 const GROUPS = { approve: "approved", refuse: "refused", wait: "delayed", ask: "missing" };
 
@@ -21,7 +21,7 @@ export async function answersTo(app, { id, approvals }) {
 // The same from the first device's report.
 export function answersIn({ approvals, nodes_needed: needed }) {
   const all = { ...structuredClone(NO_ANSWERS), nodes_needed: needed };
-  for (const { node, decision } of approvals) all[GROUPS[decision ?? "ask"]].push(node);
+  for (const { node, decision, codes } of approvals) all[awaitsChain(codes) ? "missing" : GROUPS[decision ?? "ask"]].push(node);
   return { ...all, people: approvals.filter((one) => one.approver).map((one) => one.node) };
 }
 

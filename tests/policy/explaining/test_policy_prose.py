@@ -239,7 +239,7 @@ def test_a_single_payment_above_the_nodes_part_is_not_told_to_wait() -> None:
          "pay: {friends: 1.2btc}", "it is exempt if the requesting client is desk; otherwise nothing "
          "overrides rule `big`"),
         (OPEN + ALL.replace("own]", "own], confirmations: 6"), "pay: {friends: 1btc}",
-         "configure a chain backend (`chain` in config.yaml), or remove `confirmations` (line 7)"),
+         "(`chain` in config.yaml), name oracles in this policy file, or remove `confirmations` (line 7)"),
         (OPEN + ALL.replace("own]", "own], hours: 09:00-11:00"), "pay: {friends: 1btc}",
          "the time of day is within 09:00-11:00"),
         (OPEN + ALL.replace("own]", "own], hours: 09:00-11:00"), "pay: {friends: 1btc}, in_doubt: true",

@@ -75,6 +75,7 @@ export default {
   "review.required": "Your rules require {names} to be among those who sign.",
   "review.alone": "No other device has to approve.",
   "review.people": { one: "One treasurer must also approve, of {names}.", other: "{count} treasurers must also approve, of {names}." },
+  "review.chain": "Your rules depend on the balance or on confirmations, so this device checks with its oracles before it signs.",
   "review.delay": "Your rules delay this payment before this device signs.",
   "review.rules-refuse": "The rules of this device refuse this payment, so it is sent only if enough others sign it.",
   "review.twice": "You may be paying twice. The same amount to this payee was signed or paid on {time}.",
