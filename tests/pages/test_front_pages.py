@@ -11,6 +11,7 @@ import pytest
 from pages.typed_commands import found, typed
 
 from assent._device.doctor import ProblemCode
+from policy.judging.tags import CHAIN_TAGS
 from tools.errors_doc import all_codes
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -58,7 +59,8 @@ def test_every_command_and_option_exists(page: str) -> None:
 def test_every_troubleshooting_code_exists() -> None:
     codes = set(re.findall(r"`([a-z-]+)`", symptoms()))
     assert "restart-needed" in codes
-    assert codes - all_codes() - set(ProblemCode) - set(re.findall(r'code="([a-z-]+)"', source())) == set()
+    known = all_codes() | set(ProblemCode) | CHAIN_TAGS
+    assert codes - known - set(re.findall(r'code="([a-z-]+)"', source())) == set()
 
 
 @pytest.mark.slow
