@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sqlite3
 from collections import deque
 from contextlib import suppress
 from functools import partial
@@ -10,7 +9,7 @@ from functools import partial
 from chain.headers import Headers, Unwritable
 from chain.source import ChainFault
 from cluster.errors import StateError
-from cluster.machine.step import Notice
+from cluster.machine.step import Notice, Now
 from cluster.machine.turn import Turn
 from cluster.messages.blocks import (
     MAX_ADDRESSES,
@@ -44,6 +43,9 @@ ANSWER_MS, ATTESTED_MS = 20_000, 4_000
 PAUSE_MS, RETRY_MS = 1_000, 3_000
 """The pause after an attempt to reach the oracles' tip, and after one that failed."""
 
+_TURN_MS = 120_000
+"""How long one attempt goes on with a coordinator, so that a slow one cannot keep the node from the other."""
+
 _LOOK_BACK_MS = 60_000
 """How often to try whether the oracles attest earlier blocks than the node began with."""
 
@@ -73,7 +75,7 @@ class Follower:
         self._awaited: bytes | range | None = None
         self._answer: ChainAnswer | None = None
         self._coordinator, self._failures = NO_ID, 0
-        self._resume_ms = self._poll_ms = self._look_back_ms = 0
+        self._now_ms = self._resume_ms = self._poll_ms = self._look_back_ms = 0
         self._trouble = self._file_trouble = ""
         self._shown: ProvenView | None = None
         self._reported: tuple[object, ...] = ()
@@ -118,13 +120,14 @@ class Follower:
 
     def _step(self, turn: Turn) -> None:
         answer, self._answer, self._awaited = self._answer, None, None
+        self._now_ms = turn.now.monotonic_ms
         try:
             if self._attempt is None:
                 if (goal := self._claims.height) is None:
                     return
                 routers = sorted(self._node.routers)
                 self._coordinator = routers[self._failures % len(routers)]
-                self._attempt, answer = self._catch_up(goal, turn), None
+                self._attempt, answer = self._catch_up(goal, turn.now), None
             self._send(self._attempt.send(answer), turn)
         except StopIteration:
             self._end("", turn)
@@ -132,14 +135,21 @@ class Follower:
             self._end(
                 f"{fault}; if that is true, stop the node, delete {self._file} and start it again", turn
             )
-        except (sqlite3.Error, StateError, Unwritable) as error:
-            self.close()
-            with suppress(OSError):
-                for suffix in ("", "-wal", "-shm"):
-                    self._headers_file.with_name(self._headers_file.name + suffix).unlink(missing_ok=True)
-            self._end(f"the file of block headers failed, and is made again: {error}", turn)
+        except Unwritable as fault:
+            self._start_over(str(fault), turn)
         except ChainFault as fault:
             self._end(f"coordinator {self._node.roster.name_of(self._coordinator)}: {fault}", turn)
+        except Exception as error:  # damaged headers fail in many ways, and none may stop the node
+            self._start_over(f"{self._headers_file}: {type(error).__name__}: {error}", turn)
+
+    def _start_over(self, trouble: str, turn: Turn) -> None:
+        """Delete the headers, and go back to the stored coins, since a step may have been left half done."""
+        self.close()
+        with suppress(OSError):
+            for suffix in ("", "-wal", "-shm"):
+                self._headers_file.with_name(self._headers_file.name + suffix).unlink(missing_ok=True)
+        self._proven, self._earlier = self._load(), None
+        self._end(f"{trouble}; the headers are fetched again", turn)
 
     def _send(self, asked: HeadersQuery | ProofsQuery | BlockQuery | range | None, turn: Turn) -> None:
         if isinstance(asked, range):
@@ -163,8 +173,8 @@ class Follower:
         for coordinator in self._node.routers:
             turn.send(Kind.ATTESTATIONS_QUERY, coordinator, query)
 
-    def _catch_up(self, goal: int, turn: Turn) -> Steps[None]:
-        sync, now = self._opened(), turn.now
+    def _catch_up(self, goal: int, now: Now) -> Steps[None]:
+        sync = self._opened()
         wallet = self._node.keygen.wallets[self._wallet_id]
         addresses = sync.addresses_for(wallet.next_indexes)
         yield from sync.fetch_headers(goal, now.wall_ms // 1000)
@@ -176,6 +186,8 @@ class Follower:
             proven.addresses = max(addresses[0], proven.addresses[0]), max(addresses[1], proven.addresses[1])
             yield from sync.reorganise(proven, goal)
         while (proven := self._proven) is None or proven.height < goal:
+            if self._now_ms - now.monotonic_ms > _TURN_MS and len(self._node.routers) > 1:
+                raise ChainFault(f"it has not brought this node to block {goal} yet")
             try:
                 if proven is None:
                     raise Unattested(goal)

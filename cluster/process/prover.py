@@ -92,7 +92,7 @@ class Prover:
             return BlockPiece(raw_block(block.header, block.transactions)[start : start + PIECE_BYTES])
         except (ChainFault, ClusterError) as fault:
             self.close()
-            return ChainUnavailable(str(fault)[:200])
+            return ChainUnavailable(str(ChainFault(str(fault)))[:200])  # escapes what cannot be encoded
 
     def close(self) -> None:
         """Disconnect from the backend."""

@@ -192,6 +192,20 @@ def test_a_refused_proof_is_asked_of_the_other_coordinator(tmp_path):
         assert world.held.balance_sats == 200_000
 
 
+def test_a_slow_coordinator_does_not_keep_the_node_from_the_other(tmp_path):
+    with closing(FollowedWorld(tmp_path, coordinators=("coord", "spare"))) as world:
+        world.fund(empty=100)
+        slow = min(world.relays, key=lambda name: world.seats[name].identity.public)
+
+        def one_block_late(query, answer):
+            world.advance(15_000)
+            return ProofsAnswer(answer.proofs[:1]) if isinstance(answer, ProofsAnswer) else answer
+
+        world.relays[slow].prove = one_block_late
+        world.sync(ms=300_000)
+        assert len(world.relays[slow].queries) > 5
+
+
 def test_the_reason_of_a_coordinator_is_shown_without_control_characters(world):
     world.relays["coord"].prove = lambda query, answer: ChainUnavailable("no backend\x1b[2J")
     assert "coordinator coord: it says: no backend\\x1b[2J" in world.stall()
