@@ -72,10 +72,10 @@ class FollowedWorld(PolicedWorld):
         super().__init__(FRIENDS, 2, 2, coordinators=coordinators)
         self.wallet = self.make_wallet()
         self.believe("abc")
+        self.restart(ASKER)
 
     def believe(self, names, need=2):
         self.adopt(ASKER, DEEP.format(chain=chain_section(names, need, "filters")))
-        self.restart(ASKER)
 
     def close(self):
         self._stack.close()

@@ -104,6 +104,7 @@ def test_other_oracles_do_not_inherit_what_the_old_ones_vouched_for(world):
     world.believe("def")
     world.run(ms=15_000)
     assert (world.report, world.tag) == (None, "policy-chain-quorum")
+    assert world.view.trouble == "0 of the 2 needed oracles answered"
 
 
 def test_coins_that_move_the_gap_limit_are_found_within_one_block(world):
