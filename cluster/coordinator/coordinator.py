@@ -134,8 +134,10 @@ class Coordinator:
         self._dealers = DealerChooser(self.board, identity)
         self._lies = LieWatch(self.board)
         packer = Packer(roster, self._known, self.keygen, self.people, self.policies, self.members)
-        self._offline = OfflineHandler(packer, self._presence, self.signing, self._receive_offline)
-        self._carriers |= dict.fromkeys((Kind.BUNDLE_ASK, Kind.RESERVED), self._offline)
+        self._offline = OfflineHandler(
+            packer, self._presence, self.signing, self.oracles, self._receive_offline
+        )
+        self._carriers |= dict.fromkeys((Kind.BUNDLE_ASK, Kind.RESERVED, Kind.COINS_ANSWER), self._offline)
         self._closing = ClosingHandler(roster, self._presence, self.signing)
         self._carriers |= dict.fromkeys((Kind.CLOSE_REQUEST, Kind.CLOSE_RECEIPT), self._closing)
         self._activity = ActivityHandler(roster, self._presence, self.signing.jobs, self.people)

@@ -99,6 +99,10 @@ class OracleRouter:
         if self._can_receive(answer.asker, turn):
             turn.send_about(about, kind, answer.asker, answer)
 
+    def online(self, turn: Turn) -> dict[bytes, bytes]:
+        """Return the key of each node that has offered one and can be asked now."""
+        return {node: key for node, key in self.offered.items() if self._can_receive(node, turn)}
+
     def _can_receive(self, node: bytes, turn: Turn) -> bool:
         return (
             self._roster.role_of(node) == "node"

@@ -28,6 +28,9 @@ MAX_BUNDLED = 512
 LATEST_MS = 2**43
 """The latest valid date of a bundle (the year 2248), so that the date fits the record fields that store it."""
 
+NAMES_ORACLES = b"oracles".ljust(32, b"\0")
+"""The session id of the heartbeat in an answer, if the signer wants coin statements in its bundles."""
+
 Messages = Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_BUNDLED)]
 Participants = Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]
 Identities = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]

@@ -89,6 +89,13 @@ class CoinsAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     backends: _Backends
 
 
+class BundledStatements(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """Answers for an air-gapped signer that agree on `coins`. Their statements' own lists of coins are left empty."""
+
+    coins: Annotated[tuple[StatedCoin, ...], Meta(max_length=MAX_STATED_COINS)]
+    answers: Annotated[tuple[CoinsAnswer, ...], Meta(min_length=1, max_length=MAX_ORACLES)]
+
+
 class AttestationsQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A query to the oracles with `keys` for their tips, and for `count` blocks from height `first`."""
 

@@ -58,6 +58,9 @@ class _Handler(Protocol):
 class Handlers:
     """The base class of `Node`: it owns the message handlers and their state. `Node` adds the entry points."""
 
+    asks_oracles = True
+    """False on an air-gapped signer, which finds the oracles' statements in its bundle."""
+
     def __init__(
         self,
         *,
@@ -157,7 +160,11 @@ class Handlers:
         """Create `oracles` once a wallet's profile names any."""
         wallets, judge = self.keygen.wallets, self._judge
         profiles = map(judge.profiles.profile_for, wallets)
-        if self.oracles is None and any(profile is not None and profile.oracles for profile in profiles):
+        if (
+            self.asks_oracles
+            and self.oracles is None
+            and any(profile is not None and profile.oracles for profile in profiles)
+        ):
             from cluster.node.oracles.handler import OracleHandler
 
             self.oracles = OracleHandler(

@@ -19,7 +19,8 @@ from cluster.machine.step import Notice, Now, Outgoing, Step
 from cluster.machine.turn import Topic, Turn
 from cluster.messages.codec import BadMessage, Message, decode, header_of, stored_message
 from cluster.messages.kinds import NO_ID, Header, Kind, Propose, SignedMessage
-from cluster.messages.offline import Bundle, BundleAnswer, Drilled, Reserved, SignedOffline
+from cluster.messages.offline import NAMES_ORACLES, Bundle, BundleAnswer, Drilled, Reserved, SignedOffline
+from cluster.messages.policies import PolicyRelay
 from cluster.node.node import Node
 from cluster.node.owner_commands import OwnerCommand
 from cluster.node.vault import Vault
@@ -28,7 +29,10 @@ from cluster.records.log import Record
 from cluster.records.offline import OfflineRunRecord
 from cluster.records.past import RecordLog
 from cluster.requests.bundles import ANSWER_KINDS, read_bundle, read_reserved
+from cluster.requests.subject import Subject
 from cluster.roster.roster import Roster
+from policy.judging import tags
+from policy.judging.facts import ChainFacts, ChainUnknown
 
 T = TypeVar("T")
 
@@ -53,6 +57,8 @@ class VerifiedBundle:
     letters: Sequence[Message]
     reserved: dict[bytes, Reserved]
     members: BundledMembers
+    statements: Sequence[Message] = ()
+    """The messages that wrap the oracles' coin statements, which are not verified yet."""
 
     @classmethod
     def read(cls, signed: SignedMessage, roster: Roster, me: bytes) -> VerifiedBundle:
@@ -74,7 +80,12 @@ class VerifiedBundle:
                     "rescue-only", "it comes from an emergency coordinator, which may only request a rescue"
                 )
             members = BundledMembers.of(messages)
-        return cls(header, bundle, [item for item in messages if not is_wrapper(item)], reserved, members)
+        rest = [item for item in messages if not is_wrapper(item) and not _has_statements(item)]
+        return cls(header, bundle, rest, reserved, members, list(filter(_has_statements, messages)))
+
+
+def _has_statements(message: Message) -> bool:
+    return isinstance(message.body, PolicyRelay) and message.body.kind == Kind.BUNDLED_STATEMENTS
 
 
 @dataclass(slots=True)
@@ -107,7 +118,8 @@ class SignerRun:
 
     def __init__(self, premises: RunContext, brought: VerifiedBundle | None = None) -> None:
         """Run at the date of the bundle `brought`, or else at that of the last bundle."""
-        self.premises = premises
+        self.premises, self._brought = premises, brought
+        self._stated: dict[bytes, ChainFacts | ChainUnknown] = {}
         self._take_node()
         history = self.node.members.board.history
         self.share_links = {key: chain.links.get(chain.current.id) for key, chain in history.shares.items()}
@@ -127,8 +139,24 @@ class SignerRun:
         premises = self.premises
         self.node = premises.node
         self.node.policies.own.is_offline = self.node.members.is_offline = True
-        self.node.members.counts_delays = False
+        self.node.members.counts_delays = self.node.asks_oracles = False
+        premises.judge.use_oracles(lambda subject, now: self.stated(subject))
         self.pools = Pools(premises.vault, premises.drawer, premises.chain, self.node.keygen.wallets)
+
+    def stated(self, subject: Subject) -> ChainFacts | ChainUnknown:
+        """Return what the bundle's statements say about a request whose profile names oracles."""
+        brought, profile = self._brought, self.premises.judge.profiles.profile_for(subject.wallet.wallet_id)
+        assert profile is not None
+        assert profile.oracles is not None  # callers ask only then
+        if brought is None or brought.header.request_id != subject.request_id:
+            return ChainUnknown(tags.CHAIN_QUORUM, "this request's bundle is not being read", is_pending=True)
+        if profile.digest not in self._stated:
+            from cluster.offline.statements import bundled_facts
+
+            with rejecting_bad_messages():
+                facts = bundled_facts(brought.statements, profile.oracles, subject, self.premises.chain)
+            self._stated[profile.digest] = facts
+        return self._stated[profile.digest]
 
     def obey_links(self) -> None:
         """Rebuild the node after each link that this run has completed, as an online node's process does."""
@@ -234,6 +262,13 @@ class OfflineRun(SignerRun):
         ]
         if not (news or self.verdict or self.drilled):
             return None
+        if self._names_oracles():
+            signed = self.do(
+                lambda turn: turn.write(
+                    Topic(), Kind.HEARTBEAT, self.maker, beat.body, session_id=NAMES_ORACLES
+                )
+            )
+            beat = stored_message(signed)
         unique = {
             (message.header.kind, message.header.request_id, message.body): message.signed
             for message in (*news, beat)
@@ -244,6 +279,15 @@ class OfflineRun(SignerRun):
         return self.do(
             lambda turn: turn.write(topic, kind, self.maker, body, session_id=epoch, life_ms=life_ms)
         )
+
+    def _names_oracles(self) -> bool:
+        """Return True if a policy names oracles. A pending one counts, since its last answer may never be imported."""
+        profiles, pending = self.premises.judge.profiles, self.node.policies.own.pending.values()
+        known = (
+            *map(profiles.profile_for, profiles.kept),
+            *(profiles.read(change.texts) for change in pending),
+        )
+        return any(profile is not None and profile.oracles for profile in known)
 
     def _send_members(self, turn: Turn) -> None:
         # A vote in a payment's answer could complete a link, and the online nodes would then lose their nonces.

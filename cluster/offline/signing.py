@@ -20,6 +20,7 @@ from cluster.offline.verified_quorum import VerifiedQuorum, verify_quorums
 from cluster.records.journal import SignedRecord
 from cluster.requests.bundles import seat_of, share_epoch
 from cluster.wallets.scheme import Signer
+from policy.judging import tags
 from policy.profile.wording import duration, elapsed
 from policy.quorum import RoleWait
 
@@ -39,9 +40,12 @@ def sign(run: OfflineRun, owner: Owner) -> None:
         partial(run.node.signing.receive_votes, ActivityEntry(ticket.request_id, None, verdicts, (), None))
     )
     owner.shown(ticket, sorted(approving))
+    _show_statements(run, ticket, owner)
     if ticket.judgement.role_wait is not None:
         owner.tell(_age_text(ticket.judgement.role_wait))
-    if ticket.judgement.decision is not Decision.REFUSE or ticket.said_no:
+    decision = ticket.judgement.decision
+    lacks_chain = decision is Decision.WAIT and tags.CHAIN_QUORUM in ticket.judgement.codes
+    if (decision is not Decision.REFUSE and not lacks_chain) or ticket.said_no:
         _ask(run, ticket, owner)
     if ticket.live and ticket.judgement.approves:
         chosen = run.do(partial(_acceptable_quorums, run, ticket, quorums))
@@ -72,6 +76,15 @@ def check_shares(run: OfflineRun) -> None:
             "was signed; make a round trip without an ID, and then export the payment again",
             code="other-shares",
         )
+
+
+def _show_statements(run: OfflineRun, ticket: Ticket, owner: Owner) -> None:
+    profile = run.premises.judge.profiles.profile_for(ticket.wallet_id)
+    if profile is not None and profile.oracles is not None:
+        from cluster.offline.statements import screen_lines
+
+        for line in screen_lines(run.stated(ticket.subject), profile.oracles, ticket.subject):
+            owner.tell(line)
 
 
 def _age_text(wait: RoleWait) -> str:

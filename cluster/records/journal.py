@@ -71,6 +71,7 @@ from cluster.records.offline import (
     PoolDrawn,
     PoolMoved,
     PoolRecord,
+    StatementsWanted,
 )
 from cluster.records.oracles import FollowedFrom, OracleConflict
 from cluster.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
@@ -444,6 +445,7 @@ KINDS: dict[str, type[Body]] = {
     "keygen-dealt": KeygenDealt,
     "pool-moved": PoolMoved,
     "offline-heard": OfflineAnswerReceived,
+    "statements-wanted": StatementsWanted,
     "pool": PoolRecord,
     "pool-drawn": PoolDrawn,
     "snapshot": SnapshotRecord,

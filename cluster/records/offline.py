@@ -31,6 +31,13 @@ class OfflineAnswerReceived(Body, frozen=True):
     node: Bytes32
 
 
+class StatementsWanted(Body, frozen=True):
+    """The last answer of the air-gapped signer `node` showed whether its policy names oracles."""
+
+    node: Bytes32
+    is_wanted: bool
+
+
 class PoolRecord(Body, frozen=True):
     """A coordinator received an air-gapped signer's pre-generated nonces, which replace its earlier ones."""
 

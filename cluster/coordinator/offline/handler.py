@@ -14,6 +14,8 @@ from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import JobTrace
 from cluster.coordinator.offline.packing import BundleJob, Packer
 from cluster.coordinator.offline.round_trip import RoundTrip
+from cluster.coordinator.offline.statements import StatementPoll
+from cluster.coordinator.oracles import OracleRouter
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing import SigningHandler
 from cluster.machine.turn import Topic, Turn
@@ -23,6 +25,7 @@ from cluster.messages.kinds import NO_ID, Final, Header, Kind, SignedMessage
 from cluster.messages.members import Members
 from cluster.messages.offline import (
     MAX_LISTED,
+    NAMES_ORACLES,
     BundleAnswer,
     BundleAsk,
     BundleReply,
@@ -31,6 +34,7 @@ from cluster.messages.offline import (
     Reserve,
     Reserved,
 )
+from cluster.messages.oracles import CoinsAnswer
 from cluster.requests.bundles import read_answer, read_reserved, share_epoch
 from cluster.requests.request_store import max_sessions
 from cluster.roster.roster import Roster
@@ -47,6 +51,7 @@ class OfflineHandler:
         packer: Packer,
         presence: Presence,
         signing: SigningHandler,
+        oracles: OracleRouter,
         receive: Callable[[Message, Turn], None],
     ) -> None:
         """Create the handler. `receive` is called with each message imported from an air-gapped signer."""
@@ -54,13 +59,20 @@ class OfflineHandler:
         self._roster = packer.roster
         self._presence = presence
         self._signing = signing
+        self._oracles = oracles
         self._receive = receive
         self._bundle_jobs: dict[bytes, BundleJob] = {}
         self._round_trips: dict[bytes, RoundTrip] = {}
 
     def carry(self, message: Message, turn: Turn) -> None:
-        """Handle a message about air-gapped signing: an export, an import, or nonces set aside by an online node."""
+        """Handle an export, an import, nonces set aside by an online node, or an oracle's coin statement."""
         body = message.body
+        if isinstance(body, CoinsAnswer):
+            for bundle_job in self._bundle_jobs.values():
+                if bundle_job.poll is not None:
+                    bundle_job.poll.receive(message.header, body)
+            self._oracles.carry(message, turn)
+            return
         if isinstance(body, Reserved):
             self._reserved(message, body, turn)
             return
@@ -97,7 +109,14 @@ class OfflineHandler:
         nodes = ask.nodes or tuple(candidate for candidate in offline if candidate in known) or offline
         if len(set(nodes).intersection(members)) != len(nodes) or len(nodes) != max(1, len(ask.nodes)):
             return BundleReply(Outcome.WHICH_NODE, offline or members)
-        self._begin(message, ask, nodes, None if job is None else self._round_trip(job), turn)
+        bundle_job = self._begin(message, ask, nodes, None if job is None else self._round_trip(job), turn)
+        # A signer that has not answered yet may name oracles, and a round trip costs more than a larger bundle.
+        if (
+            job is not None
+            and self._oracles.offered
+            and self._packer.known.wants_statements.get(nodes[0], True)
+        ):
+            bundle_job.poll = StatementPoll(self._oracles, self._signing.jobs, job, nodes[0], turn)
         return None
 
     def _open(self, message: Message) -> list[Job]:
@@ -176,6 +195,9 @@ class OfflineHandler:
             self._pass_on(changes, turn)
             return BundleReply(Outcome.TAKEN if answer.verdict is None else Outcome.NONCES_LOST)
         self._packer.known.heard(node, turn)
+        is_wanted = any(item.header.session_id == NAMES_ORACLES for item in messages)
+        if is_wanted or self._oracles.offered:
+            self._packer.known.note_wish(node, is_wanted, turn)
         # The last acknowledgement drops the leaving nodes, which rebuilds every machine and wipes its nonces.
         deferred = changes if answer.signed and self._roster.leaving else []
         self._pass_on((item for item in messages if item not in deferred), turn)
@@ -267,10 +289,8 @@ class OfflineHandler:
                 self._advance(round_trip, turn)
                 self._ask((round_trip.node,), round_trip, NO_ID, turn)
         dues = [round_trip.asked_at_ms + PATIENCE_MS for round_trip in partly_signed]
-        return min(
-            [*dues, *(bundle_job.until_ms for bundle_job in self._bundle_jobs.values())],
-            default=None,
-        )
+        dues += [job.oracles_due_ms(turn.now) or job.until_ms for job in self._bundle_jobs.values()]
+        return min(dues, default=None)
 
     def _outcome(self, bundle_job: BundleJob, turn: Turn) -> BundleReply | None:
         round_trip = bundle_job.round_trip
@@ -279,7 +299,7 @@ class OfflineHandler:
         is_busy = bundle_job.asked - bundle_job.reserved.keys() or (
             round_trip is not None and round_trip.job.current is not None
         )
-        if is_busy and turn.now.monotonic_ms < bundle_job.until_ms:
+        if (is_busy and turn.now.monotonic_ms < bundle_job.until_ms) or bundle_job.oracles_due_ms(turn.now):
             return None
         if round_trip is None or bundle_job.ask.answer is None:
             return replace(self._packer.pack(bundle_job, turn), open=self._listed(bundle_job.letter))

@@ -9,7 +9,7 @@ from cluster.messages.codec import BadMessage, Message, header_of, stored_messag
 from cluster.messages.kinds import SignedMessage
 from cluster.messages.offline import Pool
 from cluster.records.log import Body
-from cluster.records.offline import OfflineAnswerReceived, PoolDrawn, PoolRecord
+from cluster.records.offline import OfflineAnswerReceived, PoolDrawn, PoolRecord, StatementsWanted
 from cluster.requests.bundles import share_epoch
 from cluster.wallets.wallet import Wallet
 
@@ -44,12 +44,16 @@ class OfflineSigners:
     def __init__(self) -> None:
         self.nodes: set[bytes] = set()
         self.stocks: dict[tuple[bytes, bytes], KnownPool] = {}
+        self.wants_statements: dict[bytes, bool] = {}
+        """Whether each signer's policy names oracles, if an answer has shown that."""
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the signers and pools from one record, either newly written or replayed at start."""
         match entry:
             case OfflineAnswerReceived(node=node):
                 self.nodes.add(node)
+            case StatementsWanted(node=node, is_wanted=is_wanted):
+                self.wants_statements[node] = is_wanted
             case PoolRecord(pool=signed):
                 message = stored_message(signed)
                 assert isinstance(message.body, Pool)
@@ -73,6 +77,11 @@ class OfflineSigners:
         """Record that a node is air-gapped, after one of its answers was imported."""
         if node not in self.nodes:
             turn.store(OfflineAnswerReceived(turn.now.wall_ms, node))
+
+    def note_wish(self, node: bytes, is_wanted: bool, turn: Turn) -> None:
+        """Record whether a signer's bundles need coin statements, if that is news."""
+        if self.wants_statements.get(node) != is_wanted:
+            turn.store(StatementsWanted(turn.now.wall_ms, node, is_wanted))
 
     def take(self, message: Message, pool: Pool, turn: Turn) -> None:
         """Store an air-gapped signer's newer batch of nonces. Raise BadMessage if it sends over MAX_A_DAY a day."""

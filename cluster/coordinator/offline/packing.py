@@ -13,6 +13,7 @@ from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.offline.known import OfflineSigners
 from cluster.coordinator.offline.quorums import from_pools, possible
 from cluster.coordinator.offline.round_trip import RoundTrip
+from cluster.coordinator.offline.statements import StatementPoll
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
 from cluster.machine import bundled_members
@@ -53,6 +54,11 @@ class BundleJob:
     reserved: dict[bytes, Message] = field(default_factory=dict)
     deferred: Sequence[Message] = ()
     """The answer's messages that are passed on only when its payment no longer needs the reserved nonces."""
+    poll: StatementPoll | None = None
+
+    def oracles_due_ms(self, now: Now) -> int | None:
+        """Return until when this export waits for an oracle, on the monotonic clock, or None."""
+        return None if self.poll is None else self.poll.waits_until(now.monotonic_ms)
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,10 +79,13 @@ class Packer:
         members = turn.packed(lambda: self._brief_members(bundle_job, turn))
         if self.roster.node(node) is None:  # it is leaving, and only deals and acknowledges
             return _signed_bundle(Bundle(turn.now.wall_ms, members, ()), node, None, (), turn)
-        messages = turn.packed(lambda: self._brief(node, round_trip, turn))
+        messages = _fitting(turn.packed(lambda: self._brief(node, round_trip, turn)))
+        if bundle_job.poll is not None:
+            room = _MAX_MESSAGES_BYTES - sum(len(signed.letter) for signed in messages)
+            messages += tuple(bundle_job.poll.packed(node, room, turn))
         bundle = Bundle(
             turn.now.wall_ms,
-            (*members, *_fitting(messages)),
+            (*members, *messages)[:MAX_BUNDLED],
             _valid_reservations(bundle_job, turn.now),
             drill=bundle_job.ask.drill,
         )

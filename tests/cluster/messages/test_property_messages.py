@@ -54,6 +54,7 @@ RARE = {
     *(kind for kind in Kind if kind >= Kind.ORACLE_OFFER),
     Kind.WALLET_RELAY,
     Kind.WALLET_RELAY_REPLY,
+    Kind.BUNDLED_STATEMENTS,
     Kind.GONE,
     Kind.BUSY,
     Kind.WITHDRAW,

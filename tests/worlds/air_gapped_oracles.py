@@ -1,0 +1,64 @@
+"""A world with three oracle nodes and an air-gapped signer that needs two of them."""
+
+from worlds.air_gapped import SafeWorld, body, forged
+from worlds.oracles import DEEP, OracleWorld, chain_section, oracle_secret
+
+from cluster.messages.codec import open_inner, stored_message
+from cluster.messages.kinds import Kind
+from cluster.messages.policies import PolicyRelay
+from cluster.node.coin_oracle import CoinOracle
+from cluster.offline.envelope import BundleEnvelope, unwrap, wrap
+from cluster.oracles.bundled import answers_in, grouped
+
+SIGNER = "node3"
+
+
+def is_statements(signed):
+    relay = body(signed)
+    return isinstance(relay, PolicyRelay) and relay.kind == Kind.BUNDLED_STATEMENTS
+
+
+def wrappers(bundle):
+    return [stored_message(signed) for signed in body(unwrap(bundle).bundle).letters if is_statements(signed)]
+
+
+def answers(bundle):
+    return list(answers_in(wrappers(bundle)))
+
+
+class SafeOracleWorld(SafeWorld):
+    """Every node must sign. The oracles are silent until `tell`, as in `OracleWorld`."""
+
+    tell, pay = OracleWorld.tell, OracleWorld.pay
+    oracle_names = ("node0", "node1", "node2")
+
+    def __init__(self, policy=DEEP, use="statements"):
+        self.troubles = {}
+        super().__init__(4, 4, safe=policy.format(chain=chain_section(self.oracle_names, 2, use)))
+        self.with_wallet()
+
+    def restart(self, name):
+        super().restart(name)
+        if name in self.oracle_names:
+            CoinOracle(self.node(name), oracle_secret(name), lambda: self.troubles.get(name, ""))
+
+    def told_and_asked(self, *others, **chain):
+        """Report a new payment's coin, and those of the PSBTs `others`, as confirmed. Request that payment."""
+        psbt = self.pay(self.entropy().hex())
+        self.tell(psbt, *others, **chain)
+        return self.asks(psbt)
+
+    def shows(self, bundle):
+        """Let the signer read a bundle. Return its answer and its screen."""
+        self.keepers[SIGNER].screen.clear()
+        return self.visit(bundle), "\n".join(self.keepers[SIGNER].screen)
+
+    def repacked(self, bundle, new_answers):
+        """Return the bundle as a coordinator would sign it with other statements."""
+        signed, [wrapper, *_] = unwrap(bundle).bundle, wrappers(bundle)
+        inner = open_inner(wrapper.body.letter, Kind.BUNDLED_STATEMENTS).signed
+        letters = [letter for letter in body(signed).letters if not is_statements(letter)] + [
+            forged(self, wrapper.signed, letter=forged(self, inner, coins=new.coins, answers=new.answers))
+            for new in grouped(new_answers)
+        ]
+        return wrap(BundleEnvelope(forged(self, signed, letters=tuple(letters))))
