@@ -66,6 +66,9 @@ class ProfileComparison:
 class Profiles:
     """The active profiles by wallet id. The default profile is stored under `NO_WALLET`."""
 
+    filters_fault = ""
+    """Why this device cannot follow blocks by their filters, or "" if it can."""
+
     def __init__(self, read: ReadPolicy, network: str, later_roles: Collection[str] = ()) -> None:
         """Start with no profiles. Only profiles for `network` may be activated.
 
@@ -155,6 +158,8 @@ class Profiles:
             raise ValueError(
                 f"this profile is for {profile.network.value}, but this node runs on {self._network}"
             )
+        if self.filters_fault and profile.oracles is not None and profile.oracles.by_filters:
+            raise ValueError(self.filters_fault)
         old = self.profile_for(wallet_id)
         return ProfileComparison(compare(old, profile), profile.digest, NO_ID if old is None else old.digest)
 

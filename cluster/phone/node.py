@@ -29,7 +29,7 @@ from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.others import Others, kind_of
 from cluster.phone.running import SIGNATURE_BYTES, Running
 from cluster.phone.shares import expects_dealing
-from cluster.phone.vault import AskingJudge, LentVault, locked
+from cluster.phone.vault import NO_FILTERS, AskingJudge, LentVault, locked
 from cluster.records.listed import MemoryLog
 from cluster.records.log import GENESIS, NO_ANCHOR, Anchored, Head
 from cluster.records.snapshots import EVERY
@@ -111,7 +111,7 @@ class PhoneNode:
         self.roster, journal = roster, self._journal
         records = MemoryLog(journal.records)
         self.judge = judge = AskingJudge(roster, self.identity.public, profile_of_texts, records)
-        judge.vault = self._vault
+        judge.vault, judge.profiles.filters_fault = self._vault, NO_FILTERS
         self.node = Node(
             roster=roster,
             roster_digest=digest(self._roster_exact),

@@ -19,10 +19,13 @@ from cluster.wallets.charter import Charter
 from cluster.wallets.origin import with_holders
 from cluster.wallets.scheme import KeygenError, Known
 from cluster.wallets.wallet import Wallet, read_wallet
+from policy.budget.book import Book
 from policy.judging import tags
-from policy.judging.facts import AgeFacts
+from policy.judging.facts import AgeFacts, ChainFacts, ChainUnknown
 
-__all__ = ["AskingJudge", "LentVault", "locked"]
+__all__ = ["NO_FILTERS", "AskingJudge", "LentVault", "locked"]
+
+NO_FILTERS = "a phone cannot follow blocks by their filters; write `use: statements` under `chain:`"
 
 
 def locked(index: int) -> Secrets:
@@ -74,6 +77,13 @@ class AskingJudge(PolicyJudge):
     """A policy evaluator that always asks the owner before approving, because a phone never signs unattended."""
 
     vault: LentVault
+
+    def _chain(self, subject: Subject, book: Book, now: Now) -> ChainFacts | ChainUnknown | None:
+        """Name the cause if a profile that this phone took over from another device needs filters."""
+        profile = self.profiles.profile_for(subject.wallet.wallet_id)
+        if profile is not None and profile.oracles is not None and profile.oracles.by_filters:
+            return ChainUnknown(tags.CHAIN_QUORUM, NO_FILTERS)
+        return super()._chain(subject, book, now)
 
     def _waiting_since_ms(self, wait: WaitStart) -> int:
         """Count a payment's delay by the phone's confirmed clock, because a phone has hardly any running time."""

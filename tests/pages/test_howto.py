@@ -165,6 +165,7 @@ def completed(text: str) -> str:
     keys = {entry.key for entry in tree.entries}
     assert keys <= {
         "baseline",
+        "chain",
         "lists",
         "tiers",
         "change",

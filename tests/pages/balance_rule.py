@@ -1,0 +1,30 @@
+"""The profiles of the page on a rule on the balance, with a test's oracle keys in place of the examples."""
+
+import re
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+PAGE = (ROOT / "docs" / "howto" / "a-rule-on-the-balance.md").read_text()
+
+
+def _profiles(home, office):
+    text = re.sub(r"(?<=home: )\w{64}", home.hex(), re.sub(r"(?<=office: )\w{64}", office.hex(), PAGE))
+    return re.findall(r"^```yaml\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
+
+
+def phone_policy(home, office):
+    """Return the solo policy, edited as the page says."""
+    return (
+        (ROOT / "configs" / "solo.yaml").read_text().replace("\ntiers:\n", "\n" + _profiles(home, office)[0])
+    )
+
+
+def signer_policy(home, office):
+    return _profiles(home, office)[1]
+
+
+def oracle_config(backend):
+    """Return the page's lines for an oracle's config.yaml."""
+    return re.search(r"^chain: \S+\noracle: true\n", PAGE, re.MULTILINE)[0].replace(
+        "192.168.1.5:8333", backend
+    )
