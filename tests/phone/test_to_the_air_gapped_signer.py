@@ -11,6 +11,7 @@ from types import SimpleNamespace
 import pytest
 from handset.standin import MEMBER, Home, Server, Worker
 from worlds.air_gapped import DAY_MS, SafeWorld, needing
+from worlds.air_gapped_oracles import SafeOracleWorld, answers
 from worlds.pairings import raises_code
 
 from cluster.airgap import armour
@@ -29,23 +30,25 @@ class Three(SafeWorld):
 class Pocket:
     """The phone's view of the world, with one open request."""
 
-    def __init__(self):
-        self.world = Three(policy=needing("role2")).with_wallet()
-        self.view = self.world.asks()
+    def __init__(self, world=None, view=None, seat="phone"):
+        self.world, self.seat = world or Three(policy=needing("role2")).with_wallet(), seat
+        self.view = view or self.world.asks()
         self.request = self.view.subject.request_id.hex()
         self.things, self.is_online = {}, True
         self.open()
 
     def open(self):
         world = self.world
-        identity = world.seats["phone"].identity
-        node = SimpleNamespace(node=world.node("phone"), roster=world.roster, identity=identity, running=self)
+        identity = world.seats[self.seat].identity
+        node = SimpleNamespace(
+            node=world.node(self.seat), roster=world.roster, identity=identity, running=self
+        )
         self.carrying = Carrying(node, Journal(self, (), self.things), self)
 
     async def do(self, act):
         step = act(self.world.now, self.world.entropy())
         if self.is_online:
-            self.world.perform("phone", step)
+            self.world.perform(self.seat, step)
 
     async def commit(self, records, things):
         self.things |= things
@@ -105,6 +108,15 @@ def test_a_wrong_answer_is_refused_at_once_and_the_right_one_stays(pocket):
     for data, code in wrong.items():
         with raises_code(UsageError, code):
             pocket.take(data)
+    assert pocket.hand_in() == "final"
+
+
+def test_it_carries_the_statements_that_the_signers_policy_needs():
+    world = SafeOracleWorld()
+    pocket = Pocket(world, world.told_and_asked(more_sats=900_000), "node0")
+    bundle = pocket.export()
+    assert len(answers(bundle)) == 3
+    pocket.take(world.visit(bundle))
     assert pocket.hand_in() == "final"
 
 
