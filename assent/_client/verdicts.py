@@ -386,6 +386,8 @@ def gap_limit_advice(code: str) -> str:
 
 def decided(decision: Decision, codes: Collection[str]) -> str:
     """Describe a node's decision in words, such as `approves` or `asks its owner`."""
+    if decision is Decision.WAIT and awaits_chain(codes):
+        return "waits for its oracles"
     if decision is not Decision.ASK or not APPROVER_CODES & set(codes):
         return _DECISIONS[Decision(decision)]
     is_theirs = not needs_owner(codes)

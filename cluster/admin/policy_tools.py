@@ -112,6 +112,10 @@ def _verdict(node: Node, judge: PolicyJudge, ticket: Ticket, now: Now) -> Verdic
         text = "this node has no policy, so it refuses everything: `assent policy set FILE`"
         return VerdictShown(*facts, decision="refuse", codes=["policy-none"], reasons=[], lines=[text])
     request_facts = judge.facts(subject, node.signing.tickets.words(ticket, now.wall_ms), now)
+    last_chain = ticket.judgement.chain
+    if request_facts.chain_unknown is not None and last_chain is not None and not ticket.live:
+        # Oracles are asked only about open requests.
+        request_facts = replace(request_facts, chain=last_chain, chain_unknown=None)
     verdict = judged(profile, request_facts)
     return VerdictShown(
         *facts,

@@ -9,6 +9,8 @@ import pytest
 from handset.browser import TERMINAL_TEXT
 from handset.standin import PAGE
 
+from policy.judging.tags import CHAIN_TAGS
+
 MODULES = [path for root in (PAGE, PAGE.parent / "shell" / "page") for path in root.rglob("*.mjs")]
 SECTIONS = sorted((PAGE / "texts" / "en").glob("*.mjs"))
 CODE = {
@@ -64,3 +66,18 @@ def test_each_key_that_is_used_exists_and_each_that_exists_is_used(texts):
 def test_no_module_has_a_sentence_of_its_own():
     for_the_owner = {path: code for path, code in CODE.items() if "runtime" not in path.parts}
     assert [(path.name, hit) for path, code in for_the_owner.items() for hit in PROSE.findall(code)] == []
+
+
+def test_a_request_that_waits_for_oracles_is_not_called_delayed(texts):
+    requests = [
+        {"state": "open", "decision": "wait", "codes": codes}
+        for codes in (["policy-chain-fresh"], ["policy-wait", "policy-chain-fresh"])
+    ]
+    module, show = (
+        json.dumps((PAGE / "views" / "stages.mjs").as_uri()),
+        "console.log(all.stageOfRequest(one))",
+    )
+    script = f"import({module}).then((all) => {json.dumps(requests)}.forEach((one) => {show}))"
+    stages = subprocess.run(["node", "-e", script], capture_output=True, check=True, text=True).stdout
+    assert stages.split() == ["no-view", "delayed"]
+    assert {tag.replace("policy-chain-", "no-view.") for tag in CHAIN_TAGS} <= set(texts)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import os
 
 import pytest
+from profiles.oracles import SECTION
 from profiles.shipped import NAMES, texts
 from worlds.pairings import READY, party, raises_code
 
@@ -177,3 +178,13 @@ def test_every_shipped_policy_is_written_back_with_the_same_values(name):
     values = read_values(texts(name).text)
     assert read_values(write_values(values, ())) == values
     assert read_values(write_values(values, (texts(name).text,))) == values
+
+
+@pytest.mark.parametrize("own_tiers", [False, True])
+def test_oracles_are_kept(own_tiers):
+    text = earlier("solo") + "\n" + SECTION
+    if own_tiers:
+        text = text.replace("  - name: ", "  - name: my-")
+    upgrade = upgraded(text, set_up="solo", spare="spare")
+    assert upgrade.text != text
+    assert SECTION in upgrade.text

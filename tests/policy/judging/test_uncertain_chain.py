@@ -6,6 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from profiles.cases_base import amount, deny, limits
+from profiles.cases_swaps import BAD, GOOD, SWAPS, lockup, paying
 from profiles.harness import (
     HOUR_MS,
     NO,
@@ -295,3 +296,18 @@ def test_missing_facts_are_never_more_permissive_than_the_truth(
                 assert set(true.notices) <= {text.replace("may have ", "") for text in result.notices}
         for result in unknown:
             assert true.outcome is Outcome.REFUSE or result.outcome is not Outcome.REFUSE
+
+
+@pytest.mark.parametrize(
+    ("known", "code"),
+    [
+        (GOOD, AWAY.tag),
+        (BAD["swap-open"], AWAY.tag),
+        (BAD["swap-timeout"], AWAY.tag),
+        (paying(lockup(5_001)), "policy-swap-timeout"),
+        (BAD["swap-fee"], "policy-swap-fee"),
+    ],
+)
+def test_a_swap_waits_for_the_height_instead_of_estimating_it(known, code) -> None:
+    text = SWAPS + SECTION + "baseline: {max_locktime_height: 5_000}\n"
+    assert judge(profile(text), replace(known, chain_unknown=AWAY)).codes == (code,)
