@@ -239,3 +239,19 @@ def test_a_node_asks_for_proofs_only_while_its_own_backend_is_not_trusted(world)
     assert world.relays["coord"].queries == []
     world.perform(ASKER, node.receive_chain(type(report)("", fault="split"), world.now, world.entropy()))
     world.sync()
+
+
+@pytest.mark.parametrize("first_fork", [None, 2])
+def test_no_reorganisation_goes_below_the_blocks_that_can_be_undone(world, first_fork):
+    world.fund(empty=101 if first_fork else 100)
+    world.sync()
+    if first_fork:  # this leaves one block that can be undone, and the next fork is below it
+        world.mined = world.mined.fork(first_fork)
+        world.mined.mine(empty=101)
+        world.relays["coord"].prove = lambda query, answer: (
+            None if isinstance(answer, ProofsAnswer) else answer
+        )
+        assert world.run(lambda: world.report.height == first_fork)
+    world.mined = world.mined.fork(0)
+    world.mined.mine(empty=110)
+    assert "more than 100 blocks" in world.stall(ms=40_000)

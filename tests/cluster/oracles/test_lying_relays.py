@@ -1,6 +1,7 @@
 """Neither a coordinator nor too few oracles can make a node believe in a spent coin."""
 
 from contextlib import closing
+from functools import partial
 
 import pytest
 from msgspec import msgpack
@@ -11,7 +12,9 @@ from worlds.spends import STRANGER
 
 from bench.blocks import transaction
 from chain.blocks import raw_block, stripped_transaction, without_witness
+from chain.headers import Headers
 from chain.spend_filters import spend_filter
+from cluster.machine.turn import Turn
 from cluster.messages.blocks import (
     BlockPiece,
     BlockProof,
@@ -25,7 +28,7 @@ from cluster.messages.codec import SIGNATURE_DOMAIN
 from cluster.messages.kinds import Kind
 from cluster.oracles.attestations import conflicts, verify_attested
 from cluster.records.journal import read
-from taproot import OutPoint
+from taproot import Network, OutPoint
 
 pytestmark = pytest.mark.slow
 
@@ -261,3 +264,26 @@ def test_two_filters_for_one_block_are_stored_once_as_evidence(world):
     assert conflicts(*(verify_attested(conflict.key, one) for one in (conflict.first, conflict.second)))
     assert [notice.code for notice in world.seats[ASKER].told].count("oracle-conflict") == 1
     assert not world.tag
+
+
+def test_no_header_above_the_oracles_tip_is_stored(world):
+    longer = world.relays["coord"].chain = world.mined.fork(6)
+    longer.mine(empty=20)
+    world.sync()
+    with closing(Headers(world.datadir.proven_files(world.wallet.wallet_id)[1], Network.REGTEST)) as headers:
+        assert headers.height == 6
+
+
+def test_an_answer_that_was_not_asked_for_ends_no_attempt(tmp_path):
+    with closing(FollowedWorld(tmp_path, coordinators=("coord", "spare"))) as world:
+        world.fund()
+        for relay in world.relays.values():
+            relay.prove = lambda query, answer: None
+        assert world.run(lambda: any(relay.queries for relay in world.relays.values()))
+        asker = world.seats[ASKER].identity.public
+        for name in world.relays:
+            send = partial(
+                Turn.send, kind=Kind.CHAIN_UNAVAILABLE, addressee=asker, body=ChainUnavailable("no")
+            )
+            world.perform(name, world.seats[name].machine.visited(send, world.now, world.entropy()))
+        assert "it says" not in world.stall(ms=5_000)
