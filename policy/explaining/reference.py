@@ -247,7 +247,7 @@ _CODE = {
     "grants": "judging/granting",
     "quorum": "quorum",
     "rejections": "judging/role_waits",
-    "oracles": "judging/uncertain",
+    "view of the chain": "judging/uncertain",
     "conditions": "judging/conditions",
 }
 """The module that assigns the tags of each group, for tags without their own rule function."""

@@ -205,7 +205,7 @@ If only the extending file has one, the base's rules get no facts from it.
 
 ### Without a fresh view
 
-The verdict then carries one of the [four tags](#oracles-1) `policy-chain-*`.
+The verdict then carries one of the [four tags](#view-of-the-chain) `policy-chain-*`.
 
 - A spend that does not depend on the chain is judged as usual, and so is a refusal that no fact could change.
 - A spend that only the missing facts would refuse **waits**.
@@ -219,7 +219,8 @@ The verdict then carries one of the [four tags](#oracles-1) `policy-chain-*`.
 
 ### With filters
 
-Deposits can be hidden, so the balance is a lower bound, and a condition is decided only if every higher balance agrees.
+Deposits can be hidden, so the balance is a lower bound.
+A condition is decided only if every higher balance agrees.
 `balance_share_up_to` and `keeps` are true or undecidable, and `balance_share_above` is false or undecidable.
 What they leave undecidable fails closed, and does not wait.
 

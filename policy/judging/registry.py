@@ -223,7 +223,13 @@ DECISIONS = (
 )  # fmt: skip
 
 VIEWS = tuple(
-    Tag(name, "oracles", f"Wait, if the spend depends on the chain, {until}.", source, keys=("chain",))
+    Tag(
+        name,
+        "view of the chain",
+        f"Wait, if the spend depends on the chain, {until}.",
+        source,
+        keys=("chain",),
+    )
     for name, until, source in (
         (tags.CHAIN_QUORUM, "until `need` oracles agree", "the oracles' signatures"),
         (
