@@ -311,6 +311,12 @@ class Profile:
         return names if self.base is None else names | self.base.client_names
 
     @property
+    def condition_keys(self) -> frozenset[str]:
+        """The keys of all conditions that this profile or its base uses."""
+        mine = frozenset(clause.key for clause in self._clauses)
+        return mine if self.base is None else mine | self.base.condition_keys
+
+    @property
     def has_client_budgets(self) -> bool:
         """True if this profile or its base has a limit per requesting client, which a new client starts afresh."""
         rules = (*(self.velocity or ()), *(clause.value for clause in self._clauses))

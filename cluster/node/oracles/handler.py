@@ -32,7 +32,6 @@ from policy.judging.facts import ChainFacts, ChainUnknown
 from policy.judging.velocity import evil_nodes
 from policy.profile.oracles import OracleRule
 from policy.profile.wording import duration
-from taproot import OutPoint
 
 TELL_AFTER_MS = 30 * 60_000
 """How long a view may be unusable before the owner is told."""
@@ -91,7 +90,7 @@ class OracleHandler:
         wallet_id = subject.wallet.wallet_id
         watched = self._watch(wallet_id)
         assert watched is not None  # the judge asks only then
-        view, book = self._view(wallet_id, watched, subject.request_id, now), self._judge.book_of(wallet_id)
+        view, book = self._view(wallet_id, watched, self._topic(subject), now), self._judge.book_of(wallet_id)
         if isinstance(view, ChainUnknown):
             return view
         if isinstance(view, Agreed):
@@ -100,6 +99,12 @@ class OracleHandler:
         assert facts is not None  # `_view` returns only reports that have the wallet
         is_proven = view is not self._own(wallet_id)
         return replace(facts, from_oracles=is_proven, is_lower_bound=is_proven)
+
+    def _topic(self, subject: Subject) -> bytes:
+        """Return the id of the statements to judge by. A dry run or draft has none, but the balance may be enough."""
+        profile = self._judge.profiles.profile_for(subject.wallet.wallet_id)
+        needs_coins = profile is None or not profile.condition_keys.isdisjoint({"confirmations", "coin_age"})
+        return subject.request_id if needs_coins or subject.request_id in self._tickets.whole else NO_ID
 
     def _own(self, wallet_id: bytes) -> ChainReport | None:
         news = self._chain.news
@@ -215,10 +220,8 @@ class OracleHandler:
         }
         due = ((key, rounds) for key, rounds in watched.rounds.items() if rounds.is_due(turn.now))
         for request_id, rounds in islice(due, _MAX_QUERIES):
-            coins: Iterable[OutPoint] = ()
-            if inputs[request_id]:
-                signed = recently_signed(self._judge.book_of(wallet_id), turn.now.wall_ms - _TIP_LAG_MS)
-                coins = joined((coin.outpoint for coin in inputs[request_id]), signed)
+            signed = recently_signed(self._judge.book_of(wallet_id), turn.now.wall_ms - _TIP_LAG_MS)
+            coins = joined((coin.outpoint for coin in inputs[request_id]), signed)
             query = rounds.ask(self._me, coins, turn.random(), turn.now)
             for coordinator in self._routers:
                 turn.send_about(Topic(wallet_id, request_id), Kind.COINS_QUERY, coordinator, query)

@@ -10,12 +10,13 @@ from worlds.policed import FRIENDS
 from cluster.machine.step import Now
 from cluster.machine.turn import Topic
 from cluster.messages.codec import open_message
-from cluster.messages.kinds import Decision, Kind
+from cluster.messages.kinds import NO_ID, Decision, Kind, Request
 from cluster.messages.oracles import CoinsQuery
 from cluster.node.owner_commands import Answer
 from cluster.oracles.statements import sign_statement
 from cluster.records.journal import read
 from cluster.records.sources import ChainFactsRecord
+from cluster.requests.subject import read_once
 
 MINUTE_MS = 60_000
 QUORUM, FRESH, BEHIND = "policy-chain-quorum", "policy-chain-fresh", "policy-chain-behind"
@@ -74,6 +75,20 @@ def test_the_owner_is_asked_only_above_a_tenth_of_the_balance():
         e for e in map(read, world.seats[world.asker].disk) if getattr(e, "decision", 0) == Decision.ASK
     ]
     assert world.judgement(world.ask(large)).asks_owner
+
+
+@pytest.mark.parametrize(("policy", "decision"), [(TENTH, Decision.APPROVE), (DEEP, Decision.WAIT)])
+def test_a_dry_run_is_judged_by_the_last_balance_unless_a_rule_needs_its_coins(policy, decision):
+    world = OracleWorld(policy)
+    psbt = world.pay(amount_sats=1_000)
+    world.tell(psbt)
+    assert world.run(lambda: world.status().fault is None)
+    client = world.seats["client"].identity.public
+    subject = read_once(world.wallet, Request(psbt, "", NO_ID, None, ""), client)
+    trial, step = world.client.start_trial(subject, world.now, world.entropy())
+    world.perform("client", step)
+    assert world.run(lambda: len(trial.said) == 4)
+    assert {reply.decision for reply in trial.said.values()} == {Decision.APPROVE, decision}
 
 
 def test_the_owner_can_approve_while_the_oracles_are_away():
