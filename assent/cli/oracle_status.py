@@ -28,7 +28,8 @@ def coordinator_lines(status: CoordinatorStatus) -> list[str]:
             if link.answered_ms is None
             else f"answered {age(link.answered_ms)} ago"
         )
-        rows.append(f"  standalone oracle at {link.address}: {state}")
+        trouble = f", UNREACHABLE: {link.trouble}" if link.trouble else ""
+        rows.append(f"  standalone oracle at {link.address}: {state}{trouble}")
     return list(map(one_line, rows))
 
 

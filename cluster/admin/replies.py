@@ -272,6 +272,7 @@ class OracleLink(Struct, frozen=True):
 
     address: str
     answered_ms: int | None
+    trouble: str = ""
 
 
 class NodeStatus(Struct, frozen=True):
