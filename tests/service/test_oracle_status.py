@@ -10,6 +10,7 @@ from worlds.policed import FRIENDS
 from worlds.prometheus import values_in
 from worlds.served import PASSPHRASE, ServedCluster, eventually
 
+from assent.cli.oracle_status import node_lines
 from assent.demo.local_cluster import COORDINATOR
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
@@ -73,6 +74,7 @@ def test_each_role_shows_its_part_and_an_oracle_without_a_backend_falls_silent(c
     assert own.items() <= cluster.run("phone", "status").need()["oracle"].items()
     assert findings(cluster, ASKER) == [["oracles-share-backend"], ["no-spare-oracle"]]
     assert findings(cluster, "phone") == [[], []]
+    assert node_lines(cluster.node("phone").status())[1].endswith(f" to {height:_}")
     assert metrics(cluster, ASKER)["oracle_height home main"] == height
     assert metrics(cluster, "phone")["own_oracle_attesting"] == 1
 
@@ -86,5 +88,6 @@ def test_each_role_shows_its_part_and_an_oracle_without_a_backend_falls_silent(c
         cluster.start("phone")
         eventually(lambda: cluster.node("phone").status().chain_trouble)
         assert findings(cluster, "phone") == [["own-oracle-silent"], []]
+        assert "SILENT: " in node_lines(cluster.node("phone").status())[1]
         values = metrics(cluster, "phone")
     assert (values["own_oracle_signing"], values["unhealthy_reason own-oracle-silent"]) == (0, 1)

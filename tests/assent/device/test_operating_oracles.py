@@ -228,6 +228,14 @@ def test_a_first_device_shows_which_nodes_offer_keys(informed):
         offered = informed.types("status", "--json")["oracles_offered"]
         assert f"node node1 offers oracle key {oracle_key('node1').hex()}" in informed.types("status")
     assert offered == {name: oracle_key(name).hex() for name in world.oracle_names}
+    links = [
+        {"address": "tcp://127.0.0.1:1", "answered_ms": 3_000},
+        {"address": "tcp://127.0.0.1:2", "answered_ms": None, "trouble": "refused"},
+    ]
+    linked = to_builtins(handler.handle({"do": "status"}, world.clock(name), bytes(32))[0])
+    with answering(beside, lambda request: linked | {"oracle_links": links}):
+        text = informed.types("status")
+    assert ":1: answered 3 s ago\n" in text and ":2: no answer since this start, UNREACHABLE: refused" in text
     with answering(beside, lambda request: {"role": 1}):
         assert "oracles_offered" not in informed.types("status", "--json")
 
