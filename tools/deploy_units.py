@@ -34,6 +34,12 @@ ProtectHome=yes
 #IPAddressDeny=any
 #IPAddressAllow=192.0.2.7"""
 
+_ORACLE_ACCESS = f"""\
+# Run `assent oracle run` by hand once first (docs/howto/run-an-oracle.md). A Bitcoin Core cookie must be readable by
+# this user, and not under /home.
+ProtectHome=yes
+{port_lines([7714])}"""
+
 _NODE_ORDER = "# To mount the anchor's disk before the node starts:\n# RequiresMountsFor=/media/key"
 
 
@@ -50,6 +56,7 @@ def units() -> dict[str, str]:
     return {
         "assent-coordinator.service": _role_unit("coordinator", _DOCUMENTATION, f"ProtectHome=yes\n{_PORTS}"),
         "assent-node.service": _role_unit("node", f"{_DOCUMENTATION}\n{_NODE_ORDER}", _NODE_ACCESS),
+        "assent-oracle.service": _role_unit("oracle", _DOCUMENTATION, _ORACLE_ACCESS),
         "assent@.service": device,
     }
 

@@ -10,7 +10,15 @@ from cluster.errors import StateError, UsageError
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import fsync_directory
 
-__all__ = ["NETWORKS", "RETIRED", "SUCCESSOR", "find_datadir", "finish_exchange"]
+__all__ = [
+    "NETWORKS",
+    "RETIRED",
+    "SUCCESSOR",
+    "find_datadir",
+    "find_lone_oracle",
+    "find_oracle",
+    "finish_exchange",
+]
 
 NETWORKS = ("regtest", "signet", "testnet4", "mainnet")
 
@@ -39,6 +47,25 @@ def find_datadir(root: Path | None, network: str | None, role: str = "") -> Data
         return datadir
     companion.open()
     return companion
+
+
+def find_oracle(root: Path | None, network: str | None) -> DataDir | None:
+    """Return the data directory of a standalone oracle in `root` or in its subdirectory `oracle`, if there is one."""
+    places = [DataDir.locate(root, name) for name in ((network,) if network else NETWORKS)]
+    places += [place.beside("oracle") for place in places]
+    found = [place for place in places if os.path.exists(place.oracle_settings_file)]
+    if len(found) > 1:
+        names = ", ".join(place.network for place in found)
+        raise UsageError(
+            f"{found[0].root} has oracles for several networks ({names})", code="ambiguous-network"
+        )
+    return next(iter(found), None)
+
+
+def find_lone_oracle(root: Path | None, network: str | None) -> DataDir | None:
+    """Like `find_oracle`, but return None if `root` also holds a cluster member, which most commands then mean."""
+    places = [DataDir.locate(root, name) for name in ((network,) if network else NETWORKS)]
+    return None if any(os.path.exists(place.config_file) for place in places) else find_oracle(root, network)
 
 
 def finish_exchange(datadir: DataDir) -> None:

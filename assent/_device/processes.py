@@ -181,7 +181,7 @@ def stop_device(datadir: DataDir) -> list[str]:
         UsageError: none of them is running.
         StateError: one is still running after `STOP_S` seconds.
     """
-    parties = parties_of(datadir)
+    parties = {"oracle": datadir} if datadir.oracle_settings_file.exists() else parties_of(datadir)
     pids = {role: pid for role, party in parties.items() if (pid := process_at(party.control_socket))}
     if not pids:
         raise UsageError("none of this device's processes is running", code="not-running")

@@ -37,6 +37,7 @@ GROUPS = {
         "health": Entry("monitoring:health_command", "Check that this device's processes can do their work."),
         "metrics": Entry("monitoring:metrics", "Serve this device's metrics and health to Prometheus."),
         "chain": Entry("money.chain:chain", "Choose and test the chain backend."),
+        "oracle": Entry("oracle:oracle", "Run a UTXO oracle for nodes that have no chain backend."),
         "price": Entry("money.price:price", "Choose a price source, to show another currency too."),
         "phone": Entry("phones:phone", "Set up and test how phones connect, or show their link."),
         "offline": Entry("offline.commands:offline", "Use an air-gapped signer through files or QR codes."),

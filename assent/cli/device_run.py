@@ -7,6 +7,7 @@ from contextlib import suppress
 
 import click
 
+from assent._device.locating import find_lone_oracle
 from assent._device.pending import runs_while_pending
 from assent._device.processes import in_background, is_service_running, log_file, run_device, stop_device
 from assent.cli.call import Call, common, passphrase_options
@@ -146,5 +147,5 @@ def stop(call: Call) -> None:
     Examples:
       assent stop
     """
-    roles = stop_device(call.locate(may_be_pending=True))
+    roles = stop_device(find_lone_oracle(call.datadir, call.network) or call.locate(may_be_pending=True))
     call.output.give({"stopped": roles}, f"stopped: {_named(roles)}")

@@ -7,6 +7,7 @@ from pathlib import Path
 import click
 
 from assent._device.datadir import kdf_cost
+from assent._device.locating import find_lone_oracle
 from assent._device.passphrase import change_passphrase
 from assent.cli.call import Call, PassphraseSource, common, passphrase_options
 from assent.cli.kdf_option import kdf_memory_option
@@ -32,7 +33,7 @@ def passphrase(call: Call, *, new_passphrase_file: Path | None, kdf_memory: int 
     Examples:
       assent passphrase
     """
-    datadir, cost = call.locate(), kdf_cost(kdf_memory)
+    datadir, cost = find_lone_oracle(call.datadir, call.network) or call.locate(), kdf_cost(kdf_memory)
     old, seed = call.open_seed(datadir)
     new = call.new_passphrase(source=PassphraseSource(new_passphrase_file))
     changed = change_passphrase(datadir, seed, old, new, cost)

@@ -11,6 +11,7 @@ from msgspec import to_builtins
 from assent._client.cluster_status import ClusterStatus, NodeReport, cluster_status
 from assent._client.coordinator import require_coordinator
 from assent._client.member_news import member_news, members_if_known
+from assent._device.locating import find_lone_oracle
 from assent._device.processes import ServiceState, is_service_running
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
@@ -54,6 +55,11 @@ def status(call: Call) -> None:
       assent status
       assent status --json
     """
+    if (oracle := find_lone_oracle(call.datadir, call.network)) is not None:
+        from assent.cli.oracle import print_status
+
+        print_status(call, oracle)
+        return
     datadir = call.locate()
     pairing = awaited(datadir)
     if pairing is not None and not process_at(datadir.control_socket):

@@ -53,9 +53,9 @@ def _host(backend: BackendConfig, network: Network) -> str:
 
 
 def _this_machine() -> str:
-    """Return a name that only this machine has. Copies of one disk image share a host name and a machine id."""
+    """Return a name that other machines do not have. The host name alone is often a default."""
     try:
-        return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii").strip()
+        return f"{socket.gethostname()}/{Path('/etc/machine-id').read_bytes().hex()}"
     except OSError:
         return socket.gethostname()
 

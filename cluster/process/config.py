@@ -224,7 +224,7 @@ def _config(tree: Node) -> Config:
         open_requests=_count(fields.get("open_requests")),
         door=None if gateway is None else _gateway(gateway),
         tell=() if tell is None else tuple(need_text(item, _TELL) for item in need_items(tell, _TELL)),
-        socks=_socks(fields.get("socks")),
+        socks=read_socks(fields.get("socks")),
     )
     if all(fields.get(key) is None for key in ("oracle", "oracle_from", "oracles")):
         return config
@@ -265,7 +265,8 @@ def _count(tree: Node | None) -> int:
     return tree.value
 
 
-def _socks(tree: Node | None) -> str:
+def read_socks(tree: Node | None) -> str:
+    """Parse the value of `socks`, if there is one. Raise ProfileError if it is no HOST:PORT."""
     if tree is None:
         return ""
     hint = "write the proxy's address, like 127.0.0.1:9050"

@@ -44,6 +44,7 @@ from cluster.wallets.backup import backup_of
 
 if TYPE_CHECKING:  # imported late, so that a process loads neither another role's machine nor unused features
     from cluster.coordinator.coordinator import Coordinator
+    from cluster.process.oracle_links import OracleLinks
 
 __all__ = ["OpenPhones", "PhoneServices", "PhoneLinks", "serve_coordinator"]
 
@@ -121,6 +122,7 @@ def serve_coordinator(
         gateway = None if services is None else services.phones
         if gateway is not None:
             links = BothLinks(gateway, links)
+        oracles = _standalone_oracles(party, coordinator, stack)
         memory = CommitPipeline(party.store, on_record)
         calls = stack.enter_context(closing(ServiceCalls(coordinator, partial(call_service, party.datadir))))
         prover = stack.enter_context(closing(ProverThread(coordinator, party.datadir, calls.wake)))
@@ -134,13 +136,15 @@ def serve_coordinator(
         def on_turn() -> None:
             calls.deliver(driver.do)
             prover.deliver(driver.do)
+            if oracles is not None:
+                oracles.deliver(coordinator, driver.do)
             notify()
             look_at_nodes()
 
         driver = Driver(
             coordinator,
             memory,
-            BothLinks(links, calls),
+            BothLinks(links, calls if oracles is None else BothLinks(calls, oracles)),
             on_carried=on_carried,
             on_notice=on_notice,
             on_turn=on_turn,
@@ -155,7 +159,8 @@ def serve_coordinator(
         def counters() -> dict[str, object]:
             counted = endpoint.counters
             traffic = {name: getattr(counted, name) for name in counted.__slots__}
-            return {"traffic": traffic, **({} if gateway is None else {"door": gateway.facts()})}
+            asked = {} if oracles is None else {"oracle_links": oracles.status()}
+            return {"traffic": traffic, **asked, **({} if gateway is None else {"door": gateway.facts()})}
 
         others = {"evidence": _evidence_of_coordinator(party, coordinator).handle}
         handler = answers(driver, admin, counters, others)
@@ -164,6 +169,17 @@ def serve_coordinator(
         return Assembled(driver, handler, started, lambda: coordinator.next_roster is not None)
 
     return run_until_stopped(party, assemble, ready)
+
+
+def _standalone_oracles(party: Party, coordinator: Coordinator, stack: ExitStack) -> OracleLinks | None:
+    """Connect to the oracles that config.yaml lists, if any."""
+    if not party.config.oracles:
+        return None
+    from cluster.process.oracle_links import OracleLinks
+
+    oracles = stack.enter_context(closing(OracleLinks(party.config.oracles, party.config.socks)))
+    coordinator.oracles.ask_outside = oracles.ask
+    return oracles
 
 
 def _notifying(coordinator: Coordinator, beside: PhoneServices) -> Callable[[], None]:

@@ -106,6 +106,11 @@ class DataDir:
         """An oracle's database of filter hashes, which can be computed again from the blocks."""
         return self.path / "oracle.sqlite3"
 
+    @property
+    def oracle_settings_file(self) -> Path:
+        """The settings of a standalone oracle, whose directory has no config.yaml."""
+        return self.path / "oracle.yaml"
+
     def coins_file(self, wallet_id: bytes) -> Path:
         """Return the path of a wallet's database of UTXOs, labels and pending payments."""
         return self.path / f"coins-{wallet_id.hex()[:16]}.sqlite3"

@@ -23,9 +23,13 @@ class SqliteFile:
         self.file, self._is_writing = file, False
         create_private(file)
         self._db = sqlite3.connect(file, timeout=_LOCK_WAIT_S, isolation_level=None)
-        self._db.execute("PRAGMA trusted_schema = OFF")
-        self._use_write_ahead_log()
-        self._db.execute("PRAGMA synchronous = FULL")
+        try:
+            self._db.execute("PRAGMA trusted_schema = OFF")
+            self._use_write_ahead_log()
+            self._db.execute("PRAGMA synchronous = FULL")
+        except sqlite3.Error:
+            self._db.close()
+            raise
 
     def _use_write_ahead_log(self) -> None:
         """Switch the journal mode. SQLite does not wait by itself for another process that does the same."""

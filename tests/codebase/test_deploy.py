@@ -44,7 +44,7 @@ def settings(unit: Path) -> dict[str, list[str]]:
 
 
 def test_there_is_one_unit_for_a_device_and_one_for_each_role_that_runs() -> None:
-    names = ["assent-coordinator.service", "assent-node.service", "assent@.service"]
+    names = ["assent-coordinator.service", "assent-node.service", "assent-oracle.service", "assent@.service"]
     assert [unit.name for unit in UNITS] == names
 
 
@@ -73,7 +73,7 @@ def test_a_unit_runs_a_command_that_exists_and_says_what_we_promise(unit: Path) 
 def test_the_memory_limit_fits_the_largest_key_derivation() -> None:
     most_mib = MAXIMUM_COST.memory_kib // 1024 + 512
     beside_mib = 512  # the device's coordinator gets its seed from the node's process, and derives none
-    wanted = [most_mib, most_mib, most_mib + beside_mib]
+    wanted = [most_mib, most_mib, most_mib, most_mib + beside_mib]
     assert [settings(unit)["MemoryMax"] for unit in UNITS] == [[f"{mib}M"] for mib in wanted]
     page = (DEPLOY.parent / "docs" / "howto" / "run-a-node.md").read_text(encoding="utf-8")
     assert f"--memory {most_mib}m --memory-swap {most_mib}m" in page

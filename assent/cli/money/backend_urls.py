@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from chain.connection import parse_peer_address
-from cluster.errors import UsageError
+from cluster.errors import ConfigError, UsageError
 from cluster.settings.strict_yaml import SettingsError, parse_settings
 from cluster.walletdb.backend_config import (
     BackendConfig,
@@ -20,7 +20,7 @@ from cluster.walletdb.backend_config import (
 from policy.profile.tree import Fields, ProfileError
 from taproot import Network
 
-__all__ = ["Credentials", "backends_of"]
+__all__ = ["Credentials", "backends_of", "proxy_of"]
 
 _FORMS = (
     "write HOST:PORT for a Bitcoin node, http://127.0.0.1:8332 for Bitcoin Core's RPC, "
@@ -61,6 +61,21 @@ def backends_of(urls: Sequence[str], network: Network, credentials: Credentials)
             "--certificate pins the certificate of a single Electrum server; give exactly one ssl:// URL"
         )
     return tuple(dict.fromkeys(backends))
+
+
+def proxy_of(text: str) -> str:
+    """Convert the value of `--socks` into the setting. Raise UsageError if it is invalid."""
+    from cluster.transport import check_endpoint
+
+    if text == "none":
+        return ""
+    try:
+        check_endpoint(f"tcp://{text}")
+    except ConfigError:
+        raise UsageError(
+            "--socks: invalid proxy address; write HOST:PORT, such as 127.0.0.1:9050, or `none`"
+        ) from None
+    return text
 
 
 def _backend(url: str, network: Network, credentials: Credentials) -> BackendConfig:

@@ -10,9 +10,9 @@ import click
 
 from assent._client.backend import BackendReport, check_backend, use_backend
 from assent.cli.call import Call, common
-from assent.cli.money.backend_urls import Credentials, backends_of
+from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
 from assent.events import Level
-from cluster.errors import ChainError, ConfigError, UsageError, one_line
+from cluster.errors import ChainError, UsageError, one_line
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
 from policy.profile.wording import remaining
@@ -107,7 +107,7 @@ def use(
     backends = backends_of(
         urls, Network(config.network), Credentials(cookie_file, password_file, certificate)
     )
-    config = replace(config, chain=backends, socks=_proxy(socks) if socks else config.socks)
+    config = replace(config, chain=backends, socks=proxy_of(socks) if socks else config.socks)
     report = use_backend(call.output.report, datadir, config)
     facts, text = ({"nodes": ""}, "no chain backend is set") if report is None else _render(call, report)
     call.output.talk(f"  saved in {datadir.config_file}")
@@ -121,20 +121,6 @@ def _datadir(call: Call, node: bool) -> DataDir:
     if node and (role := read_config(datadir).role) != "node":
         raise UsageError(f"--node: {datadir.path} is a {role}'s data directory, not a node's")
     return datadir
-
-
-def _proxy(text: str) -> str:
-    from cluster.transport import check_endpoint
-
-    if text == "none":
-        return ""
-    try:
-        check_endpoint(f"tcp://{text}")
-    except ConfigError:
-        raise UsageError(
-            "--socks: invalid proxy address; write HOST:PORT, such as 127.0.0.1:9050, or `none`"
-        ) from None
-    return text
 
 
 def _render(call: Call, report: BackendReport) -> tuple[dict[str, object], str]:

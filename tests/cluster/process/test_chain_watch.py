@@ -10,6 +10,7 @@ from typing import Any
 
 import pytest
 from coincurve import PublicKey
+from worlds.desks import eventually
 from worlds.paper_chain import PaperChain
 
 from chain.source import Tip
@@ -130,3 +131,20 @@ def test_a_fault_of_any_kind_is_shown_and_outlived(watching: Watching) -> None:
     watching.chain.follow = follow
     watching.chain.mine([])
     assert watching.news().height == 2
+
+
+def test_a_report_is_confirmed_only_once_collected_and_not_during_a_rescan(
+    watching: Watching, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def collected() -> object:
+        watching.watch.news()
+        return watching.watch.confirmed
+
+    assert watching.watch.confirmed is None
+    outputs = watching.news().wallets[ID].outputs
+    assert outputs == {OutPoint(tx.txid, 0): tx.pays[0] for tx in watching.coins}
+    first = eventually(collected)
+    eventually(lambda: collected() != first)  # each poll confirms it again
+    monkeypatch.setattr(chain_watch, "follow", lambda *_: Tip(1_000, bytes(32), 0))
+    watching.chain.mine([])
+    eventually(lambda: collected() is None)
