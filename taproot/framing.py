@@ -5,6 +5,7 @@ compared with btclib's, to catch a bug in either parser.
 """
 
 from collections.abc import Iterable
+from hashlib import sha256
 
 from msgspec import Struct
 
@@ -26,6 +27,8 @@ _GLOBAL_OUTPUT_COUNT = b"\x05"
 _GLOBAL_VERSION = b"\xfb"
 _IN_PREVIOUS_TXID = b"\x0e"
 _IN_OUTPUT_INDEX = b"\x0f"
+_OUT_AMOUNT = b"\x03"
+_OUT_SCRIPT = b"\x04"
 
 Map = dict[bytes, bytes]
 
@@ -117,6 +120,23 @@ def read_frame(psbt: bytes, *, most: int = MAX_PSBT_BYTES) -> Frame:
     if outpoints is None:
         outpoints = tuple(_outpoint(fields, f"input {i}") for i, fields in enumerate(inputs))
     return Frame(version, global_map, inputs, outputs, outpoints, unsigned_tx)
+
+
+def transfer_id(unsigned_tx: bytes) -> bytes:
+    """Return a hash of a transaction's outpoints and outputs. Raise PsbtRefused if no PSBT can have it."""
+    cursor = Cursor(unsigned_tx, "unsigned transaction")
+    cursor.take(4)
+    outpoints = [_walk_input(cursor) for _ in range(cursor.compact_size())]
+    return sha256(sized(b"".join(outpoints)) + cursor.take(cursor.left)[:-4]).digest()
+
+
+def transfer_id_in(psbt: bytes) -> bytes:
+    """Return the `transfer_id` of a PSBT's transaction, without checking its fields. Raises PsbtRefused."""
+    frame = read_frame(psbt)
+    if frame.unsigned_tx is not None:
+        return transfer_id(frame.unsigned_tx)
+    outputs = [fields.get(_OUT_AMOUNT, b"") + sized(fields.get(_OUT_SCRIPT, b"")) for fields in frame.outputs]
+    return sha256(sized(b"".join(frame.outpoints)) + compact_size(len(outputs)) + b"".join(outputs)).digest()
 
 
 def _read_map(cursor: Cursor, where: str) -> Map:

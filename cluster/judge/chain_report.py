@@ -22,7 +22,7 @@ class Spent:
     """A confirmed transaction that spends a wallet's UTXOs, with its outgoing amount, fee and payments.
 
     `unsigned_tx` is the transaction without signatures. `coins` has the outpoint, amount and script of each
-    input.
+    input. If `has_unproven_coins` is True, it lacks those that no block proof has shown.
     """
 
     txid: bytes
@@ -31,6 +31,7 @@ class Spent:
     leaving_sats: int
     fee_sats: int
     payments: tuple[tuple[bytes, int], ...]
+    has_unproven_coins: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,7 +22,8 @@ from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpen
 from cluster.requests.subject import spend_id_of
 from cluster.wallets.wallet import Wallet
 from policy.profile.wording import sats
-from taproot import SIGHASH_ALL, SIGHASH_DEFAULT
+from taproot import SIGHASH_ALL, SIGHASH_DEFAULT, PsbtRefused
+from taproot.framing import transfer_id
 
 SPLIT, WENT_BACK, STANDS_STILL, UNREQUESTED_SPEND = (
     "chain-split",
@@ -162,6 +163,12 @@ class ChainHandler:
 
     def _was_requested(self, wallet_id: bytes, spent: Spent) -> bool:
         """Return True if this node received a request for the spend, whatever its verdict."""
+        coins = [point for point, *_ in spent.coins]
+        if spent.has_unproven_coins:
+            try:
+                return self._tickets.knows_transfer(transfer_id(spent.unsigned_tx), wallet_id, coins)
+            except PsbtRefused:  # an input has a scriptSig
+                return False
         spend_ids = {
             spend_id_of(
                 wallet_id,
@@ -172,7 +179,7 @@ class ChainHandler:
             for leaf in self._wallets[wallet_id].routes
             for sighash in (SIGHASH_DEFAULT, SIGHASH_ALL)
         }
-        return self._tickets.knows_spend(spend_ids, wallet_id, [point for point, *_ in spent.coins])
+        return self._tickets.knows_spend(spend_ids, wallet_id, coins)
 
     def _count(self, wallet_id: bytes, spent: Spent, height: int, turn: Turn) -> None:
         entry = UnrequestedSpend(

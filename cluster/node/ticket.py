@@ -31,6 +31,7 @@ from cluster.messages.kinds import (
 from cluster.messages.signing import MAX_TOLD_SET
 from cluster.node.vault import Batch
 from cluster.records.journal import JudgedRecord, SignedRecord, WaitRecord
+from cluster.records.past import transfer_of
 from cluster.requests.age_reports import age_code
 from cluster.requests.approvals import VERDICT_LIFE_MS
 from cluster.requests.psbt_id import psbt_id
@@ -169,6 +170,7 @@ class TicketTrace(Trace):
     policy_digest: bytes = NO_ID
     signed: dict[bytes, SignedRecord] = field(default_factory=dict)
     final: HeldFinal | None = None
+    transfer_id: bytes = b""
 
 
 def trace_of(ticket: Ticket) -> TicketTrace:
@@ -189,6 +191,7 @@ def trace_of(ticket: Ticket) -> TicketTrace:
         policy_digest=NO_ID if judged is None else judged.policy_digest,
         signed=_repeatable(ticket.signed),
         final=ticket.final,
+        transfer_id=transfer_of(ticket.request),
     )
 
 

@@ -47,7 +47,7 @@ from cluster.records.journal import (
     read,
 )
 from cluster.records.log import Body
-from cluster.records.past import RecordLog, coin_mark, spend_mark
+from cluster.records.past import RecordLog, coin_mark, request_mark, spend_mark, transfer_mark, transfer_of
 from cluster.records.snapshots import SnapshotRecord
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.request_store import FAILED_WINDOW_MS, RequestStore
@@ -118,6 +118,28 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             for record in self.chain.find(coin_mark(wallet_id, coin.txid, coin.vout))
         )
         return any(isinstance(item, SignedRecord) and item.spend_id in spend_ids for item in signed)
+
+    def knows_transfer(self, transfer_id: bytes, wallet_id: bytes, coins: Iterable[OutPoint]) -> bool:
+        """Like `knows_spend`, for a transaction whose spend id is unknown because some of its coins are."""
+        wanted = wallet_id, transfer_id
+        if (
+            any((item.wallet_id, item.transfer_id) == wanted for item in self.ended.values())
+            or any(True for _ in self.chain.find(transfer_mark(*wanted)))
+            or any(
+                (item.wallet.wallet_id, transfer_of(item.request)) == wanted for item in self.whole.values()
+            )
+        ):
+            return True
+        archived = (  # an index written by an earlier release has no transfer marks
+            read(record)
+            for coin in coins
+            for signed in map(read, self.chain.find(coin_mark(wallet_id, coin.txid, coin.vout)))
+            if isinstance(signed, SignedRecord)
+            for record in self.chain.find(request_mark(signed.request_id))
+        )
+        return any(
+            isinstance(item, RequestRecord) and transfer_of(item.request) == transfer_id for item in archived
+        )
 
     def _another(self) -> Tickets:
         return Tickets(self._wallets, self._judge, self.chain)

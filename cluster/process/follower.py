@@ -28,6 +28,7 @@ from cluster.node.oracles.proven_coins import ProvenCoins
 from cluster.node.oracles.views import ProvenView
 from cluster.oracles.freshness import attested_fault
 from cluster.process.block_sync import BlockSync, Steps, TooDeep, Unattested
+from cluster.process.coin_search import CoinSearch
 from cluster.records.oracles import ORACLE_CONFLICT, FollowedFrom, OracleConflict
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import create_private, read_private, write_private
@@ -67,7 +68,8 @@ class Follower:
         self._file, self._headers_file = datadir.proven_files(wallet_id)
         self._claims, self._proven = Claims(rule), self._load()
         self._earlier: ProvenCoins | None = None
-        """The same coins from an earlier start. They replace `_proven` only once they have caught up with it."""
+        """A second pass over blocks that are behind `_proven`. It is merged into that once it has caught up."""
+        self._search, self._changes = CoinSearch(), 0
         self._starts = deque[int]()
         self._headers: Headers | None = None
         self._sync: BlockSync | None = None
@@ -148,7 +150,7 @@ class Follower:
         with suppress(OSError):
             for suffix in ("", "-wal", "-shm"):
                 self._headers_file.with_name(self._headers_file.name + suffix).unlink(missing_ok=True)
-        self._proven, self._earlier = self._load(), None
+        self._replace(self._load())
         self._end(f"{trouble}; the headers are fetched again", turn)
 
     def _send(self, asked: HeadersQuery | ProofsQuery | BlockQuery | range | None, turn: Turn) -> None:
@@ -182,7 +184,7 @@ class Follower:
             used = (min(MAX_ADDRESSES, count) for count in wallet.next_indexes)
             if any(count > searched for count, searched in zip(used, proven.addresses, strict=True)):
                 # Addresses that no block was searched for are in use.
-                proven = self._proven = ProvenCoins(proven.start, proven.start - 1, addresses)
+                self._replace(proven := ProvenCoins(proven.start, proven.start - 1, addresses))
             proven.addresses = max(addresses[0], proven.addresses[0]), max(addresses[1], proven.addresses[1])
             yield from sync.reorganise(proven, goal)
         while (proven := self._proven) is None or proven.height < goal:
@@ -198,28 +200,51 @@ class Follower:
                 starts = [start for start in self._possible_starts(sync) if above < start <= goal]
                 if (start := (yield from sync.first_attested(starts))) is None:
                     raise
-                self._proven, self._earlier = ProvenCoins(start, start - 1, addresses), None
+                self._replace(ProvenCoins(start, start - 1, addresses))
         yield from self._look_back(sync, proven, now.monotonic_ms)
 
     def _look_back(self, sync: BlockSync, proven: ProvenCoins, now_ms: int) -> Steps[None]:
-        """Check some blocks from an earlier start, since the oracles' first heights are not signed and may be lies."""
-        if self._earlier is None and not self._starts and now_ms >= self._look_back_ms:
-            self._look_back_ms = now_ms + _LOOK_BACK_MS
-            self._starts.extend(self._possible_starts(sync))
-        while self._earlier is None and self._starts:
-            if (start := self._starts.popleft()) < proven.start:
-                self._earlier = ProvenCoins(start, start - 1, proven.addresses)
+        """Check some more blocks of a second pass, or begin one if it is due."""
+        self._search.update(proven, self._oracles.take_unproven(self._wallet_id))
+        if self._search.is_needless:
+            self._end_pass()
         if (earlier := self._earlier) is None:
+            if (start := self._second_start(sync, proven, now_ms)) is not None:
+                self._earlier = ProvenCoins(start, start - 1, proven.addresses)
             return
         try:
             yield from sync.reorganise(earlier, proven.height)
             if earlier.height < proven.height:
                 yield from sync.advance(earlier, proven.height)
         except (Unattested, TooDeep):
-            self._earlier = None
+            self._end_pass()
             return
         if earlier.height == proven.height:
-            self._proven, self._earlier = earlier, None
+            proven.merge(earlier)
+            self._changes += 1
+            self._end_pass()
+
+    def _second_start(self, sync: BlockSync, proven: ProvenCoins, now_ms: int) -> int | None:
+        # The oracles' first heights are not signed, so the node may have been made to begin too late.
+        if not self._starts and now_ms >= self._look_back_ms:
+            self._look_back_ms = now_ms + _LOOK_BACK_MS
+            self._starts.extend(self._possible_starts(sync))
+        while self._starts:
+            if (earlier := self._starts.popleft()) < proven.start:
+                return earlier
+        start = self._search.begin(proven, now_ms)
+        self._failures += start is not None and self._search.is_new  # the last coordinator may hide deposits
+        return start
+
+    def _end_pass(self) -> None:
+        if self._earlier is not None:
+            self._search.end(self._earlier.height - self._earlier.start + 1, self._now_ms)
+        self._earlier = None
+
+    def _replace(self, proven: ProvenCoins | None) -> None:
+        self._proven = proven
+        self._changes += 1
+        self._end_pass()
 
     def _possible_starts(self, sync: BlockSync) -> list[int]:
         plans = self._node.keygen.plans.values()
@@ -243,7 +268,7 @@ class Follower:
         return (
             (None,)
             if proven is None
-            else (proven.start, proven.height, proven.addresses, tip and tip.attested)
+            else (proven.start, proven.height, proven.addresses, tip and tip.attested, self._changes)
         )
 
     def _show(self, turn: Turn) -> None:
@@ -252,9 +277,10 @@ class Follower:
         report, times = None, {}
         if proven is not None and tip is not None:
             times = self._claims.times_ms(proven.height, tip.attested)
-            # Only a fresh tip shows where the wallet's earlier history ends, which is not charged to budgets.
-            if wallet_id not in chain.followed_from and not attested_fault(
-                self.rule, times, turn.now.wall_ms
+            # The wallet's earlier history is not charged to budgets. It ends at a backend's last report, or else at
+            # the first fresh tip.
+            if wallet_id not in chain.followed_from and (
+                chain.counted_to is not None or not attested_fault(self.rule, times, turn.now.wall_ms)
             ):
                 since = proven.height if chain.counted_to is None else chain.counted_to
                 turn.store(FollowedFrom(turn.now.wall_ms, wallet_id, since), wallet_id)

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Protocol
 
-from cluster.messages.codec import BadMessage, header_of
+from cluster.messages.codec import BadMessage, header_of, stored_message
+from cluster.messages.kinds import Request, SignedMessage
 from cluster.records.journal import (
     AnswerRecord,
     ClosedRecord,
@@ -22,6 +23,8 @@ from cluster.records.journal import (
 from cluster.records.log import Body, Head, Record
 from cluster.records.swaps import SwapLocked, SwapRecord
 from curve import tagged_hash
+from taproot import PsbtRefused
+from taproot.framing import transfer_id_in
 
 _BYTES = 16
 
@@ -56,6 +59,20 @@ def request_mark(request_id: bytes) -> bytes:
 def spend_mark(spend_id: bytes) -> bytes:
     """Return the key for looking up every policy decision on one transaction, whichever request contained it."""
     return b"s" + spend_id[:_BYTES]
+
+
+def transfer_mark(wallet_id: bytes, transfer_id: bytes) -> bytes:
+    """Return the index key of the requests for transactions with certain outpoints and outputs."""
+    return _mark(b"t", wallet_id, transfer_id)
+
+
+def transfer_of(request: SignedMessage) -> bytes:
+    """Return the `transfer_id` of a stored request, or empty bytes if this release cannot read it."""
+    try:
+        body = stored_message(request).body
+        return transfer_id_in(body.psbt) if isinstance(body, Request) else b""
+    except (BadMessage, PsbtRefused):
+        return b""
 
 
 def coin_mark(wallet_id: bytes, txid: bytes, vout: int) -> bytes:
@@ -94,6 +111,7 @@ def _marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:
     match entry:
         case RequestRecord(request=request):
             yield request_mark(header_of(request.letter).request_id)
+            yield transfer_mark(wallet_id, transfer_of(request))
         case JudgedRecord():
             yield request_mark(entry.request_id)
             yield spend_mark(entry.spend_id)

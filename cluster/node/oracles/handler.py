@@ -32,6 +32,7 @@ from policy.judging.facts import ChainFacts, ChainUnknown
 from policy.judging.velocity import evil_nodes
 from policy.profile.oracles import OracleRule
 from policy.profile.wording import duration
+from taproot import OutPoint
 
 TELL_AFTER_MS = 30 * 60_000
 """How long a view may be unusable before the owner is told."""
@@ -54,6 +55,7 @@ class _Watched:
     rule: OracleRule
     rounds: dict[bytes, Rounds] = field(default_factory=dict)
     proven: ProvenView | None = None
+    unproven: set[OutPoint] = field(default_factory=set)
     lag: Lag = field(default_factory=Lag)
     began: Now | None = None
     failing_since: Now | None = None
@@ -98,13 +100,18 @@ class OracleHandler:
         facts = facts_for(view, wallet_id, subject.spend, subject.spend_id, book)
         assert facts is not None  # `_view` returns only reports that have the wallet
         is_proven = view is not self._own(wallet_id)
+        if is_proven and subject.request_id in self._tickets.whole and self._needs_coins(wallet_id):
+            watched.unproven |= {coin.outpoint for coin in subject.spend.inputs} - facts.coins.keys()
         return replace(facts, from_oracles=is_proven, is_lower_bound=is_proven)
 
     def _topic(self, subject: Subject) -> bytes:
         """Return the id of the statements to judge by. A dry run or draft has none, but the balance may be enough."""
-        profile = self._judge.profiles.profile_for(subject.wallet.wallet_id)
-        needs_coins = profile is None or not profile.condition_keys.isdisjoint({"confirmations", "coin_age"})
+        needs_coins = self._needs_coins(subject.wallet.wallet_id)
         return subject.request_id if needs_coins or subject.request_id in self._tickets.whole else NO_ID
+
+    def _needs_coins(self, wallet_id: bytes) -> bool:
+        profile = self._judge.profiles.profile_for(wallet_id)
+        return profile is None or not profile.condition_keys.isdisjoint({"confirmations", "coin_age"})
 
     def _own(self, wallet_id: bytes) -> ChainReport | None:
         news = self._chain.news
@@ -182,6 +189,13 @@ class OracleHandler:
     def followed(self) -> dict[bytes, OracleRule]:
         """Return the rule of each wallet that is to be followed by filters."""
         return {wallet_id: watched.rule for wallet_id, watched in self._all() if watched.rule.by_filters}
+
+    def take_unproven(self, wallet_id: bytes) -> set[OutPoint]:
+        """Return the coins that rules have needed since the last call, and that no proof has shown."""
+        if (watched := self._watched.get(wallet_id)) is None:
+            return set()
+        unproven, watched.unproven = watched.unproven, set()
+        return unproven
 
     def show(self, wallet_id: bytes, view: ProvenView, turn: Turn) -> None:
         """Use a wallet's proven view from now on, and charge spends that others signed to its budgets."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence, Set
 from hashlib import sha256
 
 from msgspec import Struct, field, msgpack
@@ -79,9 +79,7 @@ class ProvenCoins(Struct, array_like=True):
             if inputs:
                 spent[tx.txid] = inputs
                 self._confirm(tx)
-                coins = [(point, coin.amount_sats, coin.script) for point, coin in inputs.items()]
-                spend = spent_by(tx, without_witness(tx), coins, {point.vout for point in own})
-                self.spends.append((self.height, spend))
+                self.spends.append((self.height, _spent(tx, inputs, {point.vout for point in own})))
         self.blocks[self.height] = CheckedBlock(header, attested, sixth_s, spent)
         self.blocks.pop(self.height - MAX_UNDONE - 1, None)
 
@@ -94,6 +92,32 @@ class ProvenCoins(Struct, array_like=True):
         self.coins = {point: coin for point, coin in self.coins.items() if coin.height <= height}
         self.spends = [(at, spend) for at, spend in self.spends if at <= height]
         self.height = height
+
+    def merge(self, other: ProvenCoins) -> None:
+        """Add what another pass up to the same block has proven. Either pass may have been denied some deposits."""
+        if other.blocks[other.height].attested != self.blocks[self.height].attested:
+            return  # one of them has not followed a reorganisation yet
+        self.start = min(self.start, other.start)
+        self.coins.update(other.coins)
+        for height, block in other.blocks.items():
+            spent = self.blocks.setdefault(height, block).spent
+            spent.update({txid: spent.get(txid, {}) | inputs for txid, inputs in block.spent.items()})
+        known = {spend.txid for _, spend in self.spends}
+        self.spends += [pair for pair in other.spends if pair[1].txid not in known]
+        # Otherwise a spend that is never mined again would withhold its coins for ever.
+        self.unconfirmed = other.unconfirmed | {
+            txid: inputs for txid, inputs in self.unconfirmed.items() if other.coins.keys().isdisjoint(inputs)
+        }
+
+    def unknown(self, points: Set[OutPoint]) -> set[OutPoint]:
+        """Return those of `points` that are neither reported as unspent nor spent in one of the newest blocks."""
+        if not points:
+            return set()
+        withheld = frozenset().union(*self.unconfirmed.values())
+        spent = {
+            point for block in self.blocks.values() for inputs in block.spent.values() for point in inputs
+        }
+        return {point for point in points - spent if point not in self.coins or point in withheld}
 
     def report(self, wallet_id: bytes, spends_above: int) -> ChainReport | None:
         """Return the wallet as a chain backend would report it, or None if no block is checked yet."""
@@ -140,6 +164,18 @@ class ProvenCoins(Struct, array_like=True):
                 for txid, inputs in self.unconfirmed.items()
                 if any(point.txid in replaced for point in inputs)
             }
+
+
+def _spent(tx: ChainTx, inputs: Mapping[OutPoint, ProvenCoin], own: Container[int]) -> Spent:
+    """Describe a spend. Nodes sign no foreign inputs, so its unproven coins count as the wallet's too."""
+    coins = tuple((point, coin.amount_sats, coin.script) for point, coin in inputs.items())
+    spend = spent_by(tx, without_witness(tx), coins, own)
+    if len(coins) == len(tx.spends):
+        return spend
+    payments = tuple(out for vout, out in enumerate(tx.pays) if vout not in own)
+    paid_sats = sum(sats for _, sats in payments)
+    fee_sats = max(0, spend.leaving_sats - paid_sats)
+    return Spent(tx.txid, spend.unsigned_tx, coins, paid_sats + fee_sats, fee_sats, payments, True)
 
 
 def _checksum(wallet_id: bytes, need: int, keys: Sequence[bytes], body: bytes) -> bytes:
