@@ -11,12 +11,13 @@ import pytest
 from btclib.block import Block
 from worlds.btcd import FAUCET, MINER, Btcd, program
 
-from chain.source import ChainFault
+from chain.source import ChainFault, Tip
 from chain.spend_filters import spend_filter
 from cluster.errors import ConfigError, StateError
 from cluster.machine.step import Now
 from cluster.messages.oracles import AttestationsQuery
 from cluster.oracles.attestations import Attestation, hash256, verify_attested
+from cluster.process.attest_store import opened_store
 from cluster.process.attester import CONFIRMED_MS, SIGNATURES_AT_ONCE, Attester
 from cluster.walletdb.backend_config import NodeBackend
 from cluster.walletdb.backends import connect_backends
@@ -200,6 +201,41 @@ def test_a_backend_that_went_back_is_not_followed(oracle: Oracle) -> None:
         oracle.follow(follow=lambda: older)
     assert oracle.ask() is None
     assert oracle.attester.heights[-1] == oracle.tip + 1
+
+
+def test_a_much_shorter_fork_is_not_followed(oracle: Oracle) -> None:
+    oracle.follow()
+    fork = Tip(oracle.tip - 7, bytes(32), 0)
+    with pytest.raises(ChainFault, match="went back"):
+        oracle.follow(follow=lambda: fork, block_at=lambda height: bytes(32))
+    assert oracle.attester.heights[-1] == oracle.tip
+
+
+def test_a_tip_that_the_backend_did_not_confirm_is_not_signed(oracle: Oracle) -> None:
+    oracle.source.follow()
+    with pytest.raises(ChainFault, match="replaced"):
+        oracle.follow(follow=lambda: Tip(oracle.tip, bytes(32), 0))
+    assert oracle.ask() is None
+
+
+def test_blocks_are_not_signed_beside_a_tip_that_has_left_the_database(oracle: Oracle) -> None:
+    oracle.follow()
+    with opened_store(oracle.file) as store:
+        store.undo(oracle.tip)
+    assert oracle.ask(oracle.tip - 5, 2) is None
+
+
+@pytest.mark.parametrize(("new_blocks", "is_silent"), [(2, False), (3, True)])
+def test_the_previous_tip_is_attested_only_while_few_blocks_are_unread(
+    oracle: Oracle, new_blocks, is_silent
+) -> None:
+    def whole_blocks(first: int, last: int):
+        assert (oracle.ask() is None) == is_silent
+        return oracle.source.whole_blocks(first, last)
+
+    oracle.follow()
+    oracle.btcd.mine(new_blocks)
+    oracle.follow(whole_blocks=whole_blocks)
 
 
 def test_the_transactions_of_another_block_give_no_filter(oracle: Oracle) -> None:
