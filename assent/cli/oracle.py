@@ -174,6 +174,14 @@ def oracle_key(call: Call, *, node: bool) -> None:
             f"this node is no oracle yet: add `oracle: true` to {call.locate().config_file} and restart it"
         )
         call.output.talk(advice, Level.WARNING)
+    if datadir is not None:
+        file = DataDir(datadir.root.parent, datadir.network).beside("coordinator").config_file
+        where = (
+            file if file.exists() else "the coordinator's config.yaml (on a first device, below coordinator/)"
+        )
+        call.output.talk(
+            f"List this oracle's address under `oracles:` in {where}, and restart the coordinator."
+        )
     call.output.talk("Add this to the policy. With further oracles, `need` must be more than half of them.")
     lines = ["chain:", "  oracles:", f'    "{shown.name}": "{shown.key}"', "  need: 1"]
     call.output.give(shown, "\n".join(lines + ([] if datadir is None else ["  use: filters"])))
