@@ -25,7 +25,7 @@ from policy.judging.facts import AgeFacts, ChainFacts, ChainUnknown
 
 __all__ = ["NO_FILTERS", "AskingJudge", "LentVault", "locked"]
 
-NO_FILTERS = "a phone cannot follow blocks by their filters; write `use: statements` under `chain:`"
+NO_FILTERS = "a phone cannot follow blocks by their filters; replace `use: filters` with `use: statements`"
 
 
 def locked(index: int) -> Secrets:

@@ -11,6 +11,7 @@ from e2e.tour import free_port
 from pages.balance_rule import oracle_config, signer_policy
 from worlds.phones import until
 
+from assent._device.airgap.answering import policy_proposal
 from cluster.judge.profiles import Profiles, Texts
 from cluster.process.party import opened, unseal_seed
 from cluster.records.log import NO_WALLET
@@ -48,6 +49,7 @@ def is_stating(devices, name):
 
 def adopts(devices, policy):
     """Activate a policy on the signer without its cooldown of two days."""
+    policy_proposal(Texts(policy), "safe.yaml")  # the check of `offline sign --policy`
     with opened(root_of(devices, "offline"), "node") as party:
         profiles, now_ms = Profiles(profile_of_texts, "regtest"), time.time_ns() // 1_000_000
         party.append_records(profiles.entry_of(Texts(policy), NO_WALLET, at_ms=now_ms, policy_ms=now_ms))
