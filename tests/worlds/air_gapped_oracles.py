@@ -33,14 +33,16 @@ class SafeOracleWorld(SafeWorld):
     oracle_names = ("node0", "node1", "node2")
 
     def __init__(self, policy=DEEP, use="statements"):
-        self.troubles = {}
+        self.troubles, self.oracles = {}, {}
         super().__init__(4, 4, safe=policy.format(chain=chain_section(self.oracle_names, 2, use)))
         self.with_wallet()
 
     def restart(self, name):
         super().restart(name)
         if name in self.oracle_names:
-            CoinOracle(self.node(name), oracle_secret(name), lambda: self.troubles.get(name, ""))
+            self.oracles[name] = CoinOracle(
+                self.node(name), oracle_secret(name), lambda: self.troubles.get(name, "")
+            )
 
     def told_and_asked(self, *others, **chain):
         """Report a new payment's coin, and those of the PSBTs `others`, as confirmed. Request that payment."""

@@ -1,5 +1,9 @@
 """An air-gapped signer judges by the coin statements in its bundle, if enough of its oracles agree."""
 
+import re
+import subprocess
+import sys
+
 import pytest
 from msgspec.structs import replace
 from worlds.air_gapped import DAY_MS, SafeWorld, body
@@ -139,6 +143,13 @@ def test_a_bundle_with_one_oracle_twice_is_refused(world):
     assert parts(world.visit(bundle))
 
 
+def test_a_node_that_claims_another_oracles_key_cannot_displace_its_statement():
+    world = SafeOracleWorld()
+    world.oracles["node2"].key = oracle_key("node1")
+    world.later(6_000)
+    assert world.round_trip(world.told_and_asked(**RICH)).outcome is Outcome.FINAL
+
+
 def test_an_export_waits_briefly_for_silent_oracles_and_a_later_one_is_signed(world):
     view = world.told_and_asked(**RICH)
     assert len(answers(world.export(view))) == 3
@@ -270,3 +281,10 @@ def test_a_cluster_without_oracles_sends_and_stores_nothing_for_them():
     assert world.hand_in(answer).outcome is Outcome.FINAL
     assert wrappers(bundle) == []
     assert "statements-wanted" not in {record.kind for record in world.seats["coord"].disk}
+
+
+def test_the_signers_command_loads_no_oracle_code_at_its_start():
+    script = "import sys, assent.cli.offline.signing; print(*sys.modules)"
+    loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout
+    assert "cluster.offline.round_trip" in loaded
+    assert re.findall(r"cluster\.(?:node\.oracles|oracles|offline\.statements)\S*", loaded) == []

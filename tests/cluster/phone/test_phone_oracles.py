@@ -1,9 +1,10 @@
 """A phone judges by its oracles' statements, with the rule of the page on the balance."""
 
+import re
 from contextlib import closing
 
 import pytest
-from pages.balance_rule import ROOT
+from pages.balance_rule import PAGE, ROOT
 from worlds.members import DAY_MS, MemberWorld
 from worlds.phone_oracles import POLICY, become_oracles, report
 from worlds.seated_phone import SeatedPhone
@@ -77,6 +78,14 @@ def test_it_asks_about_every_payment_and_for_the_number_above_a_tenth(phone_with
     assert not approve(phone, large)
     assert approve(phone, small)
     assert approve(phone, large, with_number=True)
+
+
+def test_the_pages_delay_holds_after_the_approval(phone_with):
+    [delayed] = re.findall(r"`(then: .*wait: .*})`", PAGE)
+    phone = phone_with(POLICY.replace("then: {ask: {match: true}}", delayed, 1))
+    view = asked(phone, 50_000)
+    assert not approve(phone, view, with_number=True)
+    assert shown(phone, view)["wait_ms"] > 3_000_000
 
 
 def test_without_oracles_every_payment_needs_the_number(phone_with):
