@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable
 
 from msgspec.structs import replace
@@ -39,6 +40,11 @@ ROUTED = (
 )
 """The kinds of message that `OracleRouter.carry` takes."""
 
+MAX_QUERIES_PER_SECOND = 200
+"""The most queries of one node that are passed on. An oracle drops whatever exceeds 500 messages a second."""
+
+_MAX_UNANSWERED = 256
+
 _ANSWER_KINDS = {
     HeadersAnswer: Kind.HEADERS_ANSWER,
     ProofsAnswer: Kind.PROOFS_ANSWER,
@@ -63,6 +69,9 @@ class OracleRouter:
         self._roster, self._presence = roster, presence
         self.offered: dict[bytes, bytes] = {}
         """The oracle key that each node offers. A node may claim another's key, so all claimants are asked."""
+        self._unanswered = Counter[tuple[bytes, bytes, bool]]()
+        """The open queries by oracle node, asker and kind (True for coins). Other answers could flood the asker."""
+        self._second, self._queries = 0, Counter[bytes]()
         self.ask_outside: Callable[[AttestationsQuery], None] = lambda query: None
         self.prove: Callable[[Message], ChainAnswer | None] = lambda query: ChainUnavailable(
             "it reads no chain"
@@ -78,17 +87,23 @@ class OracleRouter:
             if (answer := self.prove(message)) is not None:
                 answer_chain_query(message, answer, turn)
         elif isinstance(body, CoinsQuery | AttestationsQuery):
-            self.ask(header, replace(body, asker=header.sender), turn)
+            if self._admits_query(header.sender, turn.now.monotonic_ms // 1000):
+                self.ask(header, replace(body, asker=header.sender), turn)
         elif (
             isinstance(body, CoinsAnswer | AttestationsAnswer) and self.offered.get(header.sender) == body.key
         ):
-            self.deliver(header, body, turn)
+            asked = header.sender, body.asker, isinstance(body, CoinsAnswer)
+            if self._unanswered[asked]:
+                self._unanswered[asked] -= 1
+                self.deliver(header, body, turn)
 
     def ask(self, about: About, query: CoinsQuery | AttestationsQuery, turn: Turn) -> None:
         """Send a query to every oracle that it names."""
         kind = Kind.COINS_QUERY if isinstance(query, CoinsQuery) else Kind.ATTESTATIONS_QUERY
         for node, key in self.offered.items():
             if key in query.keys and self._can_receive(node, turn):
+                asked = node, query.asker, isinstance(query, CoinsQuery)
+                self._unanswered[asked] = min(_MAX_UNANSWERED, self._unanswered[asked] + 1)
                 turn.send_about(about, kind, node, query)
         if isinstance(query, AttestationsQuery):
             self.ask_outside(query)
@@ -102,6 +117,12 @@ class OracleRouter:
     def online(self, turn: Turn) -> dict[bytes, bytes]:
         """Return the key of each node that has offered one and can be asked now."""
         return {node: key for node, key in self.offered.items() if self._can_receive(node, turn)}
+
+    def _admits_query(self, node: bytes, second: int) -> bool:
+        if second != self._second:
+            self._second, self._queries = second, Counter()
+        self._queries[node] += 1
+        return self._queries[node] <= MAX_QUERIES_PER_SECOND
 
     def _can_receive(self, node: bytes, turn: Turn) -> bool:
         return (

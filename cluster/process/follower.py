@@ -69,6 +69,8 @@ class Follower:
         self._claims, self._proven = Claims(rule), self._load()
         self._earlier: ProvenCoins | None = None
         """A second pass over blocks that are behind `_proven`. It is merged into that once it has caught up."""
+        self._stopped: ProvenCoins | None = None
+        """A pass from an earlier start that too few oracles let go on. Liars must not make its work be repeated."""
         self._search, self._changes = CoinSearch(), 0
         self._starts = deque[int]()
         self._headers: Headers | None = None
@@ -150,6 +152,7 @@ class Follower:
         with suppress(OSError):
             for suffix in ("", "-wal", "-shm"):
                 self._headers_file.with_name(self._headers_file.name + suffix).unlink(missing_ok=True)
+        self._stopped = None
         self._replace(self._load())
         self._end(f"{trouble}; the headers are fetched again", turn)
 
@@ -184,6 +187,7 @@ class Follower:
             used = (min(MAX_ADDRESSES, count) for count in wallet.next_indexes)
             if any(count > searched for count, searched in zip(used, proven.addresses, strict=True)):
                 # Addresses that no block was searched for are in use.
+                self._stopped = None
                 self._replace(proven := ProvenCoins(proven.start, proven.start - 1, addresses))
             proven.addresses = max(addresses[0], proven.addresses[0]), max(addresses[1], proven.addresses[1])
             yield from sync.reorganise(proven, goal)
@@ -200,6 +204,8 @@ class Follower:
                 starts = [start for start in self._possible_starts(sync) if above < start <= goal]
                 if (start := (yield from sync.first_attested(starts))) is None:
                     raise
+                self._keep_stopped(proven, start)
+                self._keep_stopped(self._earlier, start)
                 self._replace(ProvenCoins(start, start - 1, addresses))
         yield from self._look_back(sync, proven, now.monotonic_ms)
 
@@ -209,14 +215,14 @@ class Follower:
         if self._search.is_needless:
             self._end_pass()
         if (earlier := self._earlier) is None:
-            if (start := self._second_start(sync, proven, now_ms)) is not None:
-                self._earlier = ProvenCoins(start, start - 1, proven.addresses)
+            self._earlier = self._second_pass(sync, proven, now_ms)
             return
         try:
             yield from sync.reorganise(earlier, proven.height)
             if earlier.height < proven.height:
                 yield from sync.advance(earlier, proven.height)
-        except (Unattested, TooDeep):
+        except (Unattested, TooDeep) as fault:
+            self._keep_stopped(earlier if isinstance(fault, Unattested) else None, proven.start)
             self._end_pass()
             return
         if earlier.height == proven.height:
@@ -224,17 +230,27 @@ class Follower:
             self._changes += 1
             self._end_pass()
 
-    def _second_start(self, sync: BlockSync, proven: ProvenCoins, now_ms: int) -> int | None:
+    def _second_pass(self, sync: BlockSync, proven: ProvenCoins, now_ms: int) -> ProvenCoins | None:
         # The oracles' first heights are not signed, so the node may have been made to begin too late.
         if not self._starts and now_ms >= self._look_back_ms:
             self._look_back_ms = now_ms + _LOOK_BACK_MS
             self._starts.extend(self._possible_starts(sync))
         while self._starts:
-            if (earlier := self._starts.popleft()) < proven.start:
-                return earlier
-        start = self._search.begin(proven, now_ms)
-        self._failures += start is not None and self._search.is_new  # the last coordinator may hide deposits
-        return start
+            if (earlier := self._starts.popleft()) >= proven.start:
+                continue
+            if (stopped := self._stopped) is None or stopped.height + 1 < earlier:
+                return ProvenCoins(earlier, earlier - 1, proven.addresses)
+            self._stopped, stopped.addresses = None, proven.addresses
+            return stopped
+        if (start := self._search.begin(proven, now_ms)) is None:
+            return None
+        self._failures += self._search.is_new  # the last coordinator may hide deposits
+        return ProvenCoins(start, start - 1, proven.addresses)
+
+    def _keep_stopped(self, stopped: ProvenCoins | None, start: int) -> None:
+        """Keep the pass with the earliest start, if it has checked a block below `start`."""
+        passes = (one for one in (self._stopped, stopped) if one and one.blocks and one.start < start)
+        self._stopped = min(passes, key=lambda one: one.start, default=None)
 
     def _end_pass(self) -> None:
         if self._earlier is not None:

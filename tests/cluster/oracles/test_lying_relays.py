@@ -287,3 +287,26 @@ def test_an_answer_that_was_not_asked_for_ends_no_attempt(tmp_path):
             )
             world.perform(name, world.seats[name].machine.visited(send, world.now, world.entropy()))
         assert "it says" not in world.stall(ms=5_000)
+
+
+def test_a_node_that_was_made_to_begin_again_checks_only_the_blocks_that_it_skipped(world):
+    world.sync()
+    relay = world.relays["coord"]
+    for _ in range(2):
+        world.mined.mine(empty=3)
+        relay.carry = lambda answer: [replace(answer, first=world.mined.height, blocks=())]
+        world.sync(ms=30_000)
+        assert world.held.balance_sats == 0
+    relay.carry, relay.queries = lambda answer: [answer], []
+    assert world.run(lambda: world.held.balance_sats == 100_000, ms=70_000)
+    world.run(ms=70_000)
+    assert [query.first for query in relay.queries if isinstance(query, ProofsQuery)] == [7]
+
+
+def test_a_liar_cannot_have_the_same_old_blocks_proven_again_and_again(world):
+    world.mined.mine(empty=5)
+    world.oracles["b"].first, world.oracles["c"].skipped = 8, range(5, 12)
+    world.sync(ms=30_000)
+    world.relays["coord"].queries = []
+    world.run(ms=150_000)
+    assert world.relays["coord"].queries == []
