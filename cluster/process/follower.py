@@ -41,6 +41,9 @@ POLL_MS = 10_000
 ANSWER_MS, ATTESTED_MS = 20_000, 4_000
 """How long to wait for a coordinator's answer, and for the oracles' attestations of older blocks."""
 
+_MAX_ANSWER_MS = 120_000
+"""A coordinator whose answer came too late gets twice that time from then on, up to this limit."""
+
 PAUSE_MS, RETRY_MS = 1_000, 3_000
 """The pause after an attempt to reach the oracles' tip, and after one that failed."""
 
@@ -78,6 +81,9 @@ class Follower:
         self._attempt: Steps[None] | None = None
         self._awaited: bytes | range | None = None
         self._answer: ChainAnswer | None = None
+        self._sent = deque[tuple[bytes, bytes, int]](maxlen=8)
+        """The coordinator, session id and time of the latest queries."""
+        self._patience_ms: dict[bytes, int] = {}
         self._coordinator, self._failures = NO_ID, 0
         self._now_ms = self._resume_ms = self._poll_ms = self._look_back_ms = 0
         self._trouble = self._file_trouble = ""
@@ -98,6 +104,11 @@ class Follower:
         elif (header.sender, header.session_id) == (self._coordinator, self._awaited):
             assert isinstance(body, ChainAnswer)
             self._answer, self._resume_ms = body, 0
+        else:
+            for coordinator, session_id, sent_ms in self._sent:
+                if (coordinator, session_id) == (header.sender, header.session_id):
+                    took_ms = turn.now.monotonic_ms - sent_ms
+                    self._patience_ms[coordinator] = max(ANSWER_MS, min(_MAX_ANSWER_MS, 2 * took_ms))
 
     def tick(self, turn: Turn) -> bool:
         """Do the work that is due, and return True if more can be done at once."""
@@ -163,7 +174,8 @@ class Follower:
             self._ask_oracles(asked, turn)
         elif asked is not None:
             self._awaited = session_id = turn.random()
-            self._resume_ms = turn.now.monotonic_ms + ANSWER_MS
+            self._sent.append((self._coordinator, session_id, turn.now.monotonic_ms))
+            self._resume_ms = turn.now.monotonic_ms + self._patience_ms.get(self._coordinator, ANSWER_MS)
             kind = _KINDS[type(asked)]
             turn.send(kind, self._coordinator, asked, wallet_id=self._wallet_id, session_id=session_id)
 

@@ -95,7 +95,8 @@ class ProvenCoins(Struct, array_like=True):
 
     def merge(self, other: ProvenCoins) -> None:
         """Add what another pass up to the same block has proven. Either pass may have been denied some deposits."""
-        if other.blocks[other.height].attested != self.blocks[self.height].attested:
+        own_tip, tip = self.blocks.get(self.height), other.blocks.get(other.height)
+        if own_tip is None or tip is None or own_tip.attested != tip.attested:
             return  # one of them has not followed a reorganisation yet
         self.start = min(self.start, other.start)
         self.coins.update(other.coins)
