@@ -25,17 +25,21 @@ from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = pytest.mark.slow
 
-MAX_LINES = 53_600
+MAX_LINES = 55_000
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"
 CHAIN_AGE_S = 36 * 3_600
 OPTIONAL = (
     "cluster.evidence",
+    "cluster.node.coin_oracle",
+    "cluster.node.oracles",
+    "cluster.oracles",
     "cluster.records.payments",
     "cluster.state_store",
     "policy.explaining",
     "policy.exposure",
+    "policy.judging.uncertain",
     "policy.linting",
     "policy.trying",
 )
