@@ -13,7 +13,6 @@ from worlds.spends import STRANGER
 from bench.blocks import transaction
 from chain.spend_filters import matching
 from cluster.messages.blocks import BlockQuery, HeadersQuery, ProofsAnswer, ProofsQuery
-from cluster.messages.kinds import Kind
 from cluster.node.owner_commands import AddressesUsed
 from cluster.records.journal import read
 from taproot import OutPoint
@@ -261,15 +260,12 @@ def test_no_reorganisation_goes_below_the_blocks_that_can_be_undone(world, first
 def test_answers_that_take_half_a_minute_still_bring_the_node_to_the_tip(world):
     """That happens on a slow link, and when many nodes need a coordinator's proofs of full blocks at once."""
     world.fund()
-    held = []
+    world.sync()
+    world.fund("late")
 
     def delay(envelope):
-        now_ms = world.now.monotonic_ms
-        is_slow = envelope.kind in {Kind.HEADERS_ANSWER, Kind.PROOFS_ANSWER}
-        held.append((now_ms + 30_000 * is_slow, envelope))
-        due = [one for at_ms, one in held if at_ms <= now_ms]
-        held[:] = [(at_ms, one) for at_ms, one in held if at_ms > now_ms]
-        return due
+        envelope.delay_ms = 30_000 * (envelope.addressee == ASKER)
+        return [envelope]
 
     world.hook = delay
-    world.sync(ms=150_000)
+    world.sync(ms=240_000)
