@@ -13,7 +13,7 @@ from worlds.phones import until
 
 from assent._device.airgap.answering import policy_proposal
 from cluster.judge.profiles import Profiles, Texts
-from cluster.process.party import opened, unseal_seed
+from cluster.process.party import opened
 from cluster.records.log import NO_WALLET
 from cluster.requests.subject import request_number
 from cluster.settings.files import profile_of_texts
@@ -38,13 +38,16 @@ def becomes_oracle(devices, name, backend):
     at = devices.typed[f"oracle {name}"] = devices.people[name].gives("run")
     at.answer("Passphrase: ", f"the passphrase of {name}")
     at.see("running on this device")
-    seed = unseal_seed(datadir, f"the passphrase of {name}".encode())
-    return seed.keys("regtest").oracle_key().point().xonly()
+    printing = devices.people[name].gives("oracle", "key")
+    printing.answer("Passphrase: ", f"the passphrase of {name}")
+    key = printing.see(r"[0-9a-f]{64}")[0]
+    assert printing.end() == 0, printing.screen
+    return bytes.fromhex(key)
 
 
 def is_stating(devices, name):
     status = json.loads(devices.run(name, "status", "--json").stdout)
-    return not status["oracle"]["silent"]
+    return status["heads"]["settled"] and not status["oracle"]["silent"]
 
 
 def adopts(devices, policy):
