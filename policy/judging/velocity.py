@@ -270,6 +270,10 @@ def _pace(least: int, facts: Facts) -> str | None:
         return "blocks cannot be counted: no clock or no record of earlier spends"
     last, since_ms = facts.book.last_but(facts.spend_id), facts.book.exhausted_since_ms
     recovered = since_ms is not None and (last is None or last.at_ms <= since_ms)
+    if (
+        facts.is_offline and last is not None
+    ):  # its clock stands still, so every spend has the recovery's time
+        recovered = False
     if last is not None and not recovered:
         if last.height is not None:
             passed = max(0, facts.chain.tip_height - last.height)
@@ -278,7 +282,8 @@ def _pace(least: int, facts: Facts) -> str | None:
     if since_ms is None or (last is None and not recovered):
         return None
     # Blocks come every ten minutes on average, so allowing twice that plus two hours is safe.
-    left_ms = since_ms + least * _BLOCK_AT_MOST_MS + _BLOCKS_AT_MOST_MS - facts.clock.now_ms
+    now_ms = facts.chain.tip_at_ms if facts.is_offline else facts.clock.now_ms  # its clock stands still
+    left_ms = since_ms + least * _BLOCK_AT_MOST_MS + _BLOCKS_AT_MOST_MS - now_ms
     if left_ms <= 0:
         return None
     what = "this node was recovered" if recovered else "the last spend was signed"

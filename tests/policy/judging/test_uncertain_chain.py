@@ -28,6 +28,7 @@ from profiles.harness import (
 from profiles.oracles import AWAY, FILTERS, PENDING, SECTION, proven, stated, with_tiers
 from worlds.values import replace
 
+from policy.budget.book import Book
 from policy.budget.clock import ClockReading
 from policy.judging import tags
 from policy.judging.conditions import said_of
@@ -205,6 +206,10 @@ def test_an_air_gapped_signer_counts_blocks_and_age_by_the_oracles_tip() -> None
     offline = {"is_offline": True, "clock": IN_DOUBT}
     pace = NEEDS_THE_CHAIN["pace"]
     assert judged(pace, chain=stated(), book=book(booked(height=994)), **offline).booking.height == 1_000
+    signed = booked(height=999)
+    recovered = Book.of([signed], exhausted_since_ms=signed.at_ms)
+    later = replace(stated(), tip_at_ms=signed.at_ms + 86_400_000)
+    assert judged(pace, chain=later, book=recovered, **offline).codes == ("policy-blocks-between",)
     far = {"spend": spend(locktime=2_000), "book": book(booked(height=995)), **offline}
     assert judged(pace, chain=stated(), **far).codes == ("policy-blocks-between",)
     assert judged(pace, chain_unknown=AWAY, **far).codes == (AWAY.tag,)
