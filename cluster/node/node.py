@@ -263,8 +263,8 @@ class Node(Handlers):
         if self._judge.clock_in_doubt:  # spends signed under an untrusted clock are marked in the same commit
             self._rest.disturb()
         rest_due = self._rest.tick(self._wake_handlers, turn)
-        if self.oracles is not None and self.oracles.tick(turn):
-            self.signing.verdicts.judge_all(turn, quietly=True)
+        if self.oracles is not None and (changed := self.oracles.tick(turn)):
+            self.signing.verdicts.judge_all(turn, quietly=True, only=changed)
         due = self.signing.verdicts.tick(turn)
         wakes = [rest_due, None if due is None else now.monotonic_ms + max(0, due - now.wall_ms)]
         wakes.append(None if self.oracles is None else self.oracles.due(now))

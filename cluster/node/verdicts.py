@@ -6,7 +6,7 @@ for as long as the policy still approves.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Container, Mapping
 
 from cluster.judge.judgement import Judge, Judgement
 from cluster.judge.suspensions import NOT_A_MEMBER
@@ -366,14 +366,16 @@ class Verdicts:
         if ticket.judgement.asks_owner and not asked:
             turn.ask(self.question(ticket))
 
-    def judge_all(self, turn: Turn, *, quietly: bool = False) -> None:
+    def judge_all(self, turn: Turn, *, quietly: bool = False, only: Container[bytes] | None = None) -> None:
         """Judge every open request again, after a change such as a new policy or a freeze.
 
         With `quietly`, only changed verdicts are sent. This is for new blocks, which are frequent and affect
-        few requests.
+        few requests. `only` has the ids of the requests to judge.
         """
         for ticket in self._tickets.live():
-            if ticket.judgement.decision is Decision.REFUSE:
+            if ticket.judgement.decision is Decision.REFUSE or not (
+                only is None or ticket.request_id in only
+            ):
                 continue
             if not quietly or not self._is_unchanged(ticket, turn):
                 self.again(ticket, turn)
@@ -382,15 +384,14 @@ class Verdicts:
 
     def judge_after_votes(self, ticket: Ticket, turn: Turn) -> None:
         """Judge a request again after other nodes' verdicts. Only a change is sent, or it would be echoed for ever."""
-        judgement = self._judge.judge(ticket.subject, self._tickets.words(ticket, turn.now.wall_ms), turn.now)
-        if judgement.same_as(ticket.judgement) and judgement.conditions == ticket.judgement.conditions:
+        if self._is_unchanged(ticket, turn):
             self.judge_again(ticket, turn)  # for the age that the owner is shown
         else:
             self.again(ticket, turn)
 
     def _is_unchanged(self, ticket: Ticket, turn: Turn) -> bool:
-        replies = self._tickets.words(ticket, turn.now.wall_ms)
-        return ticket.judgement.same_as(self._judge.judge(ticket.subject, replies, turn.now))
+        judgement = self._judge.judge(ticket.subject, self._tickets.words(ticket, turn.now.wall_ms), turn.now)
+        return judgement.same_as(ticket.judgement) and judgement.conditions == ticket.judgement.conditions
 
     def question(self, ticket: Ticket) -> ApprovalPrompt:
         """Return the prompt that asks the owner to approve a request."""

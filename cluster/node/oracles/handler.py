@@ -81,7 +81,7 @@ class OracleHandler:
         self._tickets, self._beats, self._chain, self._routers = tickets, beats, chain, routers
         self._watched: dict[bytes, _Watched] = {}
         self._answered: dict[bytes, tuple[Callable[[Now], int], int, tuple[bytes, ...]]] = {}
-        self._judged_with: object = None
+        self._judged_with: dict[bytes, _View] = {}
         self.is_busy = False
         """True while the follower of blocks has work that needs no answer first."""
 
@@ -207,20 +207,21 @@ class OracleHandler:
 
     # Timers.
 
-    def tick(self, turn: Turn) -> bool:
-        """Send due queries and raise alarms. Return True if open requests must be judged again."""
+    def tick(self, turn: Turn) -> set[bytes]:
+        """Send due queries and raise alarms. Return the ids of the open requests whose view has changed."""
         requests: dict[bytes, list[Subject]] = {}
         for ticket in self._tickets.live():
             requests.setdefault(ticket.wallet.wallet_id, []).append(ticket.subject)
-        views = []
+        views: dict[bytes, _View] = {}
         for wallet_id, watched in self._all():
             subjects = requests.get(wallet_id, [])
             if self._routers and not watched.rule.by_filters:
                 self._ask(wallet_id, watched, [] if self._own(wallet_id) else subjects, turn)
             self._check(wallet_id, watched, turn)
-            views += [self._view(wallet_id, watched, subject.request_id, turn.now) for subject in subjects]
+            for subject in subjects:
+                views[subject.request_id] = self._view(wallet_id, watched, subject.request_id, turn.now)
         before, self._judged_with = self._judged_with, views
-        return bool(views) and views != before
+        return {request_id for request_id, view in views.items() if view != before.get(request_id)}
 
     def due(self, now: Now) -> int:
         """Return when `tick` must run next, on the monotonic clock."""
