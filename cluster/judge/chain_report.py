@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from policy.budget.book import Book
+from policy.budget.bookings import Booking
 from policy.judging.facts import ChainFacts, CoinFacts
 from taproot import OutPoint, Spend
 
@@ -15,6 +16,9 @@ if TYPE_CHECKING:
 
 MEMPOOL_EXPIRY_MS = 14 * 86_400_000
 """How long Bitcoin nodes keep an unconfirmed transaction in their mempool."""
+
+SPENT_BLOCKS = 6 * 1_008
+"""For how many blocks a coin is reported as spent: about three times `MEMPOOL_EXPIRY_MS`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,13 +42,15 @@ class Spent:
 class WalletOnChain:
     """A wallet's balance, its UTXOs that no confirmed transaction has spent, and its latest spends.
 
-    `outputs` has the script and amount of each UTXO, but only at a node that is an oracle.
+    `outputs` has the script and amount of each UTXO, but only at a node that is an oracle. `spent` has the
+    coins that recent blocks spent, or is None if the source cannot tell them from coins that are in no block yet.
     """
 
     balance_sats: int = 0
     coins: Mapping[OutPoint, CoinFacts] = field(default_factory=dict)
     spends: tuple[Spent, ...] = ()
     outputs: Mapping[OutPoint, tuple[bytes, int]] = field(default_factory=dict)
+    spent: frozenset[OutPoint] | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,7 +108,7 @@ def _unconfirmed_sats(
     newest = [
         pending
         for pending in book.newest(news.tip_ms - MEMPOOL_EXPIRY_MS)
-        if pending.spend_id != spend_id and not wallet.coins.keys().isdisjoint(pending.outpoints)
+        if pending.spend_id != spend_id and _may_confirm(pending, wallet)
     ]
     total_sats, spent = 0, set(outpoints)
     for pending in sorted(newest, key=lambda booking: -booking.leaving_sats):
@@ -110,3 +116,10 @@ def _unconfirmed_sats(
             total_sats += pending.leaving_sats
             spent.update(pending.outpoints)
     return total_sats
+
+
+def _may_confirm(booking: Booking, wallet: WalletOnChain) -> bool:
+    if wallet.spent is None or booking.by_others:
+        return not wallet.coins.keys().isdisjoint(booking.outpoints)
+    # Unknown coins may be unconfirmed change, through which a chain of spends could empty the wallet.
+    return wallet.spent.isdisjoint(booking.outpoints)

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from msgspec.structs import replace
 
 from cluster.judge.books import Books
-from cluster.judge.chain_report import ChainReport, facts_for
+from cluster.judge.chain_report import MEMPOOL_EXPIRY_MS, ChainReport, facts_for
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
 from cluster.judge.judgement import NO_REPLIES, Judgement, OracleLookup, OwnerReply, Replies, WaitStart
@@ -334,11 +334,14 @@ class PolicyJudge(Timekeeper):
         return self._books.needs(record, wallet_id)
 
     def _window_start(self, wallet_id: bytes) -> int:
-        """Return the earliest time at which a spend still counts against a budget of the active or draft policy."""
+        """Return the earliest time at which a spend still counts against a budget or the balance."""
         now_ms = self._clock.now_ms if self._clock is not None else self._last_ms or 0
         profiles = (self.profiles.profile_for(wallet_id), self.shadow.draft_for(wallet_id))
         windows = [window for profile in profiles if profile is not None for window in profile.windows]
-        return min((window.start_ms(now_ms, in_doubt=True) for window in windows), default=now_ms)
+        starts = [window.start_ms(now_ms, in_doubt=True) for window in windows]
+        if any(profile is not None and profile.reads_balance for profile in profiles):
+            starts.append(now_ms - MEMPOOL_EXPIRY_MS)
+        return min(starts, default=now_ms)
 
     def book(self, record: SignedRecord, wallet_id: bytes) -> None:
         """Charge a signed spend to the budgets. Each spend counts once."""

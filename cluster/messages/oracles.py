@@ -55,11 +55,15 @@ class Unspent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 class StatedCoin(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
-    """An outpoint that was asked about. `unspent` is None unless it is the wallet's, confirmed and unspent."""
+    """An outpoint that was asked about. `unspent` is None unless it is the wallet's, confirmed and unspent.
+
+    `is_spent` is True if a recent block spent it. A coin that is neither may be unconfirmed, or may not exist.
+    """
 
     txid: Bytes32
     vout: U32
     unspent: Unspent | None
+    is_spent: bool
 
 
 class CoinStatement(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):

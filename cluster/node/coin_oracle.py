@@ -89,8 +89,9 @@ class CoinOracle:
 
 def _statement(network: str, news: ChainReport, wallet_id: bytes, query: CoinsQuery) -> CoinStatement:
     wallet = news.wallets[wallet_id]
+    points, spent = (OutPoint(*coin) for coin in query.coins), wallet.spent or ()
     coins = tuple(
-        StatedCoin(txid, vout, _unspent(wallet, OutPoint(txid, vout))) for txid, vout in query.coins
+        StatedCoin(point.txid, point.vout, _unspent(wallet, point), point in spent) for point in points
     )
     return CoinStatement(
         network,

@@ -154,7 +154,9 @@ class SignerRun:
             from cluster.offline.statements import bundled_facts
 
             with rejecting_bad_messages():
-                facts = bundled_facts(brought.statements, profile.oracles, subject, self.premises.chain)
+                facts = bundled_facts(
+                    brought.statements, profile.oracles, subject, self.premises.chain, self.now.wall_ms
+                )
             self._stated[profile.digest] = facts
         return self._stated[profile.digest]
 

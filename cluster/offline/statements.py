@@ -1,7 +1,7 @@
 """The facts about the chain that an air-gapped signer takes from the coin statements in a bundle.
 
-The challenge is the request id, so the signer knows only that a statement is younger than the request. It has no
-clock, and applies no ages. This module is loaded only if the signer's profile names oracles.
+The challenge is the request id, which a client can compute long before it asks. The signer has no clock, so it
+compares the statements' tip with the bundle's date. This module is loaded only if the signer's profile names oracles.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from cluster.messages.codec import BadMessage, Message
 from cluster.messages.oracles import MAX_ORACLES, CoinsAnswer
 from cluster.node.oracles.stated_facts import stated_facts
 from cluster.oracles.bundled import answers_in
+from cluster.oracles.freshness import tip_fault
 from cluster.oracles.statements import agreement, is_authentic
 from cluster.records.journal import SignedRecord, read
 from cluster.records.past import RecordLog
@@ -26,7 +27,7 @@ from taproot import OutPoint
 
 
 def bundled_facts(
-    wrappers: Sequence[Message], rule: OracleRule, subject: Subject, log: RecordLog
+    wrappers: Sequence[Message], rule: OracleRule, subject: Subject, log: RecordLog, made_at_ms: int
 ) -> ChainFacts | ChainUnknown:
     """Return what the profile's oracles agree on in a bundle, or why nothing is known and what to do.
 
@@ -41,6 +42,10 @@ def bundled_facts(
     agreed = agreement(answers.values(), rule.need)
     if agreed is None:
         return _unknown(f"{len(answers)} oracles answered, but no {rule.need} of them agree")
+    if fault := tip_fault(
+        subject.wallet.charter.network, made_at_ms, agreed.tip_s * 1000, agreed.sixth_s * 1000
+    ):
+        return _unknown(f"at this bundle's date, {fault.text}")
     return stated_facts(agreed, rule, subject, Book.of(_signed_before(subject, log)))
 
 

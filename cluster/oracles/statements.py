@@ -10,12 +10,16 @@ from hashlib import sha256
 from msgspec import msgpack
 
 from cluster.messages.oracles import CoinsAnswer, CoinStatement, StatedCoin
+from cluster.oracles.freshness import WINDOW_MS
 from curve import SecretScalar, schnorr_sign, schnorr_verify, tagged_hash
 
 
 @dataclass(frozen=True, slots=True)
 class Agreed:
-    """What k oracles said about a wallet. Each number is one that k of them reached, so fewer cannot raise it."""
+    """What k oracles said about a wallet. Each number is one that k of them reached, so fewer cannot raise it.
+
+    Fewer can lower it. So unless k state the same balance, it `is_lower_bound`, and cannot trigger a freeze.
+    """
 
     keys: frozenset[bytes]
     tip_height: int
@@ -23,6 +27,7 @@ class Agreed:
     sixth_s: int
     balance_sats: int
     coins: tuple[StatedCoin, ...]
+    is_lower_bound: bool
 
 
 def sign_statement(secret: SecretScalar, statement: CoinStatement, aux_rand: bytes) -> bytes:
@@ -67,13 +72,20 @@ def _lowest(
     def reached(values: Iterable[int]) -> int:
         return sorted(values, reverse=True)[need - 1]
 
+    tip_s = reached(said.tip_s for said in statements)
+    balance_sats = reached(said.balance_sats for said in statements)
+    # An old tip lowers the balance too, since long-confirmed spends then count as unconfirmed.
+    alike = [
+        s for s in statements if s.balance_sats == balance_sats and (s.tip_s - tip_s) * 1000 <= WINDOW_MS
+    ]
     return Agreed(
         frozenset(keys),
         reached(said.tip_height for said in statements),
-        reached(said.tip_s for said in statements),
+        tip_s,
         reached(said.sixth_s for said in statements),
-        reached(said.balance_sats for said in statements),
+        balance_sats,
         coins,
+        is_lower_bound=len(alike) < need,
     )
 
 

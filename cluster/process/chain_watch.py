@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 
 from chain.source import ChainFault, Disagreement, Source, Tip, unsigned
 from cluster.errors import ClusterError
-from cluster.judge.chain_report import ChainReport, Spent, WalletOnChain, spent_by
+from cluster.judge.chain_report import SPENT_BLOCKS, ChainReport, Spent, WalletOnChain, spent_by
 from cluster.machine.step import Now
 from cluster.process.config import Config
 from cluster.process.driver import system_clock
@@ -146,6 +146,7 @@ class ChainWatch:
                     return None
                 confirmed = [utxo for utxo in wallet_db.coins() if utxo.height]
                 spends = tuple(self._spends(wallet_db, tip.height))
+                spent = wallet_db.spent_above(max(0, tip.height - SPENT_BLOCKS))
             times = {height: source.time_at(height) * 1000 for height in {utxo.height for utxo in confirmed}}
             coins = {utxo.coin.outpoint: CoinFacts(utxo.height, times[utxo.height]) for utxo in confirmed}
             outputs = {
@@ -153,7 +154,7 @@ class ChainWatch:
                 for utxo in (confirmed if self._config.oracle else ())
             }
             return tip, WalletOnChain(
-                sum(utxo.coin.amount_sats for utxo in confirmed), coins, spends, outputs
+                sum(utxo.coin.amount_sats for utxo in confirmed), coins, spends, outputs, spent
             )
         except _Aborted:
             return None

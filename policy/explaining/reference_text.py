@@ -223,10 +223,11 @@ Deposits can be hidden, so the balance is a lower bound.
 A condition is decided only if every higher balance agrees.
 `balance_share_up_to` and `keeps` are true or undecidable, and `balance_share_above` is false or undecidable.
 What they leave undecidable fails closed, and does not wait.
+The same holds with statements if fewer than `need` of them state the same balance.
 
 ### On an air-gapped signer
 
-The statements come in the bundle, and are only known to be younger than the request.
+The statements come in the bundle, and on mainnet their tip is at most 4 hours older than the bundle.
 `pace.min_blocks` counts to the oracles' tip, and `coin_age` to its timestamp, which can be two hours off.
 `tip_within` needs a clock, and cannot be used.
 

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Generic, TypeVar, cast
 from curve import tagged_hash
 from policy.profile.actions import Action, plain_conditions
 from policy.profile.cases import Case
-from policy.profile.setting import SETTINGS, Setting
+from policy.profile.setting import AMOUNT_KEEP, AMOUNT_SHARE, SETTINGS, Setting
 from policy.profile.swap_limits import SwapLimits
 from policy.profile.values import NOBODY, CoinSet, Destinations, People, Plain, Value, Words, encode, plain
 from policy.profile.windows import Per, Velocity, Window, Zone
@@ -20,6 +20,8 @@ if TYPE_CHECKING:
     from policy.profile.oracles import OracleRule
 
 T = TypeVar("T")
+
+_BALANCE_KEYS = frozenset({"balance_share_up_to", "balance_share_above", "keeps"})
 
 SCHEMA = 1
 """The version of the policy language, which every profile must declare."""
@@ -315,6 +317,15 @@ class Profile:
         """The keys of all conditions that this profile or its base uses."""
         mine = frozenset(clause.key for clause in self._clauses)
         return mine if self.base is None else mine | self.base.condition_keys
+
+    @property
+    def reads_balance(self) -> bool:
+        """True if this profile or its base has a rule on the wallet's balance."""
+        return (
+            any(self.value(setting) is not None for setting in (AMOUNT_SHARE, AMOUNT_KEEP))
+            or any(clause.key in _BALANCE_KEYS for clause in self._clauses)
+            or (self.base is not None and self.base.reads_balance)
+        )
 
     @property
     def has_client_budgets(self) -> bool:

@@ -63,13 +63,17 @@ def chain_section(names, need, use="statements"):
     return f"chain: {{oracles: {{{oracles}}}, need: {need}, use: {use}}}"
 
 
-def report_of(wallet, psbts, now_ms, height=1_000, confirmations=6, more_sats=0):
-    """Return a backend's report in which the inputs of `psbts` are confirmed. `more_sats` is in other coins."""
+def report_of(wallet, psbts, now_ms, height=1_000, confirmations=6, more_sats=0, spent=()):
+    """Return a backend's report in which the inputs of `psbts` are confirmed. `more_sats` is in other coins.
+
+    Blocks have spent the inputs of the PSBTs `spent`.
+    """
     inputs = [coin for psbt in psbts for coin in read_spend(psbt, wallet.public).inputs]
     outputs = {coin.outpoint: (coin.script_pubkey, coin.amount_sats) for coin in inputs}
     mined_ms = (now_ms // DAY_MS - 1) * DAY_MS  # the same in reports that are made one after another
     coins = dict.fromkeys(outputs, CoinFacts(height - confirmations + 1, mined_ms))
-    held = WalletOnChain(more_sats + sum(sats for _, sats in outputs.values()), coins, (), outputs)
+    gone = frozenset(coin.outpoint for psbt in spent for coin in read_spend(psbt, wallet.public).inputs)
+    held = WalletOnChain(more_sats + sum(sats for _, sats in outputs.values()), coins, (), outputs, gone)
     wallets = {wallet.wallet_id: held}
     return ChainReport("a node", height, b"\x11" * 32, now_ms, wallets, sixth_ms=now_ms - 3_000_000)
 

@@ -9,7 +9,7 @@ from msgspec import Struct, field, msgpack
 
 from chain.blocks import without_witness
 from chain.source import ChainTx
-from cluster.judge.chain_report import ChainReport, Spent, WalletOnChain, spent_by
+from cluster.judge.chain_report import SPENT_BLOCKS, ChainReport, Spent, WalletOnChain, spent_by
 from cluster.oracles.proofs import AttestedBlock, paid_to
 from policy.judging.facts import CoinFacts
 from policy.profile.oracles import OracleRule
@@ -49,6 +49,7 @@ class ProvenCoins(Struct, array_like=True):
     blocks, and `spends` has the spends that may not have been charged to budgets yet, each with its height.
     `unconfirmed` has the coins of each spend that a reorganisation undid, by txid. As with a chain backend, they are
     not reported until a block has a conflicting spend, since the first one is likely to be mined again.
+    `spent_at` has the height at which each coin was spent, for `SPENT_BLOCKS`.
     """
 
     start: int
@@ -58,6 +59,7 @@ class ProvenCoins(Struct, array_like=True):
     blocks: dict[int, CheckedBlock] = field(default_factory=dict)
     spends: list[tuple[int, Spent]] = field(default_factory=list)
     unconfirmed: dict[bytes, frozenset[OutPoint]] = field(default_factory=dict)
+    spent_at: dict[OutPoint, int] = field(default_factory=dict)
 
     def add(
         self,
@@ -78,10 +80,15 @@ class ProvenCoins(Struct, array_like=True):
                 self.coins[point] = ProvenCoin(amount_sats, script, self.height, _time_s(header))
             if inputs:
                 spent[tx.txid] = inputs
+                self.spent_at.update(dict.fromkeys(tx.spends, self.height))
                 self._confirm(tx)
                 self.spends.append((self.height, _spent(tx, inputs, {point.vout for point in own})))
         self.blocks[self.height] = CheckedBlock(header, attested, sixth_s, spent)
         self.blocks.pop(self.height - MAX_UNDONE - 1, None)
+        if self.height % MAX_UNDONE == 0:
+            self.spent_at = {
+                point: at for point, at in self.spent_at.items() if at > self.height - SPENT_BLOCKS
+            }
 
     def undo_above(self, height: int) -> None:
         """Undo the blocks above `height`, which must all be in `blocks`."""
@@ -91,6 +98,7 @@ class ProvenCoins(Struct, array_like=True):
                 self.unconfirmed[txid] = frozenset(inputs)
         self.coins = {point: coin for point, coin in self.coins.items() if coin.height <= height}
         self.spends = [(at, spend) for at, spend in self.spends if at <= height]
+        self.spent_at = {point: at for point, at in self.spent_at.items() if at <= height}
         self.height = height
 
     def merge(self, other: ProvenCoins) -> None:
@@ -100,6 +108,7 @@ class ProvenCoins(Struct, array_like=True):
             return  # one of them has not followed a reorganisation yet
         self.start = min(self.start, other.start)
         self.coins.update(other.coins)
+        self.spent_at.update(other.spent_at)
         for height, block in other.blocks.items():
             spent = self.blocks.setdefault(height, block).spent
             spent.update({txid: spent.get(txid, {}) | inputs for txid, inputs in block.spent.items()})
@@ -130,6 +139,7 @@ class ProvenCoins(Struct, array_like=True):
             sum(coin.amount_sats for coin in coins.values()),
             {point: CoinFacts(coin.height, coin.time_s * 1000) for point, coin in coins.items()},
             tuple(spend for height, spend in self.spends if height > spends_above),
+            spent=frozenset(self.spent_at),
         )
         return ChainReport(
             "block proofs",

@@ -30,14 +30,9 @@ def stated_facts(agreed: Agreed, rule: OracleRule, subject: Subject, book: Book)
         for point, unspent in stated.items()
         if unspent is not None
     }
-    # A spend that was not asked about may be unconfirmed, so it must lower the balance.
-    unasked = {
-        point: CoinFacts(None, None)
-        for point in recently_signed(book, agreed.tip_s * 1000)
-        if point not in stated
-    }
+    spent = frozenset(OutPoint(coin.txid, coin.vout) for coin in agreed.coins if coin.is_spent)
     names = ", ".join(oracle.name for oracle in rule.oracles if oracle.key in agreed.keys)
-    wallet_id, wallet = subject.wallet.wallet_id, WalletOnChain(agreed.balance_sats, coins | unasked)
+    wallet_id, wallet = subject.wallet.wallet_id, WalletOnChain(agreed.balance_sats, coins, spent=spent)
     report = ChainReport(
         f"oracles {names}", agreed.tip_height, bytes(32), agreed.tip_s * 1000, {wallet_id: wallet}
     )
@@ -48,4 +43,4 @@ def stated_facts(agreed: Agreed, rule: OracleRule, subject: Subject, book: Book)
         for point, unspent in stated.items()
         if unspent is not None and inputs.get(point) == (unspent.amount_sats, unspent.script)
     }
-    return replace(facts, coins=confirmed, from_oracles=True)
+    return replace(facts, coins=confirmed, from_oracles=True, is_lower_bound=agreed.is_lower_bound)

@@ -188,7 +188,7 @@ def test_a_signed_spend_lowers_the_balance_until_it_confirms(world):
     world.tell(first, second)
     assert world.ask(first).final is not None
     assert outcome(world, world.ask(second)) == (Decision.REFUSE, ("policy-amount-keep",))
-    world.tell(third, more_sats=40_000)
+    world.tell(third, more_sats=40_000, spent=[first])
     assert world.ask(third).final is not None
 
 

@@ -202,10 +202,10 @@ def test_a_signed_payment_lowers_the_balance_until_the_oracles_call_its_coins_sp
     assert world.hand_in(answer).outcome is Outcome.FINAL
     assert world.round_trip(unasked).outcome is Outcome.FINAL
 
-    pending = world.told_and_asked(first, more_sats=800_000)
+    pending = world.told_and_asked(first, more_sats=800_000, spent=[unasked.subject.psbt])
     world.visit(world.export(pending))
     assert facts(world, pending).balance_sats == 1_000_000 - 20_500
-    world.tell(pending.subject.psbt, **RICH)
+    world.tell(pending.subject.psbt, spent=[first, unasked.subject.psbt], **RICH)
     world.visit(world.export(pending))
     assert facts(world, pending).balance_sats == 1_000_000
 

@@ -87,6 +87,18 @@ def test_payments_are_told_of_until_they_are_counted(watching: Watching) -> None
     assert news.wallets[ID].spends == ()
 
 
+def test_a_coin_is_reported_as_spent_only_while_a_block_spends_it(watching: Watching) -> None:
+    assert watching.news().wallets[ID].spent == frozenset()
+    watching.spend(0)
+    assert watching.news().wallets[ID].spent == {OutPoint(watching.coins[0].txid, 0)}
+    watching.chain.undo(1)
+    watching.chain.mine([])
+    watching.chain.mine([])
+    while (news := watching.news()).height < 3:
+        pass
+    assert news.wallets[ID].spent == frozenset()
+
+
 def test_one_that_a_reorganisation_brought_is_told_of(watching: Watching) -> None:
     watching.counted_to = watching.news().height
     watching.chain.mine([])
