@@ -270,9 +270,8 @@ def _pace(least: int, facts: Facts) -> str | None:
         return "blocks cannot be counted: no clock or no record of earlier spends"
     last, since_ms = facts.book.last_but(facts.spend_id), facts.book.exhausted_since_ms
     recovered = since_ms is not None and (last is None or last.at_ms <= since_ms)
-    if (
-        facts.is_offline and last is not None
-    ):  # its clock stands still, so every spend has the recovery's time
+    # An air-gapped signer's clock stands still, so every spend there has the recovery's time.
+    if facts.is_offline and last is not None:
         recovered = False
     if last is not None and not recovered:
         if last.height is not None:
@@ -282,7 +281,7 @@ def _pace(least: int, facts: Facts) -> str | None:
     if since_ms is None or (last is None and not recovered):
         return None
     # Blocks come every ten minutes on average, so allowing twice that plus two hours is safe.
-    now_ms = facts.chain.tip_at_ms if facts.is_offline else facts.clock.now_ms  # its clock stands still
+    now_ms = facts.chain.tip_at_ms if facts.is_offline else facts.clock.now_ms
     left_ms = since_ms + least * _BLOCK_AT_MOST_MS + _BLOCKS_AT_MOST_MS - now_ms
     if left_ms <= 0:
         return None
