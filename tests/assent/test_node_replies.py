@@ -6,6 +6,7 @@ import threading
 from pathlib import Path
 
 import pytest
+from msgspec import to_builtins
 
 from assent.cli.commands import run
 from assent.node import Coordinator
@@ -53,7 +54,7 @@ def test_new_fields_are_passed_over_and_later_ones_may_be_missing(tmp_path: Path
     )
     datadir = DataDir(tmp_path / "c", "regtest")
     assert answered(datadir, STATUS) == STATUS
-    plain = {name: getattr(STATUS, name) for name in STATUS.__struct_fields__}
+    plain = to_builtins(STATUS)
     assert answered(datadir, {**plain, "tomorrow": [1]}) == STATUS
     assert answered(datadir, {name: value for name, value in plain.items() if name != "traffic"}) == STATUS
     with pytest.raises(PeerError, match="`records`", check=lambda error: error.code == "malformed-reply"):

@@ -249,15 +249,23 @@ class OracleHandler:
         if profile is not None and height is not None:
             evil = evil_nodes(profile, self._judge.wallet_facts(wallet))
             watched.lag.see(height, self._beats.tips(wallet), evil, now.monotonic_ms)
-        view = self._view(wallet_id, watched, NO_ID, now)
-        if not isinstance(view, ChainUnknown):
+        view = self._fault(wallet_id, watched, now)
+        if view is None:
             watched.failing_since, watched.told = None, ""
             return
         watched.failing_since = watched.failing_since or now
-        if not watched.told and now.monotonic_ms - watched.failing_since.monotonic_ms >= TELL_AFTER_MS:
+        is_overdue = now.monotonic_ms - watched.failing_since.monotonic_ms >= TELL_AFTER_MS
+        if is_overdue and not watched.told and not view.is_pending:
             watched.told = view.tag
             text = f"no fresh view of the chain for {duration(TELL_AFTER_MS)}: {view.text}"
             turn.notify(Notice(NO_ID, wallet.charter.name, text[:500], view.tag))
+
+    def _fault(self, wallet_id: bytes, watched: _Watched, now: Now) -> ChainUnknown | None:
+        """Return why the wallet's view is not fresh, or that of an open request whose oracles are overdue."""
+        if isinstance(view := self._view(wallet_id, watched, NO_ID, now), ChainUnknown):
+            return view
+        views = (rounds.view(now) for rounds in watched.rounds.values() if not self._own(wallet_id))
+        return next((view for view in views if isinstance(view, ChainUnknown) and not view.is_pending), None)
 
     def _height(self, wallet_id: bytes, watched: _Watched, now: Now) -> int | None:
         report = self._own(wallet_id) or (None if watched.proven is None else watched.proven.report)
@@ -275,7 +283,7 @@ class OracleHandler:
     def status(self, now: Now) -> Iterator[ViewStatus]:
         """Yield the state of each wallet's view, with the age of each oracle's last answer."""
         for wallet_id, watched in self._all():
-            view, since = self._view(wallet_id, watched, NO_ID, now), watched.failing_since
+            since = watched.failing_since
             oracles = []
             for oracle in watched.rule.oracles:
                 age, height, backends = self._answered.get(oracle.key, (None, None, ()))
@@ -285,7 +293,7 @@ class OracleHandler:
                 watched.rule,
                 self._own(wallet_id) is not None,
                 self._height(wallet_id, watched, now),
-                view if isinstance(view, ChainUnknown) else None,
+                self._fault(wallet_id, watched, now),
                 0 if since is None else now.monotonic_ms - since.monotonic_ms,
                 tuple(oracles),
                 now.monotonic_ms - (watched.began or now).monotonic_ms,

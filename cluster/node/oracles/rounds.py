@@ -21,6 +21,9 @@ RENEW_MS = 60_000
 RETRY_MS = 5_000
 """How long the first attempt may take. After each failure the wait doubles, up to `RENEW_MS`."""
 
+SETTLE_MS, _SETTLE_RETRY_MS = 15_000, 2_000
+"""Oracles see a new block some seconds apart, so answers that differ are asked for again, often and for this long."""
+
 
 def elapsed_ms(since: Now, now: Now) -> int:
     """Return the time between two readings by whichever clock shows more, so that neither can hide an age."""
@@ -41,22 +44,41 @@ class Rounds:
     def __init__(self, rule: OracleRule, network: str, wallet_id: bytes) -> None:
         self.rule, self._network, self._wallet_id = rule, network, wallet_id
         self._rounds: list[_Round] = []
-        self._failures = 0
+        self._open_since: Now | None = None
+        """When the oracles were first asked without agreeing since."""
         self._agreed: tuple[Agreed, Now] | None = None
 
     def is_due(self, now: Now) -> bool:
         """Return True if it is time to ask again."""
-        wait_ms = min(RENEW_MS, RETRY_MS << min(self._failures - 1, 4)) if self._failures else RENEW_MS
-        return not self._rounds or elapsed_ms(self._rounds[-1].asked, now) >= wait_ms
+        if not self._rounds:
+            return True
+        last, wait_ms = self._rounds[-1].asked, RENEW_MS
+        if self._is_settling(now):
+            wait_ms = _SETTLE_RETRY_MS
+        elif self._open_since is not None:
+            wait_ms = min(RENEW_MS, RETRY_MS + elapsed_ms(self._open_since, last))
+        return elapsed_ms(last, now) >= wait_ms
+
+    def _answered(self) -> int:
+        return max((len(round_.answers) for round_ in self._rounds), default=0)
+
+    def _is_settling(self, now: Now) -> bool:
+        since = self._open_since
+        return since is not None and self._answered() >= self.rule.need and elapsed_ms(since, now) < SETTLE_MS
+
+    def _has_slept(self, now: Now) -> bool:
+        """Return True if no query was sent lately, as when the device was asleep."""
+        return not self._rounds or elapsed_ms(self._rounds[-1].asked, now) > 2 * RENEW_MS
 
     def ask(self, asker: bytes, coins: Iterable[OutPoint], challenge: bytes, now: Now) -> CoinsQuery:
         """Begin a round, and return its query. Late answers to the round before it still count."""
-        if self._rounds:
+        if self._has_slept(now) or self._open_since is None:
+            self._rounds, self._open_since = [], now
+        else:
             self._accept(self._rounds[-1])
         asked = tuple((coin.txid, coin.vout) for coin in dict.fromkeys(coins))[:MAX_STATED_COINS]
         query = CoinsQuery(asker, self.rule.keys, challenge, asked)
         self._rounds = [*self._rounds[-1:], _Round(query, now)]
-        self._failures += 1  # until the answers agree
         return query
 
     def receive(self, answer: CoinsAnswer) -> Now | None:
@@ -79,7 +101,7 @@ class Rounds:
         is_complete = len(round_.answers) == len(self.rule.oracles) or round_ is not self._rounds[-1]
         is_accepted = (is_complete or max(said.values()) >= self.rule.need) and self._accept(round_)
         if is_accepted and round_ is self._rounds[-1]:
-            self._rounds, self._failures = [round_], 0
+            self._rounds, self._open_since = [round_], None
         return round_.asked
 
     def _accept(self, round_: _Round) -> bool:
@@ -92,10 +114,14 @@ class Rounds:
         """Return what the oracles agree on, or why nothing recent is known."""
         if self._agreed is not None and elapsed_ms(self._agreed[1], now) <= MAX_AGE_MS:
             return self._agreed[0]
-        need = self.rule.need
-        answered = max((len(round_.answers) for round_ in self._rounds), default=0)
-        if self._failures <= 1 and answered < len(self.rule.oracles):
-            return ChainUnknown(tags.CHAIN_QUORUM, "the oracles have not answered yet", is_pending=True)
+        need, answered, since = self.rule.need, self._answered(), self._open_since
+        if (
+            since is None
+            or self._has_slept(now)
+            or elapsed_ms(since, now) < RETRY_MS
+            or self._is_settling(now)
+        ):
+            return ChainUnknown(tags.CHAIN_QUORUM, "the oracles have not agreed yet", is_pending=True)
         if answered >= need:
             return ChainUnknown(
                 tags.CHAIN_QUORUM, f"{answered} oracles answered, but no {need} of them agree"

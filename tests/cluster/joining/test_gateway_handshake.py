@@ -29,7 +29,7 @@ def test_only_the_invitation_opens_what_passes_to_the_table() -> None:
     assert other.read_question(question) is None
     assert seal.read_question(answer) is None, "nothing can be sent back as if it were the other's"
     assert seal.read_answer(question) is None
-    assert seal.read_question(question[:-1] + b"!") is None
+    assert seal.read_question(question[:-1] + bytes([question[-1] ^ 1])) is None
     assert seal.read_question(b"") is None
 
 

@@ -100,6 +100,39 @@ def test_the_owner_can_approve_while_the_oracles_are_away():
     assert world.run(lambda: view.final is not None)
 
 
+def test_nobody_is_asked_because_one_oracle_sees_a_block_some_seconds_later():
+    world = OracleWorld(TENTH, oracles=2)
+    psbt = world.pay(amount_sats=1_000)
+    world.tell(psbt, to=["node0"])
+    world.tell(to=["node1"], height=999)
+    view = world.request(world.wallet, psbt)
+    world.run(ms=1_000)
+    assert not world.run(lambda: world.judgement(view).asks_owner, ms=8_000)
+    world.tell(psbt, to=["node1"])
+    assert world.run(lambda: view.final is not None, ms=3_500)
+
+
+def test_status_shows_the_fault_of_an_open_request_although_the_balance_is_fresh():
+    world = OracleWorld(oracles=2)
+    psbt = world.pay()
+    world.tell(psbt)
+    assert world.run(lambda: world.status().fault is None)
+    world.stop("node1")
+    world.ask(psbt)
+    assert world.status().fault.text == "1 of the 2 needed oracles answered"
+
+
+def test_after_a_sleep_the_old_answers_are_not_called_a_disagreement(world):
+    world.tell()
+    assert world.run(lambda: world.status().fault is None)
+    world.run(ms=1_000)
+    world.advance(11 * MINUTE_MS)
+    assert world.status().fault.is_pending
+    world.troubles |= dict.fromkeys(world.oracle_names, "down")
+    world.run(ms=8_000)
+    assert world.status().fault.tag == FRESH
+
+
 def test_a_payment_waits_for_k_oracles_and_then_goes_through(world):
     psbt = world.pay()
     world.tell(psbt, to=["node0"])
@@ -113,9 +146,9 @@ def test_one_liar_cannot_make_a_spent_coin_pass(world):
     psbt = world.pay()
     world.tell(psbt, to=["node0"], more_sats=900_000)
     world.tell(to=["node1"], more_sats=900_000)
-    view = world.ask(psbt)
+    view = world.ask(psbt, ms=20_000)
     assert outcome(world, view) == (Decision.WAIT, (QUORUM,))
-    assert "agree" in world.judgement(view).reasons[0]
+    assert "no 2 of them agree" in world.judgement(view).reasons[0]
     world.tell(to=["node2"], more_sats=900_000)
     world.run(ms=30_000)
     assert outcome(world, view) == (Decision.REFUSE, ("policy-confirmations",))

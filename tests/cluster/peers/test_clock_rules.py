@@ -322,7 +322,7 @@ def test_a_date_is_not_offered_while_a_peer_reports_another() -> None:
 
 def test_the_doctor_names_who_has_not_confirmed_the_clock(world, home) -> None:
     def found() -> list[str]:
-        problems = _check_node(home, SimpleNamespace(coordinators=["coord"]))
+        problems = _check_node(home, SimpleNamespace(coordinators=["coord"]), lambda event: None)
         return [problem.text for problem in problems if problem.code is ProblemCode.CLOCK_IN_DOUBT]
 
     assert found()[0].endswith(f"not confirmed by {SPARE}")
