@@ -12,6 +12,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 
 from assent._client.bundle_relay import Relay
+from assent._client.bundle_statements import CarriedStatements, carried_statements
 from assent._client.drill_results import store_drilled
 from assent.events import Event, Progress
 from chain.source import ChainFault, ChainTx
@@ -81,6 +82,7 @@ class ExportedBundle:
         dealings: what new shares need from the signer. Only a bundle without a request lets it do that.
         acknowledgements: the new shares that its answer to this bundle acknowledges, in words.
         concerns_nodes: True if any of these belongs to a change of nodes.
+        statements: the oracles' coin statements, or None if the coordinator sought none for this signer.
     """
 
     content: bytes
@@ -93,6 +95,7 @@ class ExportedBundle:
     dealings: tuple[str, ...] = ()
     acknowledgements: tuple[str, ...] = ()
     concerns_nodes: bool = False
+    statements: CarriedStatements | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -237,6 +240,8 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, board: Board) -> Ex
         roster = board.roster
         header, bundle, messages = read_bundle(reply.bundle, roster, next(iter(request.nodes), None))
         accept(board, BundledMembers.of(messages).offer, bundle.made_at_ms, board.apply)
+        were_sought = request.request and reply.nodes
+        statements = carried_statements(messages, reply.nodes[1:], roster) if were_sought else None
     if (
         not header.request_id.hex().startswith(request.request or NO_ID.hex())
         or bundle.drill != request.drill
@@ -253,12 +258,13 @@ def _verified_bundle(request: BundleAsk, reply: BundleReply, board: Board) -> Ex
         signer_names(roster)[signer],
         header.expires_at_ms,
         header.request_id if request.request else None,
-        names(reply, roster),
+        "" if request.request else names(reply, roster),
         tuple(reply.open),
         tuple(summary(change, board) for change in changes),
         dealings,
         acknowledgements,
         bool(dealings or acknowledgements or any(change.body.edits.wallets for change in changes)),
+        statements,
     )
 
 

@@ -114,6 +114,10 @@ class OracleRouter:
         if self._can_receive(answer.asker, turn):
             turn.send_about(about, kind, answer.asker, answer)
 
+    def offering(self) -> list[bytes]:
+        """Return the nodes that have offered a key since this start, online or not."""
+        return [node for node in self.offered if self._roster.role_of(node) == "node"]
+
     def online(self, turn: Turn) -> dict[bytes, bytes]:
         """Return the key of each node that has offered one and can be asked now."""
         return {node: key for node, key in self.offered.items() if self._can_receive(node, turn)}

@@ -165,7 +165,8 @@ class BundleReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     """A coordinator's reply to an export or import for an air-gapped signer.
 
     `nodes` explains `outcome`, e.g. by listing the nodes yet to reply. `open` has the ids of open signing
-    requests.
+    requests. If coin statements were sought for a payment's bundle, `nodes` has the signer, then the oracle of each
+    statement in the bundle's order, and then the other oracles.
     """
 
     outcome: Outcome

@@ -72,7 +72,8 @@ def test_it_waits_without_statements_and_asks_for_the_number_above_a_tenth(safe)
     at_home(safe, "approve", request, "--yes", "--number", request_number(bytes.fromhex(request)))
 
     assert devices.run("phone", "stop").returncode == 0
-    safe.export(request, "--to", "offline")
+    stated = safe.export(request, "--to", "offline")["statements"]
+    assert stated == {"carried": ["home"], "missing": ["phone"], "agreeing": 1}
     at = safe.reads("sign")
     at.see("The balance and the coins are unknown here: .* office")
     at.see("policy-chain-quorum")

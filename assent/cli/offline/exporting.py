@@ -7,12 +7,14 @@ from collections.abc import Iterator
 
 import click
 
+from assent._client.bundle_statements import CarriedStatements
 from assent._client.bundles import ExportedBundle, export_bundle
 from assent._device.approvals import hex_prefix
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, give, giving_options
+from assent.events import Level
 from cluster.errors import UsageError, one_line
 from cluster.members.holders import LIMIT
 from cluster.requests.match_words import request_words
@@ -54,7 +56,8 @@ def export(
     """Export a bundle (a file or QR codes) to carry to an air-gapped signer.
 
     With ID, the bundle asks the signer to sign that payment request. The first 8 hex digits of the id are
-    enough.
+    enough. If the signer's policy names oracles, the command says whose statements the bundle carries, and warns
+    of any that are missing or disagree.
 
     Without ID, the command lists the ids of the open requests. The bundle then carries any pairing steps, key
     generation steps, policy changes, changes of members and new shares that wait for the signer.
@@ -114,6 +117,17 @@ def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle, *, is_keygen
             talk(
                 f"  it includes no payment; to export an open request, run: assent offline export {open_id.hex()[:16]}"
             )
+    if (statements := bundle.statements) is not None:
+        facts["statements"] = statements
+        if statements.carried:
+            talk(f"  it carries the coin statements of these oracles: {', '.join(statements.carried)}")
+        if faults := "; ".join(_statement_faults(statements)):
+            talk(f"WARNING: {faults}", Level.WARNING)
+            talk(
+                f"  {signer} cannot judge the balance or the coins unless enough of its policy's oracles agree; "
+                "before you go, check `assent status` on the oracles, and export again",
+                Level.WARNING,
+            )
     for line in _member_lines(bundle):
         talk(line)
     if bundle.member_changes:
@@ -124,6 +138,16 @@ def give_bundle(call: Call, giving: Giving, bundle: ExportedBundle, *, is_keygen
     talk(f"Next, take the bundle to {signer} and run: assent offline {command}")
     suffix = "" if request_id is None else f"-{request_id.hex()[:8]}"
     call.output.give(facts | give(call, giving, bundle.content, f"to-{signer}{suffix}.bundle"), "")
+
+
+def _statement_faults(statements: CarriedStatements) -> Iterator[str]:
+    if statements.missing:
+        yield f"the bundle has no coin statement of {', '.join(statements.missing)}"
+    elif not statements.carried:
+        yield "the bundle has no coin statement, because the coordinator knows of no oracle"
+    if statements.agreeing < len(statements.carried):
+        count = "no two" if statements.agreeing < 2 else f"only {statements.agreeing}"
+        yield f"{count} of the statements agree"
 
 
 def _member_lines(bundle: ExportedBundle) -> Iterator[str]:

@@ -80,9 +80,11 @@ class Packer:
         if self.roster.node(node) is None:  # it is leaving, and only deals and acknowledges
             return _signed_bundle(Bundle(turn.now.wall_ms, members, ()), node, None, (), turn)
         messages = _fitting(turn.packed(lambda: self._brief(node, round_trip, turn)))
+        oracles: tuple[bytes, ...] = ()
         if bundle_job.poll is not None:
             room = _MAX_MESSAGES_BYTES - sum(len(signed.letter) for signed in messages)
-            messages += tuple(bundle_job.poll.packed(node, room, turn))
+            statements, oracles = bundle_job.poll.packed(node, room, turn)
+            messages += tuple(statements)
         bundle = Bundle(
             turn.now.wall_ms,
             (*members, *messages)[:MAX_BUNDLED],
@@ -111,7 +113,7 @@ class Packer:
                 return BundleReply(Outcome.POOL_SHORT, tuple(short))
             own = pool_digest(pools[0].pool.pubnonces)
             bundle = replace(bundle, pools=tuple(item.signed for item in pools[1:]), pool=own)
-        return _signed_bundle(replace(bundle, quorums=tuple(quorums)), node, job, (), turn)
+        return _signed_bundle(replace(bundle, quorums=tuple(quorums)), node, job, oracles, turn)
 
     def awaited(self, node: bytes) -> tuple[bytes, ...]:
         """Return the members that have yet to reply in this node's unfinished key generations."""
@@ -171,7 +173,7 @@ def _fitting(messages: Sequence[SignedMessage]) -> tuple[SignedMessage, ...]:
 
 
 def _signed_bundle(
-    bundle: Bundle, node: bytes, job: Job | None, awaited: tuple[bytes, ...], turn: Turn
+    bundle: Bundle, node: bytes, job: Job | None, nodes: tuple[bytes, ...], turn: Turn
 ) -> BundleReply:
     topic, epoch, life_ms = Topic(), NO_ID, ROUND_TRIP_MS
     if job is not None:
@@ -181,4 +183,4 @@ def _signed_bundle(
         signed = turn.write(topic, Kind.BUNDLE, node, bundle, session_id=epoch, life_ms=life_ms)
     except ValueError:
         return BundleReply(Outcome.TOO_LARGE)
-    return BundleReply(Outcome.READY, awaited, signed)
+    return BundleReply(Outcome.READY, nodes, signed)

@@ -40,7 +40,9 @@ class StatementPoll:
         self._job, self._session_id = job, turn.random()
         self._until_ms = turn.now.monotonic_ms + PATIENCE_MS
         self._awaited = dict(islice(router.online(turn).items(), MAX_ORACLES))
+        self._offering = router.offering()
         self._answers: dict[bytes, CoinsAnswer] = {}
+        self._senders: dict[bytes, bytes] = {}
         inputs = ((coin.outpoint.txid, coin.outpoint.vout) for coin in job.subject.spend.inputs)
         earlier = islice(_earlier_coins(jobs, job, signer, turn.now.wall_ms), MAX_EARLIER_COINS)
         self._coins = tuple(dict.fromkeys(chain(inputs, earlier)))[:MAX_STATED_COINS]
@@ -55,21 +57,24 @@ class StatementPoll:
         job, coins = self._job, tuple((coin.txid, coin.vout) for coin in answer.statement.coins)
         network = job.subject.wallet.charter.network
         if coins == self._coins and is_authentic(answer, network, job.wallet_id, job.request_id):
-            self._answers[answer.key] = answer
+            self._answers[answer.key], self._senders[answer.key] = answer, header.sender
 
     def waits_until(self, monotonic_ms: int) -> int | None:
         """Return until when an answer is still awaited, or None."""
         return self._until_ms if self._awaited and monotonic_ms < self._until_ms else None
 
-    def packed(self, signer: bytes, room: int, turn: Turn) -> Iterator[SignedMessage]:
-        """Yield the answers as messages for a bundle, as far as they fit into `room` bytes."""
+    def packed(self, signer: bytes, room: int, turn: Turn) -> tuple[list[SignedMessage], tuple[bytes, ...]]:
+        """Return the answers that fit into `room` bytes as messages for a bundle, and `BundleReply.nodes`."""
+        messages, nodes = [], [signer]
         for body in grouped(self._answers.values()):
             inner = turn.write(self._job, Kind.BUNDLED_STATEMENTS, signer, body)
             relay = PolicyRelay(Kind.BUNDLED_STATEMENTS, inner)
             wrapper = turn.write(self._job, Kind.POLICY_RELAY, signer, relay)
             if len(wrapper.letter) <= room:
                 room -= len(wrapper.letter)
-                yield wrapper
+                messages.append(wrapper)
+                nodes += (self._senders[answer.key] for answer in body.answers)
+        return messages, tuple(dict.fromkeys((*nodes, *self._offering)))
 
 
 def _earlier_coins(jobs: Jobs, job: Job, signer: bytes, wall_ms: int) -> Iterator[_Coin]:

@@ -3,6 +3,7 @@
 import re
 import subprocess
 import sys
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -12,6 +13,8 @@ from worlds.oracles import DEEP, TENTH, chain_section, oracle_key, oracle_secret
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 
+from assent._client.bundles import export_bundle
+from assent.cli.offline import exporting
 from cluster.coordinator.offline.statements import MAX_EARLIER_COINS, PATIENCE_MS
 from cluster.errors import UsageError
 from cluster.messages.codec import BadMessage
@@ -288,3 +291,49 @@ def test_the_signers_command_loads_no_oracle_code_at_its_start():
     loaded = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout
     assert "cluster.offline.round_trip" in loaded
     assert re.findall(r"cluster\.(?:node\.oracles|oracles|offline\.statements)\S*", loaded) == []
+
+
+def export_text(world, view, monkeypatch):
+    """Return what `assent offline export` says."""
+    lines = []
+    relay = SimpleNamespace(
+        roster=world.roster, board=world.board_on_disk("node0"), ask=lambda ask: world.errand(ask, "client")
+    )
+    output = SimpleNamespace(talk=lambda text, *level: lines.append(text), give=lambda *result: None)
+    monkeypatch.setattr(exporting, "give", lambda *arguments: {})
+    bundle = export_bundle(relay, [SIGNER], view.subject.request_id.hex()[:16], drill=False)
+    exporting.give_bundle(SimpleNamespace(output=output), None, bundle)
+    return "\n".join(lines)
+
+
+def test_an_export_names_the_statements_and_warns_of_missing_ones(monkeypatch):
+    world = SafeOracleWorld()
+    view = world.told_and_asked(**RICH)
+    text = export_text(world, view, monkeypatch)
+    assert sorted(re.search("these oracles: (.*)", text)[1].split(", ")) == ["node0", "node1", "node2"]
+    assert "WARNING" not in text
+    world.troubles.update(node0="down", node2="down")
+    text = export_text(world, view, monkeypatch)
+    assert "these oracles: node1\n" in text
+    assert sorted(re.search("no coin statement of (.*)", text)[1].split(", ")) == ["node0", "node2"]
+    world.coordinator._known.wants_statements[world.key(SIGNER)] = False
+    assert "statement" not in export_text(world, view, monkeypatch)
+
+
+def test_an_export_warns_if_statements_are_wanted_and_no_oracle_is_known(monkeypatch):
+    world = SafeWorld(4, 4).with_wallet()
+    view = world.asks()
+    assert "statement" not in export_text(world, view, monkeypatch)
+    world.coordinator._known.wants_statements[world.key(SIGNER)] = True
+    assert "knows of no oracle" in export_text(world, view, monkeypatch)
+
+
+def test_an_export_warns_of_statements_that_disagree(monkeypatch):
+    world = SafeOracleWorld()
+    psbt = world.pay()
+    world.tell(psbt, **RICH)
+    view = world.asks(psbt)
+    world.tell(psbt, to=["node0"], confirmations=20, **RICH)
+    assert "WARNING: only 2 of the statements agree" in export_text(world, view, monkeypatch)
+    world.troubles["node1"] = "down"
+    assert "of node1; no two of the statements agree" in export_text(world, view, monkeypatch)
