@@ -70,7 +70,8 @@ def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
             refusing = ", ".join(verdicts.named(Decision.REFUSE)) or "too many nodes"
             return Refused(f"refused by {refusing}{_policy_advice(view)}", code="refused-by-nodes")
         case StatusState.REJECTED:
-            remedies = "".join(f"; {REMEDIES[code]}" for code in view.codes if code in REMEDIES)
+            known = (REMEDIES[code].format(nodes="a node") for code in view.codes if code in REMEDIES)
+            remedies = "".join(f"; {remedy}" for remedy in known)
             return Refused(
                 f"the coordinator rejected the request ({codes}){remedies}", code="request-rejected"
             )

@@ -200,7 +200,7 @@ class NodeDelays(Event, frozen=True):
         """Return the node's name and the command that explains the delay."""
         if awaits_chain(self.codes):
             waits = with_codes(f"{self.node} waits for a fresh view of the chain", self.codes)
-            return f"{waits}; if this takes more than a minute, run `assent status` on {self.node}"
+            return f"{waits}; if this takes more than a minute, run `assent doctor` on {self.node}"
         command = f"`assent explain {_short(self.request_id)}`"
         return f"waiting for {with_codes(self.node, self.codes)}: run {command} on {self.node} to see why"
 

@@ -80,8 +80,8 @@ _GAP_COMMANDS = {
 """The command that extends the address search, by the code of an input or change output beyond the gap limit."""
 
 REMEDIES = {
-    UNPROVEN: "rollback-unproven: that node restarted, and too few peers have confirmed that its records are current; "
-    "start the other nodes, or run `assent quarantine end` on it, which counts its budgets as used up "
+    UNPROVEN: "rollback-unproven: {nodes} restarted, and too few peers have confirmed that its records are current; "
+    "start the other nodes, or run `assent quarantine end` on {nodes}, which counts its budgets as used up "
     "(an anchor avoids this wait)",
     **{
         code: f"{code}: if the address belongs to this wallet, it is beyond that machine's gap limit; run `{command}` "
@@ -93,27 +93,16 @@ REMEDIES = {
     "and the client that made it has the result; to start over, run `assent psbt export` and have the co-signer "
     "add new nonces",
 }
-"""Advice by verdict code, for problems that an owner's approval cannot solve."""
+"""Advice by verdict code, for problems that an owner's approval cannot solve. `{nodes}` is who gave the code."""
 
 _VIEW_REMEDIES = {
-    code: f"{code}: that node has no fresh view of the chain, because {cause}; {remedy}"
-    for code, cause, remedy in (
-        (CHAIN_QUORUM, "too few of its oracles answer or agree", "start them, and run `assent status` on it"),
-        (
-            CHAIN_FRESH,
-            "what it knows is too old",
-            "check its clock, and its oracles' clocks and chain backends",
-        ),
-        (
-            CHAIN_BEHIND,
-            "other nodes know later blocks",
-            "check the chain backends of that node and its oracles",
-        ),
-        (CHAIN_SLOW, "too few blocks have come lately", "check that its oracles' chain backends have peers"),
-    )
+    CHAIN_QUORUM: "too few oracles answer or agree; check that they run, and that the policy has their right keys",
+    CHAIN_FRESH: "what is known is too old; check the clocks, and the oracles' chain backends",
+    CHAIN_BEHIND: "other nodes know later blocks; check the chain backends, the oracles' too",
+    CHAIN_SLOW: "too few blocks have come lately; check that the oracles' chain backends have peers",
 }
 
-_CLOCK_REMEDY = "rollback-unproven: that node continues by itself once the clocks are correct"
+_CLOCK_REMEDY = "rollback-unproven: the wait of {nodes} ends by itself once the clocks are correct"
 
 
 class _HasNodes(Protocol):
@@ -257,11 +246,22 @@ class Verdicts:
     def remedies(self, *, is_early: bool = False) -> list[str]:
         """Return advice for each problem that the nodes reported and that approving would not fix, such as a
         gap limit. With `is_early`, leave out a wait for oracles, which usually ends within seconds.
+        Without it, advice on oracles that `events` has already given is cut short.
         """
-        given = (node.verdict.codes for node in self._nodes.values() if node.verdict is not None)
-        codes = {code for each in given if not (is_early and awaits_chain(each)) for code in each}
-        remedies = REMEDIES | _VIEW_REMEDIES | ({UNPROVEN: _CLOCK_REMEDY} if self.wrong_clocks() else {})
-        return [remedy for code, remedy in remedies.items() if code in codes]
+        given = [item for item in self._deciding(tuple(Decision)) if not (is_early and awaits_chain(item[1]))]
+        remedies = REMEDIES | ({UNPROVEN: _CLOCK_REMEDY} if self.wrong_clocks() else {})
+        advice = []
+        for code in (*remedies, *_VIEW_REMEDIES):
+            if not (nodes := ", ".join(name for name, codes in given if code in codes)):
+                continue
+            if code in remedies:
+                advice.append(remedies[code].format(nodes=nodes))
+                continue
+            doctor = f"run `assent doctor` on {nodes}"
+            whole = f"no fresh view of the chain on {nodes} ({code}): {_VIEW_REMEDIES[code]}; {doctor}"
+            is_repeat = not is_early and RemedyKnown(whole) in self._reported
+            advice.append(f"for {code}, {doctor}" if is_repeat else whole)
+        return advice
 
     def reached(self, *reaches: str) -> list[str]:
         """Return the names of the nodes whose connection state, such as `unreachable`, is among `reaches`."""

@@ -45,7 +45,8 @@ def test_the_screens_say_what_the_request_waits_for():
     [waiting] = [event for event in events if isinstance(event, NodeDelays)]
     assert waiting.describe().startswith("node3 waits for a fresh view of the chain (policy-chain-quorum)")
     assert not any(isinstance(event, RemedyKnown) for event in events)
-    assert "too few of its oracles answer" in verdicts.remedies()[0]
+    [remedy] = verdicts.remedies()
+    assert all(words in remedy for words in ("chain on node3", "right keys", "`assent doctor` on node3"))
     assert not verdicts.have_answered()
 
 
@@ -53,8 +54,9 @@ def test_the_owner_can_approve_while_the_oracles_are_away():
     world = OracleWorld(TENTH)
     view = world.ask(world.pay(), ms=30_000)
     assert shown(world, view).asked_because == [{"why": "chain"}]
-    events = Verdicts(world.roster).events(view)
-    assert {ApprovalAwaited, RemedyKnown} <= set(map(type, events))
+    verdicts = Verdicts(world.roster)
+    assert {ApprovalAwaited, RemedyKnown} <= set(map(type, verdicts.events(view)))
+    assert verdicts.remedies() == ["for policy-chain-quorum, run `assent doctor` on node3"]
 
 
 @pytest.mark.parametrize(
