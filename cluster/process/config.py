@@ -201,11 +201,11 @@ def _config(tree: Node) -> Config:
         raise ProfileError(allow.line, allow.path, "write true or false")
     store = fields.get("state_store")
     if store is not None and need_text(role, "") != "node":
-        raise ProfileError(store.line, store.path, "is for a node only; remove it")
+        raise ProfileError(store.line, store.path, misplaced("node"))
     gateway, tell = fields.get("door"), fields.get("tell")
     for node in (gateway, tell):
         if node is not None and need_text(role, "") != "coordinator":
-            raise ProfileError(node.line, node.path, "is for a coordinator only; remove it")
+            raise ProfileError(node.line, node.path, misplaced("coordinator"))
     bind, anchor, chain = fields.get("bind"), fields.get("anchor"), fields.get("chain")
     if anchor is not None and not need_text(anchor, _ANCHOR).startswith("/"):
         raise ProfileError(anchor.line, anchor.path, _ANCHOR)
@@ -232,6 +232,12 @@ def _config(tree: Node) -> Config:
 
     oracle, oracle_from, oracles = read_oracle_keys(fields, config.role, has_chain=bool(config.chain))
     return replace(config, oracle=oracle, oracle_from=oracle_from, oracles=oracles)
+
+
+def misplaced(role: str) -> str:
+    """Return the error text for a key that only the config.yaml of `role`, node or coordinator, may have."""
+    file = f"DATADIR/{'' if role == 'node' else 'coordinator/'}NETWORK/config.yaml"
+    return f"is for a {role} only; move it to the {role}'s config.yaml (after `assent start`, {file})"
 
 
 def _store(tree: Node) -> StoreLocation:

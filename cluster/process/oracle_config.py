@@ -6,11 +6,14 @@ from collections.abc import Sequence
 
 from cluster.errors import ConfigError
 from cluster.messages.oracles import MAX_ORACLES
+from cluster.process.config import misplaced
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, need_text
 
 MAX_HEIGHT = 2**31 - 1
 
-_ENDPOINTS = "write a list of standalone oracles, like [tcp://192.168.1.5:7714]"
+_KEYS_ELSEWHERE = "oracles' keys belong under `chain: oracles:` in a node's policy"
+
+_ENDPOINTS = f"write a list of standalone oracles, like [tcp://192.168.1.5:7714]; {_KEYS_ELSEWHERE}"
 
 
 def read_oracle_keys(
@@ -20,10 +23,9 @@ def read_oracle_keys(
     oracle, first, endpoints = fields.get("oracle"), fields.get("oracle_from"), fields.get("oracles")
     for tree in (oracle, first):
         if tree is not None and role != "node":
-            raise ProfileError(tree.line, tree.path, "is for a node only; remove it")
+            raise ProfileError(tree.line, tree.path, misplaced("node"))
     if endpoints is not None and role != "coordinator":
-        text = "is for a coordinator only; on the device that ran `assent start`, put it into "
-        raise ProfileError(endpoints.line, endpoints.path, text + "DATADIR/coordinator/NETWORK/config.yaml")
+        raise ProfileError(endpoints.line, endpoints.path, f"{misplaced('coordinator')}; {_KEYS_ELSEWHERE}")
     if oracle is not None and not (isinstance(oracle, Scalar) and isinstance(oracle.value, bool)):
         raise ProfileError(oracle.line, oracle.path, "write true or false")
     if oracle is not None and oracle.value and not has_chain:

@@ -18,6 +18,13 @@ _HOST = re.compile(r"[A-Za-z0-9.:\[\]_-]{1,255}")
 _PIN = re.compile(r"[0-9a-fA-F]{64}")
 
 _HINT = "write HOST:PORT of a Bitcoin node that serves block filters, or a list of them (docs/howto/your-own-node.md)"
+_ELSEWHERE = dict.fromkeys(
+    ("oracles", "need", "use"),
+    "belongs under `chain:` in a node's policy (`assent policy set FILE`); here, `chain` names chain backends",
+) | dict.fromkeys(
+    ("oracle", "oracle_from"), "belongs at the top level of a node's config.yaml; do not indent it"
+)
+
 _KINDS = {
     "electrum": ("certificate",),
     "core": ("cookie_file", "password_file"),
@@ -90,6 +97,9 @@ def _read_backend(tree: Node) -> BackendConfig:
         if not _HOST.fullmatch(need_text(tree, _HINT)):
             raise ProfileError(tree.line, tree.path, _HINT)
         return NodeBackend(need_text(tree, _HINT))
+    for entry in tree.entries:
+        if entry.key in _ELSEWHERE:
+            raise ProfileError(entry.line, entry.node.path, _ELSEWHERE[entry.key])
     fields = Fields(tree, ("kind", "url", *(key for words in _KINDS.values() for key in words)))
     kind_at = fields.need("kind", "expected one of electrum, core")
     kind = need_text(kind_at, "expected one of electrum, core")

@@ -140,3 +140,22 @@ def test_each_member_has_its_own_share_and_strangers_have_none(oracle) -> None:
         True,
         False,
     )
+
+
+@pytest.mark.parametrize(
+    ("role", "lines", "place"),
+    [
+        ("node", "chain: {oracles: {home: ab}, need: 1}", "node's policy"),
+        ("node", "chain: [a, {use: filters}]", "node's policy"),
+        ("node", "chain: {kind: core, oracle: true}", "top level"),
+        ("node", "oracles: {home: ab}", "DATADIR/coordinator/NETWORK/config.yaml.*node's policy"),
+        ("node", "tell: [a]", "DATADIR/coordinator/NETWORK/config.yaml"),
+        ("coordinator", "oracles: {home: ab}", "node's policy"),
+        ("coordinator", "oracle: true", "DATADIR/NETWORK/config.yaml"),
+        ("client", "oracle_from: 1", "DATADIR/NETWORK/config.yaml"),
+        ("client", "state_store: a", "DATADIR/NETWORK/config.yaml"),
+    ],
+)
+def test_a_misplaced_setting_is_told_where_it_belongs(role: str, lines: str, place: str) -> None:
+    with pytest.raises(SettingsError, match=place):
+        parse_config(f"version: 1\nrole: {role}\nname: a\nnetwork: regtest\n{lines}\n", "config.yaml")
