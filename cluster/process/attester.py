@@ -67,7 +67,7 @@ class Attester:
         self._file, self._network, self._secret, self._fixed_first = file, network, secret, fixed_first
         self.key, self._backends = secret.point().xonly(), tuple(backends)[:8]
         self.heights = range(0)
-        """The heights of the stored blocks, once `follow` has run."""
+        """The heights of the stored blocks, once `follow` has run. Those from another first block do not count."""
         self._view: _View | str = "the chain backend has not reported yet"
         """The view, or why there is none."""
         self._suspect = range(0)
@@ -111,12 +111,14 @@ class Attester:
         tip = source.follow()
         with opened_store(self._file) as store:
             store.blocks(self._suspect)
-            self.heights = stored = store.heights()
+            stored = store.heights()
+            self.heights = stored if self._fixed_first in (None, stored.start) else range(0)
             first = choose_first(store, source, self._fixed_first, since_s, now.wall_ms // 1000)
             shared = shared_height(store, source, tip, self._file)
             if first > tip.height:
                 raise ChainFault(
-                    f"the first block is {first}, but {source.where} is only at block {tip.height}"
+                    f"the first block is {first}, but {source.where} is only at block {tip.height}; "
+                    "wait for that block, or set an earlier one"
                 )
             start = max(first, shared + 1) if first == stored.start else first
             if stored and (first != stored.start or start < stored.stop):

@@ -282,9 +282,11 @@ def test_a_first_block_that_cannot_be_read_is_explained(oracle: Oracle) -> None:
     with pytest.raises(ConfigError) as refused:
         oracle.follow(first=oracle.tip)
     assert refused.value.code == "oracle-first-block"
+    oracle.follow()
     oracle.restart(oracle.tip + 1)
     with pytest.raises(ChainFault, match="only at block"):
         oracle.follow()
+    assert not oracle.attester.heights
 
 
 @pytest.mark.parametrize(
