@@ -40,6 +40,7 @@ def find_datadir(root: Path | None, network: str | None, role: str = "") -> Data
     """
     for name in NETWORKS:
         finish_exchange(DataDir.locate(root, name))
+    _refuse_oracle(root, network)
     datadir = DataDir.locate(root, network or _only_network(root))
     datadir.open()
     companion = datadir.beside(role)
@@ -76,6 +77,21 @@ def finish_exchange(datadir: DataDir) -> None:
             successor.path.rename(datadir.path)
             fsync_directory(datadir.root)
             successor.root.rmdir()
+
+
+def _refuse_oracle(root: Path | None, network: str | None) -> None:
+    places = [DataDir.locate(root, name) for name in ((network,) if network else NETWORKS)]
+    if any(os.path.exists(place.config_file) for place in places):
+        return
+    if any(
+        os.path.exists(at.oracle_settings_file) for place in places for at in (place, place.beside("oracle"))
+    ):
+        raise StateError(
+            f"{places[0].root} is a standalone oracle's directory, and has no wallet; start the oracle with "
+            "`assent oracle run`; `oracle key`, `status`, `health`, `doctor`, `metrics`, `passphrase` and `stop` "
+            "also work here",
+            code="no-datadir",
+        )
 
 
 def _only_network(root: Path | None) -> str:

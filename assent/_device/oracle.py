@@ -11,15 +11,16 @@ from pathlib import Path
 from msgspec import Struct, convert
 
 from assent._device.locating import NETWORKS, RETIRED, SUCCESSOR
+from assent._device.problems import Problem, ProblemCode
 from chain.source import ChainFault
-from cluster.errors import ChainError, ConfigError, StateError, UsageError
+from cluster.errors import ChainError, ConfigError, StateError, UsageError, one_line
 from cluster.joining.mainnet import MAINNET, check_acknowledgement
 from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
 from cluster.process.attest_thread import serves_blocks
 from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.process.control_socket import control_call
-from cluster.process.hardening import MEMORY_BYTES, bound_memory, lock_memory, raise_descriptors
+from cluster.process.hardening import MEMORY_BYTES, lock_memory, raise_descriptors
 from cluster.process.oracle_process import StandaloneStatus
 from cluster.process.oracle_settings import OracleSettings, read_settings, store_settings
 from cluster.process.party import read_own_part, seal_seed
@@ -41,6 +42,7 @@ __all__ = [
     "open_oracle",
     "place_for_oracle",
     "standalone_key",
+    "standalone_problems",
     "standalone_status",
 ]
 
@@ -162,7 +164,6 @@ def _secret_key(datadir: DataDir, secrets: Secrets, *, may_create: bool) -> Secr
         seed = secrets.unlock(datadir)
     secret = seed.keys(datadir.network).oracle_key()
     seed.wipe()
-    bound_memory(MEMORY_BYTES)  # only now, because the passphrase's key derivation needs more
     return secret
 
 
@@ -192,9 +193,26 @@ def standalone_status(datadir: DataDir) -> StandaloneStatus:
         ) from None
 
 
+def standalone_problems(datadir: DataDir) -> list[Problem]:
+    """Return what keeps a standalone oracle from signing. Raise ConfigError if its settings are invalid."""
+    read_settings(datadir)
+    try:
+        silent = standalone_status(datadir).silent
+    except StateError:
+        return [
+            Problem(ProblemCode.STOPPED, "the oracle is not running", "run `assent oracle run --background`")
+        ]
+    text, do = (
+        f"the oracle signs nothing: {one_line(silent)}",
+        "see the table in `assent pages run-an-oracle`",
+    )
+    return [Problem(ProblemCode.OWN_ORACLE_SILENT, text, do)] if silent else []
+
+
 def standalone_key(datadir: DataDir) -> OracleKey:
     """Return the key of a standalone oracle. That needs no passphrase."""
-    return OracleKey("standalone", "oracle", datadir.network, read_settings(datadir).key.hex(), is_on=True)
+    key = read_settings(datadir).key.hex()
+    return OracleKey("standalone", f"oracle-{key[:8]}", datadir.network, key, is_on=True)
 
 
 def node_oracle_key(datadir: DataDir, unlock: Callable[[DataDir], Seed]) -> OracleKey:

@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import ClassVar
+from typing import Any, ClassVar
 
 from msgspec import Struct
 
@@ -38,6 +38,7 @@ from cluster.storage.datadir import DataDir
 __all__ = [
     "DeviceExit",
     "ServiceState",
+    "detached",
     "in_background",
     "is_ready",
     "is_service_running",
@@ -384,10 +385,22 @@ def in_background(progress: Progress, datadir: DataDir, passphrase: bytes) -> li
         StateError: it exited before it was ready.
     """
     log = log_file(datadir)
-    offset = log.stat().st_size if log.exists() else 0
+    offset = _size(log)
+    roles = list(detached(["run"], datadir, passphrase)["parties"])
+    if "client" not in roles and (fault := settings_fault(datadir.beside("client"))):
+        progress(ServiceEnded(f"{fault}; {_ONCE_CORRECTED}"))
+    elif "client" not in roles and (logged := errors_in(lines_after(log, offset))):
+        progress(ServiceEnded(logged[0]))
+    return roles
+
+
+def detached(command: Sequence[str], datadir: DataDir, passphrase: bytes) -> dict[str, Any]:
+    """Start a command that logs to `run.log` and outlives this terminal. Return its report, or raise StateError."""
+    log = log_file(datadir)
+    offset = _size(log)
     descriptor = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
     with os.fdopen(descriptor, "ab") as errors:
-        arguments = ["run", "--json", "--datadir", str(datadir.root), "--network", datadir.network]
+        arguments = [*command, "--json", "--datadir", str(datadir.root), "--network", datadir.network]
         process = started(arguments, passphrase, errors, stays=True)
     if _READY not in (report := _first_line(process)):
         process.wait()
@@ -395,9 +408,8 @@ def in_background(progress: Progress, datadir: DataDir, passphrase: bytes) -> li
             f"this device's processes did not start: {first_error(log, offset)} (full log: {log})",
             code="start-failed",
         )
-    roles = list(json.loads(report)["parties"])
-    if "client" not in roles and (fault := settings_fault(datadir.beside("client"))):
-        progress(ServiceEnded(f"{fault}; {_ONCE_CORRECTED}"))
-    elif "client" not in roles and (logged := errors_in(lines_after(log, offset))):
-        progress(ServiceEnded(logged[0]))
-    return roles
+    return dict(json.loads(report))
+
+
+def _size(file: Path) -> int:
+    return file.stat().st_size if file.exists() else 0

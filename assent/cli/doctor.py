@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from assent._device.doctor import find_problems, lacks_wallet
+from assent._device.locating import find_lone_oracle
 from assent.cli.call import Call, common
 from assent.events import Level
 
@@ -28,19 +29,24 @@ def doctor(call: Call) -> None:
     whether there is a rescue address, and whether the loss of one device or person would lock a wallet. On a node or
     a client, it checks the chain backend and the wallet service. On mainnet it lists the open steps of a new
     wallet's checklist. The exit code is 3 if there is a problem. A reminder, such as that of a missing rescue
-    address, does not change it.
+    address, does not change it. A standalone oracle must run and sign.
 
     \b
     Examples:
       assent doctor
     """
-    datadir = call.locate()
-    findings = find_problems(datadir, call.output.report)
+    if (oracle := find_lone_oracle(call.datadir, call.network)) is not None:
+        from assent._device.oracle import standalone_problems
+
+        findings, needs_wallet = standalone_problems(oracle), False
+    else:
+        datadir = call.locate()
+        findings, needs_wallet = find_problems(datadir, call.output.report), lacks_wallet(datadir)
     problems = [finding for finding in findings if not finding.is_reminder]
     reminders = [finding for finding in findings if finding.is_reminder]
     rows = [f"{call.output.styled(problem.text, Level.WARNING)}\n  {problem.do}" for problem in problems]
     rows += [f"reminder: {reminder.text}\n  {reminder.do}" for reminder in reminders]
-    rows += [_NO_WALLET] if lacks_wallet(datadir) else []
+    rows += [_NO_WALLET] if needs_wallet else []
     call.output.give({"found": problems, "reminders": reminders}, "\n".join(rows) or "all is well here")
     if problems:
         raise click.exceptions.Exit(PROBLEMS_FOUND)

@@ -6,10 +6,12 @@ from pathlib import Path
 
 import click
 
+from assent._device.locating import find_lone_oracle
 from assent._device.monitoring import Role, device_parties, health, metrics_text
 from assent.cli.call import Call, common
 from assent.events import Level
 from cluster.errors import StateError
+from cluster.storage.datadir import DataDir
 
 __all__ = ["health_command", "metrics"]
 
@@ -19,7 +21,7 @@ _with_roles = click.option(
     "--role",
     "roles",
     multiple=True,
-    type=click.Choice([role.value for role in Role]),
+    type=click.Choice([role.value for role in Role if role is not Role.ORACLE]),
     callback=lambda context, option, names: tuple(map(Role, names)),
     help="Look only at this process, which must then be running. Repeat it for several.",
 )
@@ -61,7 +63,7 @@ def metrics(
       assent metrics
       assent metrics --once
     """
-    parties, needs_service = device_parties(call.locate(), roles), Role.SERVICE in roles
+    parties, needs_service = _parties(call, roles), Role.SERVICE in roles
     if once:
         text = metrics_text(parties, needs_service=needs_service).decode()
         call.output.give({"metrics": text}, text.removesuffix("\n"))
@@ -83,15 +85,20 @@ def health_command(call: Call, *, roles: tuple[Role, ...]) -> None:
     """Check that this device's processes run and can do their work. The exit code is 3 if one cannot.
 
     It needs neither the passphrase nor the network, so a supervisor can run it often. A freeze is not a fault. On a
-    client that has no node and no service.yaml, neither is a wallet service that was stopped.
+    client that has no node and no service.yaml, neither is a wallet service that was stopped. A standalone
+    oracle must run and sign.
 
     \b
     Examples:
       assent health
       assent health --role node --json
     """
-    result = health(device_parties(call.locate(), roles), needs_service=Role.SERVICE in roles)
+    result = health(_parties(call, roles), needs_service=Role.SERVICE in roles)
     rows = [f"{reason.role or 'device'}: {reason.text} ({reason.code})" for reason in result.reasons]
     call.output.give(result, "\n".join(call.output.styled(row, Level.WARNING) for row in rows) or "healthy")
     if not result.ok:
         raise click.exceptions.Exit(StateError.exit_code)
+
+
+def _parties(call: Call, roles: tuple[Role, ...]) -> list[DataDir]:
+    return device_parties(find_lone_oracle(call.datadir, call.network) or call.locate(), roles)

@@ -21,6 +21,7 @@ from assent._device.oracle import (
     standalone_key,
     standalone_status,
 )
+from assent._device.processes import detached, log_file
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.kdf_option import kdf_memory_option
 from assent.cli.mainnet import typed_acknowledgement
@@ -29,10 +30,12 @@ from assent.cli.process_log import log_stop, log_swap_risk, with_log_format
 from assent.events import Level
 from assent.log import Log
 from cluster.errors import UsageError, one_line
+from cluster.process.hardening import MEMORY_BYTES, bound_memory
 from cluster.process.oracle_config import MAX_HEIGHT
 from cluster.process.oracle_process import serve_oracle
-from cluster.process.oracle_settings import DEFAULT_LISTEN
+from cluster.process.oracle_settings import DEFAULT_LISTEN, OracleSettings
 from cluster.storage.datadir import DataDir
+from curve import SecretScalar
 from taproot import Network
 
 __all__ = ["oracle", "print_status"]
@@ -80,6 +83,11 @@ def oracle() -> None:
         "hours before the first run)."
     ),
 )
+@click.option(
+    "--background",
+    is_flag=True,
+    help="Return to the shell once it is ready, and log to oracle/run.log in the data directory.",
+)
 @kdf_memory_option
 @with_log_format
 def oracle_run(
@@ -91,6 +99,7 @@ def oracle_run(
     socks: str | None,
     listen: str | None,
     first: int | None,
+    background: bool,
     kdf_memory: int | None,
 ) -> None:
     """Run a standalone oracle until Ctrl-C or SIGTERM. It needs no wallet and no cluster.
@@ -102,6 +111,7 @@ def oracle_run(
     \b
     Examples:
       assent oracle run --network signet --chain http://127.0.0.1:38332 --from 250000
+      assent oracle run --background
       assent oracle run --listen tcp://0.0.0.0:7714 --passphrase-file /run/credentials/passphrase
     """
     log = Log("oracle")
@@ -116,7 +126,7 @@ def oracle_run(
         backends_of(urls, Network(datadir.network), Credentials(cookie_file, password_file)) if urls else None
     )
     options = OracleOptions(chain, listen, first, None if socks is None else proxy_of(socks))
-    secrets = Secrets(call.new_passphrase, kdf_cost(kdf_memory), call.unlock, partial(log_swap_risk, log))
+    secrets = _secrets(call, log, kdf_memory, keeps_passphrase=background)
     check_options(datadir, options)
     if not datadir.path.exists():
         datadir.create()
@@ -126,20 +136,41 @@ def oracle_run(
         settings, secret = open_oracle(datadir, options, secrets, partial(_acknowledgement, call))
         if is_new:
             call.output.talk(f"made a new key; to keep it, back up {datadir.seed_file} and its passphrase")
-        if fault := hide_members(datadir, settings):
-            log.warning("cannot give up access to the files of the node on this device", why=fault)
+        if not background:
+            _serve(call, log, datadir, settings, secret)
+            return
+    [address] = detached(["oracle", "run"], datadir, call.passphrase.read())["where"]
+    _report_ready(call, datadir, settings, address)
+    call.output.talk(f"it logs to {log_file(datadir)}; `assent stop --datadir {datadir.root}` stops it")
 
-        def on_ready(address: str) -> None:
-            key = settings.key.hex()
-            call.output.talk(f"ready oracle on {datadir.network}, listening at {address}, with the key {key}")
-            facts = {"role": "oracle", "network": datadir.network, "where": [address], "key": key}
-            call.output.give({"ready": True, **facts}, "")
 
-        def report(text: str) -> None:
-            log.info("oracle", what=text, message=text)
+def _secrets(call: Call, log: Log, kdf_memory: int | None, *, keeps_passphrase: bool) -> Secrets:
+    def new_passphrase() -> bytes:
+        passphrase = call.new_passphrase()
+        call.passphrase.kept[:] = [passphrase] if keeps_passphrase else []
+        return passphrase
 
-        signal_number = serve_oracle(datadir, settings, secret, on_ready, report)
-    log_stop(log, signal_number)
+    unlock = call.keep_passphrase if keeps_passphrase else call.unlock
+    return Secrets(new_passphrase, kdf_cost(kdf_memory), unlock, partial(log_swap_risk, log))
+
+
+def _serve(call: Call, log: Log, datadir: DataDir, settings: OracleSettings, secret: SecretScalar) -> None:
+    bound_memory(MEMORY_BYTES)  # only now, because the passphrase's key derivation needs more
+    if fault := hide_members(datadir, settings):
+        log.warning("cannot give up access to the files of the node on this device", why=fault)
+
+    def report(text: str) -> None:
+        log.info("oracle", what=text, message=text)
+
+    on_ready = partial(_report_ready, call, datadir, settings)
+    log_stop(log, serve_oracle(datadir, settings, secret, on_ready, report))
+
+
+def _report_ready(call: Call, datadir: DataDir, settings: OracleSettings, address: str) -> None:
+    key = settings.key.hex()
+    call.output.talk(f"ready oracle on {datadir.network}, listening at {address}, with the key {key}")
+    facts = {"role": "oracle", "network": datadir.network, "where": [address], "key": key}
+    call.output.give({"ready": True, **facts}, "")
 
 
 def _acknowledgement(call: Call) -> str:
@@ -158,7 +189,7 @@ def _acknowledgement(call: Call) -> str:
     "--node", is_flag=True, help="Print the node's key, on a device that also has a standalone oracle."
 )
 def oracle_key(call: Call, *, node: bool) -> None:
-    """Print this device's oracle key, as lines for the policy of a node that will trust it.
+    """Print this device's oracle key, as the line to add under `chain: oracles:` in a node's policy.
 
     A node's key needs the passphrase. A standalone oracle's does not.
 
@@ -182,9 +213,12 @@ def oracle_key(call: Call, *, node: bool) -> None:
         call.output.talk(
             f"List this oracle's address under `oracles:` in {where}, and restart the coordinator."
         )
-    call.output.talk("Add this to the policy. With further oracles, `need` must be more than half of them.")
-    lines = ["chain:", "  oracles:", f'    "{shown.name}": "{shown.key}"', "  need: 1"]
-    call.output.give(shown, "\n".join(lines + ([] if datadir is None else ["  use: filters"])))
+    use = "" if datadir is None else " A standalone oracle also needs `use: filters` there."
+    call.output.talk(
+        "Add this line under `chain: oracles:` in the policy, with one line for each oracle. "
+        f"Under `chain:`, `need` must be more than half of them.{use}"
+    )
+    call.output.give(shown, f'    "{shown.name}": "{shown.key}"')
 
 
 def print_status(call: Call, datadir: DataDir) -> None:

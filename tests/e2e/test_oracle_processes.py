@@ -103,7 +103,7 @@ def test_a_standalone_oracle_keeps_its_key_and_options(standalone: Standalone, b
     assert standalone.attests(tip)["first"] == 1
     assert "attesting" in run(standalone.words("status")).stdout
     pasted = yaml.safe_load(run(standalone.words("oracle", "key")).stdout)
-    assert pasted == {"chain": {"oracles": {"oracle": ready["key"]}, "need": 1, "use": "filters"}}
+    assert pasted == {f"oracle-{ready['key'][:8]}": ready["key"]}
     assert standalone.refusal() == "datadir-in-use"
     assert standalone("stop") == {"stopped": ["oracle"]}
     assert standalone.process.wait(20) == 0
@@ -132,6 +132,36 @@ def test_a_standalone_oracle_keeps_its_key_and_options(standalone: Standalone, b
     (folder / "oracle.yaml").write_text(settings.replace(btcd.where, f"127.0.0.1:{free_port()}"))
     assert standalone.start() == ready
     eventually(lambda: "no connection" in standalone("status")["silent"])
+
+
+def test_an_oracle_runs_in_the_background_and_is_monitored(standalone: Standalone, btcd: Btcd) -> None:
+    def state() -> tuple[int, list[str], list[str]]:
+        done = run(standalone.words("health", "--json"))
+        reasons, found = json.loads(done.stdout)["reasons"], standalone("doctor")["found"]
+        return done.returncode, [each["code"] for each in reasons], [each["code"] for each in found]
+
+    start = ("oracle", "run", "--background", *standalone.unlock, *QUICK)
+    signing = 'assent_own_oracle_signing{name="oracle",role="oracle"} '
+    try:
+        ready = standalone(*start, "--chain", btcd.where, "--listen", standalone.listen)
+        assert standalone.attests(btcd("getblockcount"))["key"] == ready["key"]
+        assert state() == (0, [], [])
+        assert f"{signing}1" in standalone("metrics", "--once")["metrics"]
+        assert standalone(*start)["error"]["code"] == "datadir-in-use"
+        standalone("stop")
+        assert state() == (3, ["not-running"], ["stopped"])
+
+        assert standalone(*start, "--from", "5000") == ready
+        eventually(lambda: "only at block" in standalone("status")["silent"])
+        assert standalone("status")["height"] is None
+        assert state() == (3, ["own-oracle-silent"], ["own-oracle-silent"])
+        assert f"{signing}0" in standalone("metrics", "--once")["metrics"]
+    finally:
+        standalone("stop")
+    assert standalone(*start, "--listen", f"tcp://{btcd.where}")["error"]["code"] == "start-failed"
+    for root in (standalone.root, standalone.root / "oracle"):
+        for words in (["run"], ["balance", "--network", "regtest"]):
+            assert "`assent oracle run`" in run([*assent(), *words, "--datadir", str(root)]).stderr
 
 
 def test_a_first_run_that_cannot_work_makes_no_key(standalone: Standalone, btcd: Btcd) -> None:

@@ -64,7 +64,7 @@ METRICS: Mapping[str, Metric] = {
     "oracle_age_seconds": Metric("Age of the oracle's last valid answer.", ("wallet", "oracle")),
     "oracle_height": Metric("Height of the oracle's tip in that answer.", ("wallet", "oracle")),
     "oracle_conflict": Metric("1 if this node has proof that the oracle lied.", ("wallet", "oracle")),
-    "own_oracle_signing": Metric("1 if this node is an oracle and signs, and 0 while it is silent."),
+    "own_oracle_signing": Metric("1 if this process is an oracle and signs, and 0 while it is silent."),
     "own_oracle_attesting": Metric("1 if this oracle also attests blocks."),
     # Nodes and wallet services.
     "coordinator_up": Metric("1 if a coordinator is connected. A service connects only for a request."),

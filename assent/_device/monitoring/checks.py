@@ -11,7 +11,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from assent._device.monitoring.readings import Reading, Role, read_parties
+from assent._device.monitoring.readings import OracleStatus, Reading, Role, read_parties
 from assent._device.monitoring.service_status import ServiceStatus
 from cluster.admin.replies import NodeStatus, StoreShown
 from cluster.errors import ClusterError
@@ -68,6 +68,11 @@ _TEXTS = {
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
 }
 
+_ORACLE_TEXTS = _TEXTS | {
+    ReasonCode.NOT_RUNNING: "the process is not running; start it with `assent oracle run`",
+    ReasonCode.OWN_ORACLE_SILENT: "it signs nothing; see `assent status`",
+}
+
 
 class Reason(Struct, frozen=True):
     """One reason why a device is unhealthy. `role` names the process, or is None if that is unknown."""
@@ -95,7 +100,9 @@ def health(datadirs: Iterable[DataDir], *, needs_service: bool = False) -> Healt
         code = ReasonCode.DATADIR_UNREADABLE
         return Health(ok=False, reasons=(Reason(code, None, _TEXTS[code]),))
     reasons = tuple(
-        Reason(code, reading.role, _TEXTS[code]) for reading in readings for code in faults_of(reading)
+        Reason(code, reading.role, (_ORACLE_TEXTS if reading.role is Role.ORACLE else _TEXTS)[code])
+        for reading in readings
+        for code in faults_of(reading)
     )
     return Health(not reasons, reasons)
 
@@ -107,6 +114,8 @@ def faults_of(reading: Reading) -> list[ReasonCode]:
             return list(_node_faults(node))
         case ServiceStatus() as service:
             return list(dict.fromkeys(_service_faults(service, reading.datadir.network)))
+        case OracleStatus() as oracle if oracle.silent:
+            return [ReasonCode.OWN_ORACLE_SILENT]
         case None if reading.failure and reading.is_required:
             is_stopped = reading.failure == "not-running"
             return [ReasonCode.NOT_RUNNING if is_stopped else ReasonCode.NOT_ANSWERING]

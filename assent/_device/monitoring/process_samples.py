@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 
 from assent._device.monitoring.catalogue import Sample
 from assent._device.monitoring.checks import faults_of, is_store_working
-from assent._device.monitoring.readings import Reading
+from assent._device.monitoring.readings import OracleStatus, Reading
 from assent._device.monitoring.service_status import ServiceStatus
 from cluster.admin.replies import CoordinatorStatus, NodeStatus
 from cluster.messages.states import Stage
@@ -36,6 +36,9 @@ def process_samples(reading: Reading, version: str) -> Iterator[Sample]:
             yield from _member(coordinator, {node.name: node.reach == "online" for node in coordinator.nodes})
         case ServiceStatus() as service:
             yield from _service(service)
+        case OracleStatus() as oracle:
+            yield Sample("own_oracle_signing", not oracle.silent)
+            yield Sample("own_oracle_attesting", not oracle.silent)
 
 
 def _member(status: NodeStatus | CoordinatorStatus, peers: Mapping[str, bool]) -> Iterator[Sample]:

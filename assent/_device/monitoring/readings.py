@@ -22,7 +22,7 @@ from cluster.roster.roster import RosterError
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_file
 
-__all__ = ["Reading", "Role", "device_parties", "read_parties"]
+__all__ = ["OracleStatus", "Reading", "Role", "device_parties", "read_parties"]
 
 _Reply = TypeVar("_Reply", bound=Struct)
 
@@ -36,6 +36,13 @@ class Role(StrEnum):
     NODE = "node"
     COORDINATOR = "coordinator"
     SERVICE = "service"
+    ORACLE = "oracle"
+
+
+class OracleStatus(Struct, frozen=True):
+    """What monitoring reads of a standalone oracle's status: why it signs nothing, or ""."""
+
+    silent: str
 
 
 _ROLES = {"node": Role.NODE, "coordinator": Role.COORDINATOR, "client": Role.SERVICE, "viewer": Role.SERVICE}
@@ -57,7 +64,7 @@ class Reading:
     name: str
     is_required: bool = True
     failure: str = ""
-    status: NodeStatus | CoordinatorStatus | ServiceStatus | None = None
+    status: NodeStatus | CoordinatorStatus | ServiceStatus | OracleStatus | None = None
     wallets: tuple[WalletShown, ...] = ()
 
 
@@ -112,6 +119,8 @@ def _is_party(datadir: DataDir, role: Role) -> bool:
 
 def _identify(datadir: DataDir) -> Reading:
     """Read a party's role and name from public.json, since config.yaml may be in the middle of an edit."""
+    if datadir.oracle_settings_file.exists():
+        return Reading(datadir, Role.ORACLE, "oracle")
     try:
         part = read_public_part(read_file(public_file(datadir)))
     except RosterError as error:
@@ -136,6 +145,9 @@ def _ask(party: Reading) -> Reading:
                 return replace(party, status=status, wallets=tuple(wallets))
             case Role.SERVICE:
                 return replace(party, status=_service_status(party.datadir))
+            case Role.ORACLE:
+                reply = control_call(party.datadir.control_socket, {"do": "status"}, TIMEOUT_S)
+                return replace(party, status=convert(reply, OracleStatus))
     except ClusterError as error:
         return replace(party, failure=error.code)
 
