@@ -43,6 +43,12 @@ _KEYS = (
     *("oracle", "oracle_from", "oracles"),
 )
 
+_OWNERS = {
+    **dict.fromkeys(("state_store", "oracle", "oracle_from"), "node"),
+    **dict.fromkeys(("door", "tell", "oracles"), "coordinator"),
+}
+"""The keys that only one role may have."""
+
 _MAX_OPEN_REQUESTS = 10_000
 
 _MOVED = "write a coordinator's name and current endpoint, like `{home-coordinator: tcp://192.168.1.30:7711}`"
@@ -199,13 +205,8 @@ def _config(tree: Node) -> Config:
     allow = fields.get("allow_mainnet")
     if allow is not None and not (isinstance(allow, Scalar) and isinstance(allow.value, bool)):
         raise ProfileError(allow.line, allow.path, "write true or false")
-    store = fields.get("state_store")
-    if store is not None and need_text(role, "") != "node":
-        raise ProfileError(store.line, store.path, misplaced("node"))
-    gateway, tell = fields.get("door"), fields.get("tell")
-    for node in (gateway, tell):
-        if node is not None and need_text(role, "") != "coordinator":
-            raise ProfileError(node.line, node.path, misplaced("coordinator"))
+    _check_places(fields, need_text(role, ""))
+    store, gateway, tell = fields.get("state_store"), fields.get("door"), fields.get("tell")
     bind, anchor, chain = fields.get("bind"), fields.get("anchor"), fields.get("chain")
     if anchor is not None and not need_text(anchor, _ANCHOR).startswith("/"):
         raise ProfileError(anchor.line, anchor.path, _ANCHOR)
@@ -230,14 +231,23 @@ def _config(tree: Node) -> Config:
         return config
     from cluster.process.oracle_config import read_oracle_keys
 
-    oracle, oracle_from, oracles = read_oracle_keys(fields, config.role, has_chain=bool(config.chain))
+    oracle, oracle_from, oracles = read_oracle_keys(fields, has_chain=bool(config.chain))
     return replace(config, oracle=oracle, oracle_from=oracle_from, oracles=oracles)
 
 
-def misplaced(role: str) -> str:
-    """Return the error text for a key that only the config.yaml of `role`, node or coordinator, may have."""
-    file = f"DATADIR/{'' if role == 'node' else 'coordinator/'}NETWORK/config.yaml"
-    return f"is for a {role} only; move it to the {role}'s config.yaml (after `assent start`, {file})"
+def _check_places(fields: Fields, role: str) -> None:
+    for key, owner in _OWNERS.items():
+        if role != owner and (tree := fields.get(key)) is not None:
+            file = f"DATADIR/{'' if owner == 'node' else 'coordinator/'}NETWORK/config.yaml"
+            text = (
+                f"is for a {owner} only; move it to the {owner}'s config.yaml (after `assent start`, {file})"
+            )
+            keys = (
+                "; oracles' keys belong under `chain: oracles:` in a node's policy"
+                if key == "oracles"
+                else ""
+            )
+            raise ProfileError(tree.line, tree.path, text + keys)
 
 
 def _store(tree: Node) -> StoreLocation:

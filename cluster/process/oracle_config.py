@@ -6,26 +6,19 @@ from collections.abc import Sequence
 
 from cluster.errors import ConfigError
 from cluster.messages.oracles import MAX_ORACLES
-from cluster.process.config import misplaced
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, need_text
 
 MAX_HEIGHT = 2**31 - 1
 
-_KEYS_ELSEWHERE = "oracles' keys belong under `chain: oracles:` in a node's policy"
+_ENDPOINTS = (
+    "write a list of standalone oracles, like [tcp://192.168.1.5:7714]; "
+    "oracles' keys belong under `chain: oracles:` in a node's policy"
+)
 
-_ENDPOINTS = f"write a list of standalone oracles, like [tcp://192.168.1.5:7714]; {_KEYS_ELSEWHERE}"
 
-
-def read_oracle_keys(
-    fields: Fields, role: str, *, has_chain: bool
-) -> tuple[bool, int | None, tuple[str, ...]]:
+def read_oracle_keys(fields: Fields, *, has_chain: bool) -> tuple[bool, int | None, tuple[str, ...]]:
     """Return the values of `oracle`, `oracle_from` and `oracles`. Raise ProfileError if one is invalid."""
     oracle, first, endpoints = fields.get("oracle"), fields.get("oracle_from"), fields.get("oracles")
-    for tree in (oracle, first):
-        if tree is not None and role != "node":
-            raise ProfileError(tree.line, tree.path, misplaced("node"))
-    if endpoints is not None and role != "coordinator":
-        raise ProfileError(endpoints.line, endpoints.path, f"{misplaced('coordinator')}; {_KEYS_ELSEWHERE}")
     if oracle is not None and not (isinstance(oracle, Scalar) and isinstance(oracle.value, bool)):
         raise ProfileError(oracle.line, oracle.path, "write true or false")
     if oracle is not None and oracle.value and not has_chain:
