@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 from typing import ClassVar
 
-from assent._device.profile_files import profiles_of, wall_ms
+from assent._device.profile_files import profile_of, profiles_of, wall_ms
 from assent.events import Event, Level, Progress
 from assent.node import Node
 from cluster.admin.facts import no_policy, no_wallet
@@ -21,6 +21,7 @@ from cluster.errors import StateError, Waiting, one_line
 from cluster.judge.profiles import ProfileComparison, Profiles, Texts, texts_of
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
+from cluster.process.config import read_config
 from cluster.process.party import Party, active_policies, opened
 from cluster.records.journal import WalletRecord, read
 from cluster.records.log import NO_WALLET
@@ -29,7 +30,9 @@ from cluster.storage.datadir import DataDir
 from cluster.wallets.charter import Charter
 
 __all__ = [
+    "CooldownRestarted",
     "PolicyCompared",
+    "PolicyPitfall",
     "StoredPolicyInvalid",
     "active_policy",
     "active_texts",
@@ -39,6 +42,7 @@ __all__ = [
     "policy_for",
     "set_policy",
     "simulate",
+    "warn_of_pitfalls",
 ]
 
 Unlock = Callable[[DataDir], Seed]
@@ -55,6 +59,31 @@ class PolicyCompared(Event, frozen=True):
         return "\n".join(difference_lines(self.direction, self.changes))
 
 
+class PolicyPitfall(Event, frozen=True):
+    """A proposed profile has a rule on the chain that probably does not do what was meant."""
+
+    level: ClassVar[Level] = Level.WARNING
+    text: str
+
+    def describe(self) -> str:
+        """Return the linter's warning, with its line and the suggested fix."""
+        return one_line(self.text)
+
+
+class CooldownRestarted(Event, frozen=True):
+    """A looser profile has replaced the pending change with the id `replaced`."""
+
+    level: ClassVar[Level] = Level.WARNING
+    replaced: str
+
+    def describe(self) -> str:
+        """Say that the earlier change's time and consents are lost, and how to look at a change instead."""
+        return (
+            f"this replaces the pending change {self.replaced[:16]}, so the cooldown and any consents start again; "
+            "`assent policy changes` shows a change without restarting it"
+        )
+
+
 class StoredPolicyInvalid(Event, frozen=True):
     """Event: a node's stored policy cannot be parsed, so a new profile may replace it even if that is looser."""
 
@@ -66,10 +95,12 @@ class StoredPolicyInvalid(Event, frozen=True):
         return f"cannot compare with the stored policy: {self.reason}"
 
 
-def difference_lines(direction: str, changes: Sequence[Difference]) -> list[str]:
+def difference_lines(
+    direction: str, changes: Sequence[Difference], old: str = "the active policy"
+) -> list[str]:
     """Format the comparison of two policies as a summary line, followed by one line for each difference."""
     summaries = {"same": "the same", "both": "looser and tighter", "first": "there is none yet"}
-    rows = [f"compared with the active policy: {summaries.get(direction, direction)}"]
+    rows = [f"compared with {old}: {summaries.get(direction, direction)}"]
     for change in changes:
         position = f" (line {change.line})" if change.line else ""
         rows.append(f"  {change.direction}: {one_line(change.text)}{position}")
@@ -123,6 +154,7 @@ def set_policy(datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, prog
     If the node is stopped, raises StateError for a profile that is looser or that applies to a single wallet.
     """
     node = Node(datadir)
+    warn_of_pitfalls(datadir, texts, progress)
     if not node.is_running():
         return _set_at_stopped_node(datadir, texts, wallet, unlock, progress)
     seed = unlock(datadir)
@@ -130,7 +162,17 @@ def set_policy(datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, prog
     seed.wipe()
     result = node.set_policy(texts, identity.sign, wallet=wallet)
     progress(PolicyCompared(result.direction, result.changes))
+    if result.replaced:
+        progress(CooldownRestarted(result.replaced))
     return result
+
+
+def warn_of_pitfalls(datadir: DataDir, texts: Texts, progress: Progress) -> None:
+    """Report each rule on the chain that bypasses a stricter tier, or that has no source of facts at this node."""
+    from policy.linting.profile import pitfalls  # imported late: a running node does not need the linter
+
+    for text in pitfalls(profile_of(texts), has_backend=bool(read_config(datadir).chain)):
+        progress(PolicyPitfall(text))
 
 
 def change_waits(change: ChangeShown) -> Waiting:

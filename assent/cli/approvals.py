@@ -24,6 +24,7 @@ from cluster.admin.pending import Approvals, DecisionResult, Matter, RequestShow
 from cluster.errors import Refused, UsageError, one_line
 from cluster.process.config import read_config
 from cluster.process.lending import stored_token
+from policy.profile.wording import sats, share
 
 __all__ = ["approve", "clock", "pending", "refuse"]
 
@@ -203,12 +204,25 @@ def _rows(matter: Matter, people: Collection[str]) -> list[tuple[str, Level]]:
 def _request_rows(request: RequestShown, people: Collection[str]) -> list[tuple[str, Level]]:
     warnings = {f"  {one_line(line)}" for line in request.warnings or ()}
     rows = [f"  wallet {request.wallet}, from client {request.client}, state {request.state}"]
-    rows += spend_rows_of(request)
+    rows += [*spend_rows_of(request), *_balance_rows(request)]
     rows += [f"  match words: {request.match_words}"] if request.match_words else []
     rows += status_rows(request, people)
     level = Level.REFUSAL if request.decision == "refuse" else Level.WARNING
     reasons = [(f"  why: {one_line(reason)}", level) for reason in request.reasons]
     return [(row, Level.WARNING if row in warnings else Level.INFO) for row in rows] + reasons
+
+
+def _balance_rows(request: RequestShown) -> list[str]:
+    """Show the balance that the policy used, and the share of it that leaves, rounded up as the policy does."""
+    if (balance := request.balance) is None:
+        return []
+    least, most = ("at least ", "at most ") if balance.is_lower_bound else ("", "")
+    source = "the oracles" if balance.from_oracles else "the backend"
+    row = f"  balance: {least}{sats(balance.sats)} according to {source}"
+    if balance.sats > 0:
+        leaving_sats = (request.sent_sats or 0) + (request.fee_sats or 0)
+        row += f"; with its fee this takes {most}{share(-(-leaving_sats * 10_000 // balance.sats))}"
+    return [row]
 
 
 def _for_stdout(output: Output, matter: Matter, people: Collection[str]) -> str:

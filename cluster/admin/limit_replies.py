@@ -126,6 +126,7 @@ class PolicyReview(Struct, frozen=True):
         timed_by: the nodes that have timed this node's pending change.
         replaces: True if a pending change of this node would be dropped.
         wallets: the wallets to which this node's change applies.
+        warnings: the linter's warnings about a draft's rules on the chain.
     """
 
     direction: str
@@ -138,3 +139,4 @@ class PolicyReview(Struct, frozen=True):
     timed_by: tuple[str, ...] = ()
     replaces: bool = False
     wallets: tuple[str, ...] = ()
+    warnings: tuple[str, ...] = ()

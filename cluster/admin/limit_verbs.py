@@ -130,13 +130,16 @@ def _amount(typed: str, unit: str, limit: Limit) -> int | None:
 
 
 def _review_draft(node: Node, judge: PolicyJudge, request: ReviewPolicy) -> PolicyReview:
+    from policy.linting.profile import pitfalls  # imported late: only a review needs the linter
+
     new, place = Texts(request.text, request.base), wallet_named(node, request.wallet)
     weighed(node, new, place)  # raises if this node cannot use it
     record = judge.profiles.in_force(place)
+    warnings = tuple(pitfalls(judge.profiles.read(new), has_backend=not node.policies.own.is_phone))
     if record is None:
-        return PolicyReview("first")
+        return PolicyReview("first", warnings=warnings)
     review = _review(node, judge, texts_of(record), new, node.me, place)
-    return replace(review, replaces=place in node.policies.own.pending)
+    return replace(review, replaces=place in node.policies.own.pending, warnings=warnings)
 
 
 def _review_change(node: Node, judge: PolicyJudge, change_id: bytes) -> PolicyReview:

@@ -18,7 +18,7 @@ from cluster.members.holders import LIMIT
 from cluster.members.quorum import majority, quorum_with
 from cluster.members.statements import NO_EDITS, Answer, Edits, Member, NodeEdits
 from cluster.roster.roster import NodeEntry
-from policy.profile.wording import duration, remaining
+from policy.profile.wording import duration, remaining_of
 
 if TYPE_CHECKING:
     from cluster.node.dealing import Duty
@@ -224,7 +224,8 @@ def _waits(
         if unsigned:
             yield f"the end of the delay at {', '.join(_names_in(change, board, unsigned))}"
     if standing is not None and standing.wait_ms and not standing.is_signed:
-        yield f"{remaining(standing.wait_ms)} of this node's delay of {duration(standing.delay.ms)}"
+        left = remaining_of(standing.wait_ms, standing.delay.ms)
+        yield f"{left} of this node's delay of {duration(standing.delay.ms)}"
     if asks_again:
         yield "your second approval, now that the delay has passed"
 

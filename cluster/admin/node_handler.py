@@ -213,12 +213,14 @@ class NodeHandler:
         texts = texts_in(request)
         wallet_id = wallet_named(self._node, request.wallet)
         weighing = weighed(self._node, texts, wallet_id)
+        earlier = self._node.policies.own.pending.get(wallet_id)
         step = self._run(PolicyProposed(texts.text, wallet_id, texts.base, texts.payees), now, entropy)
         pending = self._node.policies.own.pending.get(wallet_id)
         summary = (weighing.digest.hex(), *diff_facts(weighing.diff, first=weighing.first))
         if weighing.loosens and pending is not None:
             change = own_change(self._node, pending, self._judge.budget_time(now))
-            return PolicySet(*summary, in_force=False, change=change), step
+            replaced = None if earlier is None else earlier.terms.id.hex()
+            return PolicySet(*summary, in_force=False, change=change, replaced=replaced), step
         version = self._node.policies.profiles.version_for(wallet_id)
         return PolicySet(*summary, in_force=True, version=version), step
 

@@ -60,6 +60,14 @@ class Approvals(Struct, frozen=True):
     can_be_signed: bool
 
 
+class BalanceUsed(Struct, frozen=True):
+    """The balance by which a policy judged a request. If `is_lower_bound` is True, the real one may be higher."""
+
+    sats: int
+    is_lower_bound: bool
+    from_oracles: bool
+
+
 class _Matter(Struct, frozen=True, omit_defaults=True, tag_field="kind"):
     id: str
     wallet: str | None
@@ -105,6 +113,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     wait_ms: int | None = None  # what is left of the policy's delay
     awaited_roles: list[str] | None = None  # they must sign for another `awaited_ms`
     awaited_ms: int | None = None
+    balance: BalanceUsed | None = None
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):
@@ -181,6 +190,7 @@ class PolicySet(Struct, frozen=True, omit_defaults=True):
     in_force: bool
     version: int | None = None
     change: ChangeShown | None = None
+    replaced: str | None = None  # the id of the pending change that this one has ended
 
 
 class PolicyWeighed(Struct, frozen=True):

@@ -27,7 +27,7 @@ from cluster.records.log import NO_WALLET
 from cluster.requests.policy_changes import Terms
 from cluster.roster.roster import Roster
 from policy.profile.payee_lists import PayeeLists, payees_digest, unpacked
-from policy.profile.wording import duration, remaining
+from policy.profile.wording import duration, remaining_of
 
 if TYPE_CHECKING:
     from policy.comparing.diff import Diff
@@ -154,8 +154,9 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
     standing = handler.standing(pending, now_ms)
     missing = [*standing.missing]
     if standing.wait_ms:
+        cooldown_ms = standing.rule.cooldown_ms
         missing.append(
-            f"{remaining(standing.wait_ms)} of the cooldown of {duration(standing.rule.cooldown_ms)}"
+            f"{remaining_of(standing.wait_ms, cooldown_ms)} of the cooldown of {duration(cooldown_ms)}"
         )
     is_asked = handler.asks_again and standing.ripe
     if is_asked:

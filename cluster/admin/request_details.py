@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from cluster.admin.app_views import payments_of
-from cluster.admin.pending import Approvals, Payment, RequesterSays
+from cluster.admin.pending import Approvals, BalanceUsed, Payment, RequesterSays
 from cluster.judge.judgement import NO_REPLIES, Judge, Judgement
 from cluster.machine.step import Now
 from cluster.messages.kinds import Decision, Verdict
@@ -53,7 +53,7 @@ def named_payments(subject: Subject, has_paid: Callable[[bytes], bool] | None = 
 
 
 def grounds_at_node(judge: Judge, ticket: Ticket, now: Now) -> dict[str, object]:
-    """Return a request's `payments` with `is_first`, why the node asks if it does, and what it waits for."""
+    """Return a request's `payments` with `is_first`, the balance, why the node asks, and what it waits for."""
     from policy.explaining.asking import asked_because  # imported late: only a screen needs it
 
     subject, profile = ticket.subject, judge.profiles.profile_for(ticket.wallet_id)
@@ -62,7 +62,9 @@ def grounds_at_node(judge: Judge, ticket: Ticket, now: Now) -> dict[str, object]
     facts = judge.facts(subject, NO_REPLIES, now)
     book, asks = facts.book, ticket.judgement.decision is Decision.ASK or ticket.judgement.asks_owner
     assert book is not None  # a judge always sets it
+    chain = ticket.judgement.chain if profile.reads_balance else None
     return {
+        "balance": chain and BalanceUsed(chain.balance_sats, chain.is_lower_bound, chain.from_oracles),
         "payments": named_payments(subject, lambda payee: book.paid_before(payee, subject.spend_id)),
         "asked_because": asked_because(profile, facts) if asks else [],
         **_waits(ticket.judgement, judge.budget_time(now)),

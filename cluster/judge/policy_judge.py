@@ -56,6 +56,7 @@ from policy.judging.intents import Intent
 from policy.judging.judge import judge
 from policy.judging.rescuing import is_rescue
 from policy.verdict import Judgement as PolicyJudgement
+from policy.verdict import Outcome, Reason
 from taproot import Network, OutPoint
 
 _DUMMY_ID = b"\xff" * 32
@@ -186,7 +187,7 @@ class PolicyJudge(Timekeeper):
             decision,
             result.codes,
             result.policy_digest,
-            tuple(f"{reason.tag}: {reason.text}" for reason in result.reasons),
+            tuple(f"{reason.tag}: {reason.text}" for reason in _telling(result)),
             result.conditions,
             result.question,
             asks_owner=result.asks_owner,
@@ -353,3 +354,12 @@ def _owner_reply(reply: OwnerReply | None, ahead_ms: int) -> OwnerSaid | None:
     if reply is None:
         return None
     return OwnerSaid(reply.yes, reply.at_ms - ahead_ms, reply.matched, reply.unlocked)
+
+
+def _telling(result: PolicyJudgement) -> list[Reason]:
+    """Return the reasons, without "tier X approves" if the spend is not approved after all."""
+    return [
+        reason
+        for reason in result.reasons
+        if result.outcome is Outcome.APPROVE or (reason.tag, reason.outcome) != (tags.TIER, Outcome.APPROVE)
+    ]

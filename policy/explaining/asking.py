@@ -26,6 +26,7 @@ _AMOUNT = frozenset({"sent_up_to", "total_up_to", "each_up_to"})
 _PAYEE = frozenset({"pays_only", "paid_before", "listed_for"})
 _FEE = frozenset({"fee_up_to", "fee_rate_up_to", "fee_share_up_to"})
 _BALANCE = frozenset({"balance_share_up_to", "keeps"})
+_ONLY_THE_CHAIN: tuple[list[Cause], ...] = ([{"why": "balance"}], [{"why": "chain"}])
 
 
 def asked_because(profile: Profile, facts: Facts) -> list[Cause]:
@@ -59,11 +60,17 @@ def _own_causes(profile: Profile, asking: Tier, facts: Facts) -> list[Cause]:
 def _nearest_miss(profile: Profile, asking: Tier, facts: Facts) -> list[Cause]:
     earlier = profile.tiers[: profile.tiers.index(asking)]
     misses = [_misses(tier, profile, facts) for tier in earlier if tier.then == Action()]
+    # The balance can also keep a spend out of a tier that asks for less.
+    only_chain = [
+        causes
+        for tier in earlier
+        if tier.then != Action() and (causes := _misses(tier, profile, facts)) in _ONLY_THE_CHAIN
+    ]
 
     def distance(causes: list[Cause]) -> tuple[int, int]:
         return len(causes), -sum(int(cause["limit_sats"]) for cause in causes if cause["why"] == "amount")
 
-    return min(misses, key=distance, default=[])
+    return min(only_chain or misses, key=distance, default=[])
 
 
 def _misses(tier: Tier, profile: Profile, facts: Facts) -> list[Cause]:
@@ -78,8 +85,16 @@ def _misses(tier: Tier, profile: Profile, facts: Facts) -> list[Cause]:
         if not holds
     ]
     if tier.unless and all(said_of(clause, profile, facts).holds is not False for clause in tier.unless):
-        causes += [_undecided(clause, facts) for clause in tier.unless]
+        causes += _excepted(tier, profile, facts)
     return _distinct(causes)
+
+
+def _excepted(tier: Tier, profile: Profile, facts: Facts) -> list[Cause]:
+    """Return why a tier's `unless` holds or may hold."""
+    undecided = [clause for clause in tier.unless if said_of(clause, profile, facts).holds is None]
+    if facts.chain is not None and any(clause.key == "balance_share_above" for clause in tier.unless):
+        return [{"why": "balance"}]
+    return [_undecided(clause, facts) for clause in undecided or tier.unless]
 
 
 def _undecided(clause: Clause, facts: Facts) -> Cause:

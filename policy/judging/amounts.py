@@ -105,8 +105,8 @@ def _balance_sats(profile: Profile, facts: Facts, setting: Setting[int]) -> int 
     return facts.chain.balance_sats
 
 
-def _proven(facts: Facts) -> str:
-    return " (counting only proven coins)" if facts.chain is not None and facts.chain.is_lower_bound else ""
+def _if_lower_bound(facts: Facts) -> str:
+    return " (the balance may be higher)" if facts.chain is not None and facts.chain.is_lower_bound else ""
 
 
 def amount_share(profile: Profile, facts: Facts) -> Findings:
@@ -120,7 +120,7 @@ def amount_share(profile: Profile, facts: Facts) -> Findings:
     elif facts.leaving_sats * 10_000 > limit * balance:
         yield Finding(
             profile.line(AMOUNT_SHARE),
-            f"the spend takes {sats(facts.leaving_sats)} of {sats(balance)}{_proven(facts)}; "
+            f"the spend takes {sats(facts.leaving_sats)} of {sats(balance)}{_if_lower_bound(facts)}; "
             f"the maximum is {wording.share(limit)}",
         )
 
@@ -137,5 +137,5 @@ def amount_keep(profile: Profile, facts: Facts) -> Findings:
         stays = max(0, balance - facts.leaving_sats)
         yield Finding(
             profile.line(AMOUNT_KEEP),
-            f"{sats(stays)} would remain{_proven(facts)}; the minimum is {sats(limit)}",
+            f"{sats(stays)} would remain{_if_lower_bound(facts)}; the minimum is {sats(limit)}",
         )

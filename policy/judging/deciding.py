@@ -11,7 +11,7 @@ from policy.judging.granting import Covered, covering, has_ordinary_fee
 from policy.judging.when_people import approvers, missing, unknown
 from policy.profile.actions import Ask, Wait
 from policy.profile.profile import Profile, Tier
-from policy.profile.wording import duration, remaining, shown
+from policy.profile.wording import duration, remaining_of, shown
 from policy.quorum import NO_DEMANDS, Conditions, RoleWait
 from policy.verdict import Outcome, Reason
 
@@ -199,8 +199,7 @@ def _delay_reasons(tier: Tier, wait: Wait, facts: Facts) -> tuple[list[Reason], 
         text = f"tier `{tier.name}`: cannot tell whether the spend has expired until the clock is confirmed"
         return [Reason(tags.WAIT, tier.line, text, Outcome.WAIT)], None
     if now_ms < until_ms:
-        text = (
-            f"tier `{tier.name}` delays it by {duration(wait.delay_ms)}: {remaining(until_ms - now_ms)} left"
-        )
+        left = remaining_of(until_ms - now_ms, wait.delay_ms)
+        text = f"tier `{tier.name}` delays it by {duration(wait.delay_ms)}: {left} left"
         return [Reason(tags.WAIT, tier.line, text, Outcome.WAIT)], until_ms
     return [Reason(tags.WAIT, tier.line, f"tier `{tier.name}`: the delay is over", Outcome.APPROVE)], None

@@ -174,8 +174,10 @@ def apply_tier(tier: Tier, profile: Profile, facts: Facts) -> Decided:
 def _undecided_requirements(tier: Tier, profile: Profile, facts: Facts) -> Decided:
     """Apply the restrictions of a tier that might match, so that a missing fact cannot select a laxer later tier."""
     decided = apply_tier(tier, profile, facts)
+    results = (said_of(clause, profile, facts) for clause in (*tier.clauses, *tier.unless))
+    why = " and ".join(dict.fromkeys(result.text for result in results if result.holds is None))
     demands = tuple(
-        replace(reason, text=f"{reason.text}; cannot decide whether that tier matches")
+        replace(reason, text=f"{reason.text}; cannot decide whether that tier matches: {why}")
         for reason in decided.reasons
         if reason.outcome is not Outcome.APPROVE
     )

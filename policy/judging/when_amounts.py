@@ -75,7 +75,7 @@ def _of_balance(condition: Condition, *, with_more: bool) -> Condition:
         said = condition.check(value, profile, facts)
         if facts.chain is None or not facts.chain.is_lower_bound or said.holds in {with_more, None}:
             return said
-        return Said(None, f"{said.text} (counting only proven coins; the balance may be higher)")
+        return Said(None, f"{said.text} (by a lower bound; the balance may be higher)")
 
     return replace(condition, check=run)
 

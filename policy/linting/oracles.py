@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from dataclasses import replace
 
 from policy.judging.condition import CHAIN
 from policy.judging.conditions import CONDITIONS
 from policy.judging.registry import RULES
 from policy.judging.rescuing import reads_chain
+from policy.linting.bypasses import is_anyone
 from policy.linting.remarks import Remark
 from policy.linting.rules import rules_in
 from policy.profile.oracles import OracleRule
@@ -36,8 +38,13 @@ def _section(profile: Profile, rule: OracleRule) -> Iterator[Remark]:
             "name three, with `need: 2`",
         )  # fmt: skip
     elif rule.need == len(rule.oracles):
-        yield Remark.warning(
-            rule.line, "chain.need", "is all oracles, so one that is silent makes every rule on the chain wait",
+        kind, effect = (
+            (Remark.warning, "payments can wait until it is back")
+            if _can_wait(profile)
+            else (Remark.note, "a payment must meet the demands of every tier that might match")
+        )
+        yield kind(
+            rule.line, "chain.need", f"is all oracles, so while one is silent, {effect}",
             "name three, with `need: 2`" if rule.need == 2 else f"write `need: {rule.need - 1}`",
         )  # fmt: skip
     base = profile.base
@@ -49,8 +56,21 @@ def _section(profile: Profile, rule: OracleRule) -> Iterator[Remark]:
     elif not _has_chain_rule(profile) and not _allows_swaps(profile):
         yield Remark.note(
             rule.line, "chain", "is not used: no rule depends on the chain",
-            "leave it out, or write a rule such as `when: {balance_share_above: 10%}`",
+            "leave it out, or write a rule on the balance (docs/howto/a-rule-on-the-balance.md)",
         )  # fmt: skip
+
+
+def _can_wait(profile: Profile) -> bool:
+    """Return True if the chain can decide whether a spend is refused, and not only what it needs."""
+    without_choices = tuple(replace(tier, clauses=(), unless=()) for tier in profile.tiers)
+    return (
+        profile.base is not None
+        or _has_chain_rule(replace(profile, tiers=without_choices))
+        or any(
+            tier.then.refuse or tier.then.freeze or tier.then.grant or tier.limits for tier in profile.tiers
+        )
+        or not any(not tier.unless and all(map(is_anyone, tier.clauses)) for tier in profile.tiers)
+    )
 
 
 def _has_chain_rule(profile: Profile) -> bool:

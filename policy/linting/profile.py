@@ -11,16 +11,17 @@ from collections.abc import Callable, Iterator
 from policy.judging.condition import CHAIN
 from policy.judging.registry import RULES
 from policy.linting.budgets import budgets
+from policy.linting.bypasses import bypasses
 from policy.linting.names import names
 from policy.linting.offline import offline
 from policy.linting.remarks import NOTHING_KNOWN, Known, Remark, Severity
-from policy.linting.rules import GET_THE_CHAIN, rules
+from policy.linting.rules import GET_THE_CHAIN, no_source, rules, rules_in
 from policy.linting.swaps import swaps
 from policy.linting.tiers import tiers
 from policy.profile.profile import Profile
 from policy.profile.wording import duration
 
-__all__ = ["Known", "Remark", "Severity", "lint"]
+__all__ = ["Known", "Remark", "Severity", "lint", "pitfalls"]
 
 _SHORT_COOLDOWN_MS = 3_600_000
 
@@ -28,11 +29,23 @@ _SHORT_COOLDOWN_MS = 3_600_000
 def lint(profile: Profile, known: Known = NOTHING_KNOWN) -> tuple[Remark, ...]:
     """Check a policy file for likely mistakes and return them in line order. Its parent profile is not checked."""
     checks: tuple[Callable[[Profile, Known], Iterator[Remark]], ...] = (
-        _whole, rules, tiers, budgets, names, swaps, _change,
+        _whole, rules, tiers, bypasses, budgets, names, swaps, _change,
     )  # fmt: skip
     remarks = dict.fromkeys(remark for check in checks for remark in check(profile, known))
     remarks |= dict.fromkeys(offline(profile) if known.is_offline else ())
     return tuple(sorted(remarks, key=lambda remark: (remark.line, -remark.severity, remark.path)))
+
+
+def pitfalls(profile: Profile, *, has_backend: bool) -> list[str]:
+    """Return the warnings about rules on the chain that an owner must see when setting a policy, one line each."""
+    remarks = list(bypasses(profile, NOTHING_KNOWN))
+    if not has_backend and profile.oracles is None:
+        remarks += _limits_without_source(profile)
+        remarks += (remark for rule in rules_in(profile) for remark in no_source(rule))
+    lines = [f"line {remark.line}, {remark.path}: {remark.text}; {remark.mend}" for remark in remarks]
+    if (base := profile.base) is not None:
+        lines += (f"{base.name}: {line}" for line in pitfalls(base, has_backend=has_backend))
+    return lines
 
 
 def _whole(profile: Profile, known: Known) -> Iterator[Remark]:
@@ -51,7 +64,12 @@ def _whole(profile: Profile, known: Known) -> Iterator[Remark]:
         from policy.linting.oracles import oracles  # imported late: most profiles name no oracles
 
         yield from oracles(profile, profile.oracles)
-    for tag in () if known.is_offline or profile.oracles is not None else RULES:
+    elif not known.is_offline:
+        yield from _limits_without_source(profile)
+
+
+def _limits_without_source(profile: Profile) -> Iterator[Remark]:
+    for tag in RULES:
         for setting in tag.settings:
             if tag.source == CHAIN and setting.key in profile.written:
                 yield Remark.warning(

@@ -15,7 +15,8 @@ from policy.profile.windows import Calendar
 _CLOCK = ("days", "hours", "before", "since")
 
 GET_THE_CHAIN = (
-    "configure one (`chain` in config.yaml; docs/howto/your-own-node.md), or name oracles in the profile"
+    "configure one (`chain` in config.yaml; docs/howto/your-own-node.md), "
+    "or name oracles in a `chain:` section of the profile"
 )
 
 
@@ -67,7 +68,7 @@ def rules(profile: Profile, known: Known) -> Iterator[Remark]:
         yield from _contradicts(rule)
         yield from _excused(rule)
         yield from _past(rule, known)
-        yield from _no_source(rule) if profile.oracles is None else ()
+        yield from no_source(rule) if profile.oracles is None else ()
         if not clocked:
             for remark in _clock(rule):
                 clocked = True
@@ -173,18 +174,20 @@ def _clock(rule: Rule) -> Iterator[Remark]:
 # Facts that need a source.
 
 
-def _no_source(rule: Rule) -> Iterator[Remark]:
+def no_source(rule: Rule) -> Iterator[Remark]:
+    """Say what a rule's conditions on the chain do at a node with neither a backend nor oracles."""
     for path, clause in rule.places():
         if CONDITIONS[clause.key].source != CHAIN:
             continue
-        if ".unless." in path:
-            effect = (
-                "it exempts nothing"
-                if not rule.is_tier
-                else "the tier is skipped, unless another `unless` condition is false"
-            )
+        if ".limits." in path:
+            effect = f"`{rule.name}` refuses"
         elif rule.is_tier:
-            effect = f"`{rule.name}` refuses" if ".limits." in path else f"`{rule.name}` never matches"
+            effect = (
+                f"every spend that `{rule.name}` might match must meet both its demands "
+                "and those of a later tier that matches"
+            )
+        elif ".unless." in path:
+            effect = "it exempts nothing"
         else:
             effect = f"`{rule.name}` refuses all that its other conditions match"
         yield Remark.warning(

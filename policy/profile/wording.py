@@ -35,11 +35,21 @@ def duration(milliseconds: int) -> str:
 
 def remaining(milliseconds: int) -> str:
     """Format a waiting time, rounded up, such as "about 3 hours"."""
-    for size, unit in ((_DAY, "day"), (_HOUR, "hour"), (_MINUTE, "minute")):
-        if milliseconds > size or unit == "minute":
-            count = -(-milliseconds // size)
-            return f"about {count} {unit}{'' if count == 1 else 's'}"
-    raise AssertionError
+    return _about(milliseconds, next((size for size in (_DAY, _HOUR) if milliseconds > size), _MINUTE))
+
+
+def remaining_of(left_ms: int, whole_ms: int) -> str:
+    """Format what is left of a delay, in the largest unit in which it does not round up to more than the whole."""
+    sizes = (size for size in (_DAY, _HOUR, _MINUTE) if size < left_ms <= whole_ms // size * size)
+    return _about(left_ms, next(sizes, _SECOND))
+
+
+def _about(milliseconds: int, size: int) -> str:
+    count, unit = (
+        -(-milliseconds // size),
+        {_DAY: "day", _HOUR: "hour", _MINUTE: "minute"}.get(size, "second"),
+    )
+    return f"about {count} {unit}{'' if count == 1 else 's'}"
 
 
 def elapsed(milliseconds: int) -> str:

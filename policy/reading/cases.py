@@ -72,7 +72,7 @@ def read_cases(node: Node | None, context: Context, known_tags: frozenset[str]) 
         return ()
     shared = None
     if isinstance(node, Mapping):
-        shared = Fields(node, ("wallet", "at", "client", "cases"))
+        shared = Fields(node, ("wallet", "at", "client", "chain", "cases"))
         node = shared.need("cases", "write the cases as a list")
     items = need_items(node, "write at least one case, or leave `tests` out")
     if len(items) > MAX_CASES:
@@ -115,7 +115,7 @@ def _case(node: Node, shared: Fields | None, context: Context, known_tags: froze
         people=(*_people(fields.get("people"), yes=True), *_people(fields.get("against"), yes=False)),
         waited_ms=_unit(fields.get("waited"), DURATION),
         spent=_each(fields.get("spent"), lambda item: _spent(item, context)),
-        chain=_maybe(fields.get("chain"), _chain),
+        chain=_maybe(first("chain"), _chain),
         listed_ms=_unit(fields.get("listed"), DURATION),
         in_doubt=_flag(fields, "in_doubt"),
         recovered_ms=_unit(fields.get("recovered"), DURATION),

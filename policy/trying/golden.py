@@ -37,6 +37,11 @@ from taproot.spend import node_of
 _RATE = 2_000
 """The default fee rate of a case in msat/vB, unless the profile requires more."""
 
+_NO_CHAIN_GIVEN = (
+    "the case gives no facts of the chain; "
+    "add `chain: {balance: 1000btc}` to it, or beside `cases:` for all of them"
+)
+
 _CHANGE_SATS = 10_000_000
 _GAP_LIMIT = 20
 _OURS = b"\x51\x20" + tagged_hash("assent/policy/case", b"ours")
@@ -91,6 +96,14 @@ def run_case(profile: Profile, case: Case) -> CaseResult:
 def reasons_for(result: CaseResult) -> tuple[Reason, ...]:
     """Return the reasons for the result's outcome."""
     return tuple(r for r in result.judgement.reasons if r.outcome is result.outcome)
+
+
+def advice_for(profile: Profile, result: CaseResult) -> str:
+    """Return what a failing case may lack, unless its reasons say so already, or ""."""
+    if result.passes or result.case.chain is not None:
+        return ""
+    is_said = any(_NO_CHAIN_GIVEN in reason.text for reason in reasons_for(result))
+    return _NO_CHAIN_GIVEN if not is_said and (profile.oracles is not None or profile.reads_balance) else ""
 
 
 # The facts.
@@ -247,7 +260,7 @@ def _unknown(profile: Profile, case: Case) -> ChainUnknown | None:
     if profile.oracles is None:
         return None
     if case.chain is None:
-        return ChainUnknown(CHAIN_QUORUM, "no facts of the chain were given")
+        return ChainUnknown(CHAIN_QUORUM, _NO_CHAIN_GIVEN)
     return ChainUnknown(case.chain.fault, "set by the test case") if case.chain.fault else None
 
 

@@ -12,15 +12,17 @@ def _profiles(home, office):
     return re.findall(r"^```yaml\n(.*?)^```$", text, re.MULTILINE | re.DOTALL)
 
 
-def phone_policy(home, office):
-    """Return the solo policy, edited as the page says."""
-    return (
-        (ROOT / "configs" / "solo.yaml").read_text().replace("\ntiers:\n", "\n" + _profiles(home, office)[0])
-    )
+def phone_policy(home, office, name="solo"):
+    """Return a ready policy, edited as the page says."""
+    section, unless, balance, _ = _profiles(home, office)
+    text = (ROOT / "configs" / f"{name}.yaml").read_text()
+    last = text.rindex("\n    then:")
+    edited = re.sub(r"^(?=    then:(?!.*match: true))", unless, text[:last], flags=re.MULTILINE)
+    return (edited + text[last:]).replace("\ntests:\n", "\ntests:\n" + balance) + section
 
 
 def signer_policy(home, office):
-    return _profiles(home, office)[1]
+    return _profiles(home, office)[3]
 
 
 def oracle_config(backend):

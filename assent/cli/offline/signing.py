@@ -8,6 +8,7 @@ from pathlib import Path
 import click
 
 from assent._device.airgap.answering import answer_bundle, policy_proposal
+from assent._device.policies import warn_of_pitfalls
 from assent._device.profile_files import read_profile_files
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline.participant import take_invitation, take_part
@@ -73,9 +74,10 @@ def sign(
     """
     proposal = None
     if policy is not None:
-        proposal = policy_proposal(
-            read_profile_files(policy, None, call.locate(may_be_pending=True).network), str(policy)
-        )
+        datadir = call.locate(may_be_pending=True)
+        texts = read_profile_files(policy, None, datadir.network)
+        proposal = policy_proposal(texts, str(policy))
+        warn_of_pitfalls(datadir, texts, call.output.report)
     _read_and_answer(call, taking, giving, RunOptions(proposal, pool or 0, older))
 
 

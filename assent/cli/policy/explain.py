@@ -27,7 +27,7 @@ from cluster.judge.profiles import Texts
 from cluster.storage.datadir import DataDir
 from policy.explaining.prose import Sentence, explain_profile
 from policy.profile.profile import Profile
-from policy.trying.golden import CaseResult, reasons_for, run_cases
+from policy.trying.golden import CaseResult, advice_for, reasons_for, run_cases
 
 __all__ = ["OWNER_TOOLS", "explain_request", "show_budgets"]
 
@@ -123,7 +123,7 @@ def test_policy(call: Call, *, files: tuple[Path, ...], base: Path | None) -> No
         profile = profile_of(read_profile_files(file, base, None), str(file))
         results = run_cases(profile)
         facts.append({"file": str(file), "cases": [_case_facts(result) for result in results]})
-        rows += [_case_row(file, result) for result in results]
+        rows += [_case_row(file, result, advice_for(profile, result)) for result in results]
         if not results:
             rows.append(f"{one_line(str(file))}: no tests")
         total += len(results)
@@ -148,14 +148,14 @@ def _case_facts(result: CaseResult) -> Facts:
     }
 
 
-def _case_row(file: Path, result: CaseResult) -> str:
+def _case_row(file: Path, result: CaseResult, advice: str) -> str:
     case, outcome = result.case, result.outcome.name.lower()
     head = f"{'ok  ' if result.passes else 'FAIL'} {one_line(str(file))}:{case.line}: {case.name}: {outcome}"
     if result.passes:
         return head
     expected = " with ".join([case.expect.name.lower(), *result.missing])
     reasons = "; ".join(one_line(reason.text) for reason in reasons_for(result)) or ", ".join(result.codes)
-    return f"{head}, expected {expected}\n       {reasons}"
+    return f"{head}, expected {expected}\n       {reasons}" + (advice and f"\n       {advice}")
 
 
 @click.command("simulate", short_help="Replay past requests against a draft profile.")

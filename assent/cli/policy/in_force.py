@@ -26,6 +26,7 @@ from assent.cli.policy.options import base_option, policy_wallet_option
 from assent.cli.policy.upgrade import policy_upgrade
 from assent.events import Level
 from cluster.admin.pending import Difference
+from cluster.errors import one_line
 from cluster.judge.profiles import ProfileComparison
 from policy.comparing.diff import compare
 
@@ -48,6 +49,7 @@ def policy_set(call: Call, *, file: Path, base: Path | None, wallet: str) -> Non
 
     A policy that only tightens the rules becomes active at once. A looser one must first meet the conditions in
     the current policy: consent from other owners or approvers, and a waiting period (cooldown).
+    It replaces any pending change, even an identical one, and the cooldown starts again.
 
     The node stores a copy of FILE, so later edits to the file have no effect.
 
@@ -139,6 +141,6 @@ def policy_diff(call: Call, *, old: Path, new: Path | None, base: Path | None, w
     rows = (
         ["there is no active policy to compare with"]
         if weighing.first
-        else difference_lines(direction, changes)
+        else difference_lines(direction, changes, "the active policy" if new is None else one_line(str(old)))
     )
     call.output.give(facts, call.output.amounts("\n".join(rows)))

@@ -60,6 +60,7 @@ export async function reviewRules(app, { text, base, wallet, steps }) {
     lead: t("rules.review.lead"),
     back: app.back,
     body: [
+      ...(review.warnings ?? []).map((warning) => notice("wait", el("p", {}, warning))),
       differences(review),
       effect(review),
       review.wallets.length > 1 && notice("info", t("rules.wallets", { wallets: names(review.wallets) })),

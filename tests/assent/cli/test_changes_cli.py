@@ -338,3 +338,18 @@ def test_what_the_pages_write_loads_and_what_they_call_exists(
     for _, *words in calls:
         assert run([*words[:2], "--help"]) == 0
     capsys.readouterr()
+
+
+def test_set_says_that_it_restarts_a_cooldown_and_that_a_rule_has_no_source(home, capsys) -> None:
+    assert init() == 0
+    (home / "keeps.yaml").write_text(
+        looser(WITH_NODES) + "deny: [{name: low, when: {balance_share_above: 50%}}]\n"
+    )
+    with running(DataDir(home / "home", "regtest")) as world:
+        assert run(["policy", "set", "loose.yaml", *AT, *PASS]) == 5
+        first, err = change_id(world), said(capsys)
+        assert ("start again" in err, "chain backend" in err) == (False, False)
+        assert run(["policy", "set", "loose.yaml", *AT, *PASS]) == 5
+        assert f"replaces the pending change {first[:16]}, so the cooldown" in said(capsys)
+        assert run(["policy", "set", "keeps.yaml", *AT, *PASS]) == 5
+        assert "deny[0].when.balance_share_above: needs a chain backend" in said(capsys)

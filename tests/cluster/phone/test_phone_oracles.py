@@ -146,6 +146,18 @@ def test_naming_oracles_waits_for_the_cooldown(phone_with):
     assert not phone.asks("set-policy", text=POLICY, base="", wallet="", proven=True)["in_force"]
 
 
+def test_the_review_warns_of_a_bypass_and_of_missing_oracles(phone_with):
+    phone = phone_with(SOLO)
+
+    def warnings(text):
+        return phone.asks("review-policy", text=text, base="", wallet="")["warnings"]
+
+    first = "\ntiers:\n  - {name: large, when: {balance_share_above: 10%}, then: ask}\n"
+    assert not warnings(POLICY)
+    assert "the number, `notify` of `everything`" in warnings(POLICY.replace("\ntiers:\n", first))[0]
+    assert "needs a chain backend" in warnings(POLICY.partition("\nchain:")[0])[0]
+
+
 def test_a_policy_that_needs_filters_is_refused(phone_with):
     phone = phone_with(SOLO)
     for verb in ("weigh-policy", "review-policy", "set-policy"):

@@ -95,7 +95,7 @@ ODD = [
         "tiers[0].when.hours", "while the clock is untrusted"),
     Odd("calendar", GOOD.replace("24h", "day, zone: UTC"), N, "limits.velocity", "until the clock is confirmed"),
     Odd("chain in a tier", TIERS + tier("a", "when: {confirmations: 6}, then: ask"), W,
-        "tiers[0].when.confirmations", "never matches"),
+        "tiers[0].when.confirmations", "must meet both its demands"),
     Odd("chain in a tier's limits", TIERS + tier("a", "when: {pays_only: own}, limits: {keeps: 5sat}, then: ask"), W,
         "tiers[0].limits.keeps", "refuses"),
     Odd("chain in a deny", GOOD + deny("when: {balance_share_above: 10%}"), W, "deny[0].when.balance_share_above",

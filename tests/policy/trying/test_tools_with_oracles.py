@@ -100,3 +100,10 @@ def test_editing_a_limit_keeps_the_oracles() -> None:
     text = (SHARE + SECTION).replace(HOME, f"'{HOME.upper()}'")
     edited = with_limits(text, {"limits.amount.sent": 5_000})
     assert edited == text.replace("sent: unlimited", "sent: 5_000sat")
+
+
+@pytest.mark.parametrize("text", [SHARE + SECTION, with_tiers(*ONLY_LARGE)])
+def test_a_lower_bound_from_statements_is_not_called_proven(text) -> None:
+    [result] = run_cases(with_case(text, ", chain: {balance: 1btc, lower_bound: true}"))
+    said = " ".join(reason.text for reason in result.judgement.reasons)
+    assert ("the balance may be higher" in said, "proven" in said) == (True, False)
