@@ -34,6 +34,7 @@ def bypasses(profile: Profile, _known: Known) -> Iterator[Remark]:
     amount and lifts more than the owner's approval.
     """
     for number, tier in enumerate(profile.tiers):
+        yield from _skipped(profile, number)
         if rank(tier) == 3 or not any(map(_reads_chain, (*tier.clauses, *tier.unless))):
             continue
         is_for_risky = any(clause.key == _LARGE for clause in tier.clauses) or any(
@@ -48,6 +49,23 @@ def bypasses(profile: Profile, _known: Known) -> Iterator[Remark]:
                 f"`{tier.name}` comes first, so its spends bypass {'; '.join(lost[:_MOST_NAMED])}{more}",
                 _MEND if is_for_risky else "write `sent_up_to` under its `when`, or repeat those demands in it",
             )  # fmt: skip
+
+
+def _skipped(profile: Profile, number: int) -> Iterator[Remark]:
+    """Warn if a large share of the balance keeps a spend out of a tier, and a milder one then takes it."""
+    tier = profile.tiers[number]
+    others = tuple(clause for clause in tier.clauses if clause.key != "balance_share_up_to")
+    if others == tier.clauses and not any(clause.key == _LARGE for clause in tier.unless):
+        return
+    large = replace(tier, clauses=others, unless=())
+    later = next((later for later in profile.tiers[number + 1 :] if _takes_the_rest(later, large)), None)
+    if later is not None and rank(later) < 3 and (lost := _lost(later, tier)):
+        yield Remark.warning(
+            tier.line, f"tiers[{number}]",
+            f"spends of a larger share of the balance fall to `{later.name}`, and so bypass "
+            f"{', '.join(lost)} of `{tier.name}`",
+            f"remove the condition on the balance here, or repeat those demands in `{later.name}`",
+        )  # fmt: skip
 
 
 def _takes_the_rest(later: Tier, tier: Tier) -> bool:

@@ -14,7 +14,9 @@ def _profiles(home, office):
 
 def phone_policy(home, office, name="solo"):
     """Return a ready policy, edited as the page says."""
-    section, unless, balance, _ = _profiles(home, office)
+    section, tier, _ = _profiles(home, office)
+    unless = re.search(r" +unless: .*\n", tier)[0]
+    balance = "  " + re.search(r"add the line `(chain: .*?)`", PAGE)[1] + "\n"
     text = (ROOT / "configs" / f"{name}.yaml").read_text()
     last = text.rindex("\n    then:")
     edited = re.sub(r"^(?=    then:(?!.*match: true))", unless, text[:last], flags=re.MULTILINE)
@@ -22,7 +24,7 @@ def phone_policy(home, office, name="solo"):
 
 
 def signer_policy(home, office):
-    return _profiles(home, office)[3]
+    return _profiles(home, office)[2]
 
 
 def oracle_config(backend):

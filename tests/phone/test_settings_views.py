@@ -405,3 +405,16 @@ def test_a_device_with_old_data_says_so_and_its_owner_lets_it_sign_again(handler
     at.phone.press("Resume signing")
     at.phone.idle()
     assert resumed == [("", True)] and "Resume signing" not in at.phone.text
+
+
+def test_the_review_shows_the_warning_of_a_bypass(handler):
+    at = handler()
+    first = "\ntiers:\n  - {name: large, when: {balance_share_above: 10%}, then: ask}\n"
+    text = policy_of(at).replace("\ntiers:\n", first)
+    opens(at.phone, "Limits")
+    for step in ("Advanced", "Edit the rules as text"):
+        at.phone.press(step)
+    at.phone.type("The rules", text)
+    at.phone.press("Review the change")
+    at.phone.reads("so its spends bypass the number")
+    at.phone.reads("balance_share_above: 10%")

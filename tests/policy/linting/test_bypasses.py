@@ -76,3 +76,12 @@ def test_needing_all_oracles_is_a_warning_only_if_payments_can_wait(then, severi
     made = profile(with_tiers(f"{LARGE}, then: {then}", f"{REST}, then: approve", section=section))
     [remark] = [remark for remark in lint(made) if remark.path == "chain.need"]
     assert (remark.severity, "wait" in remark.text) == (severity, severity is Severity.WARNING)
+
+
+@pytest.mark.parametrize(
+    "small", [f"{REST}, unless: {{balance_share_above: 10%}}", "when: {balance_share_up_to: 10%}"]
+)
+@pytest.mark.parametrize(("then", "named"), [("refuse", "the refusal"), ("{wait: {delay: 1h}}", "`wait`")])
+def test_a_large_share_must_not_skip_a_stricter_tier(small, then, named):
+    [text] = warnings(f"{small}, then: {then}", f"{REST}, then: ask")
+    assert text.endswith(f"fall to `t1`, and so bypass {named} of `t0`")
