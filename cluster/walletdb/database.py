@@ -284,8 +284,11 @@ class WalletDb(SqliteFile):
         return [txid for (txid,) in self.rows(query, height)]
 
     def spent_above(self, height: int) -> frozenset[OutPoint]:
-        """Return this wallet's coins that were spent in blocks after block `height`."""
-        query = "SELECT s.txid, s.vout FROM tx t CROSS JOIN spend s ON s.by = t.txid WHERE t.height > ?"
+        """Return this wallet's coins that were spent in blocks after block `height`, or in a pruned block."""
+        query = (
+            "SELECT s.txid, s.vout FROM tx t CROSS JOIN spend s ON s.by = t.txid WHERE t.height > ?"
+            " UNION ALL SELECT txid, vout FROM coin WHERE unlisted"
+        )
         return frozenset(OutPoint(txid, vout) for txid, vout in self.rows(query, height))
 
     def with_descendants(self, txid: bytes) -> set[bytes]:

@@ -99,6 +99,18 @@ def test_a_coin_is_reported_as_spent_only_while_a_block_spends_it(watching: Watc
     assert news.wallets[ID].spent == frozenset()
 
 
+def test_a_coin_that_a_pruned_block_spent_is_reported_as_spent(
+    watching: Watching, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    watching.news()
+    gone = OutPoint(watching.coins[0].txid, 0)
+    monkeypatch.setattr(watching.chain, "unlisted", lambda coins: {gone} & coins.keys())
+    watching.chain.stored_from = 3
+    watching.chain.mine([])  # all that a pruned node shows of a block with a payment that has no change
+    wallet = watching.news().wallets[ID]
+    assert (wallet.balance_sats, wallet.spent) == (9, {gone})
+
+
 def test_one_that_a_reorganisation_brought_is_told_of(watching: Watching) -> None:
     watching.counted_to = watching.news().height
     watching.chain.mine([])
