@@ -53,7 +53,8 @@ class Rounds:
         if not self._rounds:
             return True
         last, wait_ms = self._rounds[-1].asked, RENEW_MS
-        if self._is_settling(now):
+        # Asking again accepts what agrees so far, so in that case the other oracles get their full time.
+        if self._is_settling(now) and agreement(self._rounds[-1].answers.values(), self.rule.need) is None:
             wait_ms = _SETTLE_RETRY_MS
         elif self._open_since is not None:
             wait_ms = min(RENEW_MS, RETRY_MS + elapsed_ms(self._open_since, last))

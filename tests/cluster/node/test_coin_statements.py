@@ -168,6 +168,26 @@ def test_one_liar_cannot_get_a_payment_refused_by_answering_first(world):
     assert world.ask(psbt).final is not None
 
 
+def test_an_honest_oracle_has_five_seconds_to_outvote_a_low_balance(world):
+    psbt = world.pay(amount_sats=60_000)
+    world.tell(psbt, more_sats=900_000)
+    world.tell(psbt, to=["node0"])
+    held = []
+
+    def hold(envelope):
+        if (envelope.kind, envelope.addressee) != (Kind.COINS_QUERY, "node2"):
+            return [envelope]
+        held.append(envelope)
+        return []
+
+    world.hook = hold
+    view = world.ask(psbt, ms=4_000)
+    assert held
+    assert outcome(world, view) == (Decision.WAIT, (QUORUM,))
+    world.run(ms=4_000)
+    assert outcome(world, view) == (Decision.REFUSE, ("policy-amount-keep",))
+
+
 @pytest.mark.parametrize(
     "change",
     [
