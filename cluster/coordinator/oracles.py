@@ -43,6 +43,9 @@ ROUTED = (
 MAX_QUERIES_PER_SECOND = 200
 """The most queries of one node that are passed on. An oracle drops whatever exceeds 500 messages a second."""
 
+_COINS_PER_QUERY = 100
+"""Each this many coins count as one more query, since an oracle also drops what exceeds 16 MiB a second."""
+
 _MAX_UNANSWERED = 256
 
 _ANSWER_KINDS = {
@@ -87,7 +90,7 @@ class OracleRouter:
             if (answer := self.prove(message)) is not None:
                 answer_chain_query(message, answer, turn)
         elif isinstance(body, CoinsQuery | AttestationsQuery):
-            if self._admits_query(header.sender, turn.now.monotonic_ms // 1000):
+            if self._admits_query(header.sender, body, turn.now.monotonic_ms // 1000):
                 self.ask(header, replace(body, asker=header.sender), turn)
         elif (
             isinstance(body, CoinsAnswer | AttestationsAnswer) and self.offered.get(header.sender) == body.key
@@ -122,10 +125,11 @@ class OracleRouter:
         """Return the key of each node that has offered one and can be asked now."""
         return {node: key for node, key in self.offered.items() if self._can_receive(node, turn)}
 
-    def _admits_query(self, node: bytes, second: int) -> bool:
+    def _admits_query(self, node: bytes, query: CoinsQuery | AttestationsQuery, second: int) -> bool:
         if second != self._second:
             self._second, self._queries = second, Counter()
-        self._queries[node] += 1
+        coins = len(query.coins) if isinstance(query, CoinsQuery) else 0
+        self._queries[node] += 1 + coins // _COINS_PER_QUERY
         return self._queries[node] <= MAX_QUERIES_PER_SECOND
 
     def _can_receive(self, node: bytes, turn: Turn) -> bool:

@@ -1,11 +1,12 @@
 """A member cannot make the coordinator use up another node's rate limit with messages for oracles."""
 
 import pytest
+from msgspec import msgpack
 from worlds.oracles import OracleWorld, oracle_key, oracle_secret
 
 from cluster.coordinator.oracles import MAX_QUERIES_PER_SECOND
 from cluster.messages.kinds import Kind
-from cluster.messages.oracles import AttestationsAnswer, AttestationsQuery
+from cluster.messages.oracles import MAX_STATED_COINS, AttestationsAnswer, AttestationsQuery, CoinsQuery
 from cluster.oracles.attestations import Attestation, attest
 
 pytestmark = pytest.mark.slow
@@ -45,3 +46,11 @@ def test_the_queries_of_one_node_are_limited():
     assert passed_on(world, world.asker, Kind.ATTESTATIONS_QUERY, query, 450) <= MAX_QUERIES_PER_SECOND
     world.run(ms=1_000)
     assert passed_on(world, world.asker, Kind.ATTESTATIONS_QUERY, query, 1) == 1
+
+
+def test_large_queries_of_one_node_leave_an_oracle_room_for_other_messages():
+    world = OracleWorld(oracles=1, need=1)
+    coins = tuple((bytes(32), vout) for vout in range(MAX_STATED_COINS))
+    query = CoinsQuery(bytes(32), (KEY,), bytes(32), coins)
+    size = passed_on(world, world.asker, Kind.COINS_QUERY, query, 20) * len(msgpack.encode(query))
+    assert 0 < size < 2 * 1024 * 1024  # an oracle takes 16 MiB a second from its coordinator
