@@ -17,7 +17,7 @@ from cluster.admin.facts import no_policy, no_wallet
 from cluster.admin.pending import ChangeShown, Difference, PolicySet
 from cluster.admin.replies import PolicyShown
 from cluster.admin.reports import Simulated
-from cluster.errors import StateError, Waiting, one_line
+from cluster.errors import ClusterError, StateError, Waiting, one_line
 from cluster.judge.profiles import ProfileComparison, Profiles, Texts, texts_of
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
@@ -171,7 +171,11 @@ def warn_of_pitfalls(datadir: DataDir, texts: Texts, progress: Progress) -> None
     """Report each rule on the chain that bypasses a stricter tier, or that has no source of facts at this node."""
     from policy.linting.profile import pitfalls  # imported late: a running node does not need the linter
 
-    for text in pitfalls(profile_of(texts), has_backend=bool(read_config(datadir).chain)):
+    try:
+        has_backend = bool(read_config(datadir).chain)
+    except ClusterError:  # a running node must take a tighter policy even while its config.yaml is invalid
+        has_backend = True
+    for text in pitfalls(profile_of(texts), has_backend=has_backend):
         progress(PolicyPitfall(text))
 
 

@@ -3,10 +3,13 @@
 import pytest
 from worlds.oracles import TENTH, OracleWorld, chain_section
 
+from assent._device.policies import warn_of_pitfalls
 from assent.cli.approvals import _request_rows
 from assent.cli.commands import run
 from cluster.admin.node_handler import NodeHandler
+from cluster.judge.profiles import Texts
 from cluster.messages.codec import encode
+from cluster.storage.datadir import DataDir
 from policy.profile.wording import remaining_of
 
 NO_SECTION = TENTH.format(chain="")
@@ -77,3 +80,12 @@ def test_a_diff_of_two_files_names_the_old_one(tmp_path, capsys, monkeypatch):
 )
 def test_the_rest_of_a_delay_is_never_more_than_the_whole(left_s, whole_s, words):
     assert remaining_of(left_s * 1000, whole_s * 1000) == f"about {words}"
+
+
+def test_a_config_in_the_middle_of_an_edit_does_not_stop_a_policy_change(tmp_path):
+    datadir, events = DataDir(tmp_path / "regtest", "regtest"), []
+    datadir.create()
+    datadir.config_file.touch(0o600)
+    datadir.config_file.write_text("role: [")
+    warn_of_pitfalls(datadir, Texts(NO_SECTION.replace("then: approve", "then: refuse")), events.append)
+    assert ["bypass the refusal" in event.text for event in events] == [True]
