@@ -59,6 +59,8 @@ def test_the_owner_enters_the_rule_and_sees_why_the_phone_asks(browser, host, tm
         phone.faults()  # the gateway was away during the restart
 
         policy = phone_policy(*keys).replace("cooldown: 48h", "cooldown: 1s")
+        # A tenth of this wallet is above 1 BTC, where the amount alone would call for the number.
+        policy = policy.replace("sent_up_to: 1btc", "sent_up_to: 10btc")
         for step in ("Settings", "Limits", "Advanced", "Edit the rules as text"):
             phone.press(step)
         phone.type("The rules", policy.replace("  need: 2", "  use: filters\n  need: 2"))
