@@ -13,6 +13,7 @@ from cluster.messages.codec import open_message
 from cluster.messages.kinds import NO_ID, Decision, Kind, Request
 from cluster.messages.oracles import CoinsQuery
 from cluster.node.owner_commands import Answer
+from cluster.oracles.freshness import tip_fault
 from cluster.oracles.statements import sign_statement
 from cluster.records.journal import read
 from cluster.records.sources import ChainFactsRecord
@@ -307,6 +308,17 @@ def test_a_view_is_behind_once_more_than_f_members_stay_three_blocks_ahead(ahead
     assert world.status().fault is None
     world.run(ms=MINUTE_MS)
     assert getattr(world.status().fault, "tag", None) == tag
+
+
+@pytest.mark.parametrize(("field", "tag"), [("tip_s", FRESH), ("sixth_s", "policy-chain-slow")])
+def test_old_blocks_make_a_payment_wait_by_mainnets_rules(world, monkeypatch, field, tag):
+    monkeypatch.setattr(
+        "cluster.node.oracles.handler.tip_fault", lambda network, *times: tip_fault("mainnet", *times)
+    )
+    psbt, old_s = world.pay(), world.now.wall_ms // 1000 - 5 * 3_600
+    world.tell(psbt, to=["node0"])
+    meddle(world, lambda answer: [resigned(answer, name, **{field: old_s}) for name in ("node0", "node1")])
+    assert outcome(world, world.ask(psbt)) == (Decision.WAIT, (tag,))
 
 
 def test_an_oracle_is_silent_while_its_backend_fails_or_lags(world):

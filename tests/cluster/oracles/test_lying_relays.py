@@ -310,3 +310,12 @@ def test_a_liar_cannot_have_the_same_old_blocks_proven_again_and_again(world):
     world.relays["coord"].queries = []
     world.run(ms=150_000)
     assert world.relays["coord"].queries == []
+
+
+def test_attestations_are_not_fresh_after_the_clock_was_set_back(world):
+    oracles = world.node(ASKER).oracles
+    assert world.run(lambda: next(oracles.status(world.now)).fault is None)
+    world.now = replace(world.now, wall_ms=world.now.wall_ms - 3_600_000)
+    fault = next(oracles.status(world.now)).fault
+    assert fault.tag == FRESH
+    assert "clock is confirmed" in fault.text
