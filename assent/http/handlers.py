@@ -39,7 +39,7 @@ from assent.http.intake import Intake
 from assent.http.openapi import openapi_document
 from assent.http.orders import fee_of, preview_order
 from assent.http.sharing import Shared
-from assent.http.threads import WorkThread, busy
+from assent.http.threads import WorkThread, busy, stop_threads
 from assent.http.wallets import WalletThread
 from cluster.errors import ChainError
 from cluster.keys.seed import ConnectionKeys
@@ -110,11 +110,11 @@ class Handlers:
         self._document = b""
 
     def close(self) -> None:
-        """Let the threads end."""
-        for wallets in (self._writes, self._reads, self._coins, self._chain, *self._exports):
+        """Close the wallets and end the threads."""
+        with_wallets = (self._writes, self._reads, self._coins, self._chain, *self._exports)
+        for wallets in with_wallets:
             wallets.close()
-        self._checking.stop()
-        self._monitoring.stop()
+        stop_threads([self._checking, self._monitoring, *(wallets.thread for wallets in with_wallets)])
 
     async def authenticate(self, text: str) -> TokenRecord:
         """Return a token's record, or raise AuthenticationError."""

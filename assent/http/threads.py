@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Sequence
 from contextlib import suppress
 from queue import SimpleQueue
 from threading import Thread
@@ -11,11 +12,12 @@ from typing import Any, TypeVar
 
 from cluster.errors import StateError
 
-__all__ = ["WorkThread", "busy", "in_time", "settle"]
+__all__ = ["WorkThread", "busy", "in_time", "settle", "stop_threads"]
 
 _Result = TypeVar("_Result")
 
 _ANSWER_S = 30.0
+_STOP_S = 2.0
 
 
 def busy() -> StateError:
@@ -72,9 +74,23 @@ class WorkThread:
         """End the thread once the queued functions have run, without waiting for that."""
         self._queue.put(None)
 
+    def join(self, timeout_s: float) -> None:
+        """Wait until the thread has ended, or until the timeout."""
+        if self._thread.is_alive():
+            self._thread.join(timeout_s)
+
     def _work(self) -> None:
         while (job := self._queue.get()) is not None:
             _carry_out(*job)
+
+
+def stop_threads(threads: Sequence[WorkThread]) -> None:
+    """End the threads and wait for their queued work, but briefly, since a chain backend may hang."""
+    for thread in threads:
+        thread.stop()
+    end = time.monotonic() + _STOP_S
+    for thread in threads:
+        thread.join(max(0.0, end - time.monotonic()))
 
 
 def _carry_out(task: Callable[[], object], future: asyncio.Future[Any] | None) -> None:

@@ -50,9 +50,8 @@ class WalletThread:
         return await self.thread.run(lambda: self._visible(token))
 
     def close(self) -> None:
-        """Close the wallets and end the thread, once the queued work is done."""
+        """Close the wallets once the queued work is done."""
         self.thread.clean_up(self._close_wallets)
-        self.thread.stop()
 
     def _visible(self, token: TokenRecord) -> dict[str, bytes]:
         if (stamp := log_stamp(self._datadir)) != self._listed_at:

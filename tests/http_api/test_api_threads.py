@@ -9,11 +9,13 @@ from dataclasses import replace
 
 import pytest
 from worlds.http_api import ApiClient, PaperApi
+from worlds.paper_money import Pocket
 from worlds.served import FRIEND, eventually
 
 from assent._client.payments import paging
 from assent._client.tokens import revoke_token
 from assent.http import handlers, intake, threads
+from assent.http.wallets import WalletThread
 from cluster.errors import StateError
 from cluster.process.party import opened
 
@@ -177,6 +179,43 @@ def test_a_rebuilt_database_keeps_the_keys_and_expires_the_cursors(api: PaperApi
     assert client.get("balance").error == client.pay("too early").error == (503, "never-synced")
     assert client.get("events", after=cursor).error == (410, "cursor-expired")
     assert client.pay("kept")["payment"]["id"] == payment_id
+
+
+def test_a_stopped_server_has_closed_its_databases(pocket: Pocket, monkeypatch: pytest.MonkeyPatch) -> None:
+    held = Held(WalletThread._close_wallets)
+    monkeypatch.setattr(WalletThread, "_close_wallets", lambda self: held(self))
+    monkeypatch.setattr(threads, "_STOP_S", 90.0)
+    join = threading.Thread.join
+
+    def release_and_join(thread: threading.Thread, timeout: float | None = None) -> None:
+        if thread.name.startswith("http-"):
+            held.released.set()
+        join(thread, timeout)
+
+    monkeypatch.setattr(threading.Thread, "join", release_and_join)
+    try:
+        with PaperApi(pocket).running() as api:
+            assert api.client().get("payments").status == 200
+            assert list(api.datadir.path.glob("coins-*-wal"))
+        assert not list(api.datadir.path.glob("coins-*-wal"))
+    finally:
+        held.released.set()
+
+
+def test_a_hanging_request_does_not_keep_the_server_from_stopping(
+    pocket: Pocket, pool: ThreadPoolExecutor, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(threads, "_STOP_S", 0.01)
+    monkeypatch.setattr(intake, "accept", held := Held(intake.accept))
+    earlier = set(threading.enumerate())
+    with PaperApi(pocket).running() as api:
+        pool.submit(api.client().pay, "hangs")
+        eventually(lambda: held.calls)
+        [writer] = [thread for thread in set(threading.enumerate()) - earlier if thread.name == "http-writes"]
+    assert writer.is_alive()
+    held.function = lambda *_: []
+    held.released.set()
+    writer.join()
 
 
 def test_a_later_wallet_is_served_but_not_to_a_token_for_another(api: PaperApi, client: ApiClient) -> None:

@@ -116,7 +116,7 @@ class Pocket:
         """Start on a new chain. `home` may be shared with earlier tests."""
         patch.chdir(home.datadir.root.parent)
         for known in [*Path("client/regtest").glob("coins-*"), *Path("client/regtest").glob("has-labels-*")]:
-            known.unlink()
+            known.unlink(missing_ok=True)  # closing a database deletes its -wal and -shm files
         self._laid_down = len(home.world.seats["client"].disk)
         self.home, self.wallet, self.node, self.capsys = home, home.wallet, PaperNode(next(_SEEDS)), capsys
         self.fault: Exception | None = None
