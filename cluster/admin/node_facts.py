@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from msgspec.structs import asdict, replace
 
 from cluster.admin.facts import grant_facts, is_drill_due
+from cluster.admin.oracle_replies import OracleView
 from cluster.admin.replies import (
     Alarm,
     BackupFile,
@@ -17,7 +18,6 @@ from cluster.admin.replies import (
     Heads,
     Hold,
     NodeWallet,
-    OracleView,
     PeerShown,
     Quarantined,
     Receipt,

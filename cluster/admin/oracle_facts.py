@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 
-from cluster.admin.replies import Alarm, OracleShown, OracleView
+from cluster.admin.oracle_replies import OracleShown, OracleView
+from cluster.admin.replies import Alarm
 from cluster.machine.step import Now
 from cluster.node.node import Node
 from cluster.node.oracles.views import OracleStatus, ViewStatus
