@@ -29,7 +29,7 @@ from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
 from assent.cli.process_log import log_stop, log_swap_risk, with_log_format
 from assent.events import Level
 from assent.log import Log
-from cluster.errors import UsageError, one_line
+from cluster.errors import StateError, UsageError, one_line
 from cluster.process.hardening import MEMORY_BYTES, bound_memory
 from cluster.process.oracle_config import MAX_HEIGHT
 from cluster.process.oracle_process import serve_oracle
@@ -199,7 +199,10 @@ def oracle_key(call: Call, *, node: bool) -> None:
       assent oracle key --json
     """
     datadir = None if node else find_oracle(call.datadir, call.network)
-    shown = node_oracle_key(call.locate(), call.unlock) if datadir is None else standalone_key(datadir)
+    if datadir is None:
+        shown = node_oracle_key(call.locate() if node else _node_datadir(call), call.unlock)
+    else:
+        shown = standalone_key(datadir)
     if not shown.is_on:
         advice = (
             f"this node is no oracle yet: add `oracle: true` to {call.locate().config_file} and restart it"
@@ -219,6 +222,18 @@ def oracle_key(call: Call, *, node: bool) -> None:
         f"Under `chain:`, `need` must be more than half of them.{use}"
     )
     call.output.give(shown, f'    "{shown.name}": "{shown.key}"')
+
+
+def _node_datadir(call: Call) -> DataDir:
+    try:
+        return call.locate()
+    except StateError as error:
+        if error.code != "no-datadir":
+            raise
+        raise StateError(
+            "no oracle or node here; `assent oracle run --chain URL` makes a standalone oracle and its key",
+            code="no-datadir",
+        ) from None
 
 
 def print_status(call: Call, datadir: DataDir) -> None:
