@@ -29,6 +29,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.plan import Plan, commit
+from assent._client.payments.requesting import collect_signatures
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.service_config import ServiceConfig, service_file
 from assent._client.state import SyncedWallet
@@ -336,18 +337,35 @@ def test_forged_and_altered_records_are_not_requested(wallet: ServedWallet) -> N
         wallet.run("cancel", plan.payment.id.hex()).need()
 
 
-def test_without_the_service_a_later_command_collects_a_late_signature(wallet: ServedWallet) -> None:
+def sign_after_the_command_has_ended(wallet: ServedWallet) -> None:
     wallet.cluster.stop_service()
     wallet.fund(1_000_000, 1_000_000)
     wallet.ask_to_pay(48_000)
-    eventually(
-        lambda: wallet.asked("offline")
-    )  # or its silence below would not mean that the request is signed
+    # The third node stops asking once the request is signed.
+    eventually(lambda: wallet.asked("offline"))
     wallet.approve()
     eventually(lambda: not wallet.asked("offline"))
     assert wallet.pool() == []
+
+
+def test_without_the_service_a_later_command_collects_a_late_signature(wallet: ServedWallet) -> None:
+    sign_after_the_command_has_ended(wallet)
     wallet.pay(FRIEND, 49_000).need()
     assert (wallet.paid_sats(STRANGER), wallet.paid_sats(FRIEND)) == ([48_000], [49_000])
+
+
+def test_a_status_that_the_coordinator_had_queued_does_not_hide_the_signature(
+    wallet: ServedWallet, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    sign_after_the_command_has_ended(wallet)
+    monkeypatch.setattr("cluster.transport.connector.RECEIVE_AT_ONCE", 1)
+    monkeypatch.setattr("assent._client.payments.requesting._COLLECT_S", 60)
+    with wallet.opened() as (client, synced):
+        collect_signatures(client, synced)
+        [payment] = synced.ledger.state().holders()
+        assert payment.attempts[0].raw
+    wallet.run("balance").need()
+    assert wallet.paid_sats(STRANGER) == [48_000]
 
 
 @pytest.mark.parametrize("coins", [8, 1])

@@ -209,9 +209,13 @@ def collect_signatures(client: ClientSession, wallet: SyncedWallet, skip: Collec
         return
     with suppress(ClusterError), client.line() as connection:
         connection.client.signing.update({view.subject.request_id: view for view in views})
-        connection.wait(
-            lambda: all(view.final or view.state not in _UNANSWERED for view in views), _COLLECT_S
-        )
+
+        def is_answered(view: SigningView) -> bool:
+            # A status that arrives before the reply to our Hello is old, and the signature may still follow it.
+            is_current = connection.client.cluster.greeted and view.state not in _UNANSWERED
+            return view.final is not None or is_current
+
+        connection.wait(lambda: all(map(is_answered, views)), _COLLECT_S)
     refresh(wallet.ledger)
     _store_last_answers(client, wallet, views)
 
