@@ -40,7 +40,13 @@ const acts = {
     await page.setViewportSize({ width, height });
     await page.emulateMedia({ colorScheme: dark ? "dark" : "light" });
   },
-  press: ({ page }, { name, role = "button" }) => page.getByRole(role, { name, exact: false }).first().click(),
+  // A banner stays pressable until its view is drawn, and its text may contain the name of the next button.
+  async press({ page }, { name, role = "button" }) {
+    const target = page.getByRole(role, { name, exact: false }).first();
+    const leaves = await target.evaluate((element) => element.matches(".banner") && document.body.dataset.view);
+    await target.click();
+    if (leaves) await page.locator(`body:not([data-view="${leaves}"])`).waitFor();
+  },
   unfold: ({ page }, { name }) => page.locator("summary", { hasText: name }).first().click(),
   type: ({ page }, { label, text }) => page.getByLabel(label).first().fill(text),
   async keys({ page }, { keys }) {
