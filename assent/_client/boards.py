@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from typing import TypeVar
 
 from assent._client.session import ClientSession
 from assent.node import Node, process_of
@@ -25,6 +26,7 @@ from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 
 __all__ = [
+    "RESTARTING",
     "barred_parties",
     "members_at_node",
     "rescuer_of",
@@ -36,7 +38,13 @@ __all__ = [
     "store_members_file",
 ]
 
+RESTARTING = frozenset({"datadir-in-use", "not-running", "control-connection-lost"})
+"""The codes of the errors from reading a party whose process is just starting or stopping."""
+
 _CATCH_UP_S = 10.0
+_ASKS = 3
+
+_Known = TypeVar("_Known")
 
 
 def node_beside(client: DataDir) -> DataDir | None:
@@ -48,19 +56,12 @@ def node_beside(client: DataDir) -> DataDir | None:
 
 def known_members(datadir: DataDir) -> MembersShown:
     """Return the members as a party's process shows them, or else as its records have them. Nothing is sent."""
-    if _is_served(datadir):
-        return process_of(datadir).members()
-    with _with_roster(datadir) as party:
-        node = AtNode(_suspended(party)) if party.config.role == "node" else None
-        return members_shown(party.need_board(), node=node)
+    return _known(datadir, lambda: process_of(datadir).members(), _recorded_members)
 
 
 def known_board(datadir: DataDir) -> Board:
     """Return a party's links, proposals and votes, from its process or else from its records."""
-    if _is_served(datadir):
-        return board_of(process_of(datadir).export_members())
-    with _with_roster(datadir) as party:
-        return party.need_board()
+    return _known(datadir, lambda: board_of(process_of(datadir).export_members()), Party.need_board)
 
 
 def present_roster(node: Node) -> Roster:
@@ -141,6 +142,27 @@ def catch_up(client: ClientSession) -> MembersShown:
             _CATCH_UP_S,
         )
         return members_shown(machine.board, sync)
+
+
+def _known(datadir: DataDir, ask: Callable[[], _Known], look_up: Callable[[Party], _Known]) -> _Known:
+    """Ask a party's process, or else look in its records. Choose again if the process starts or stops meanwhile."""
+    asks_left = _ASKS
+    while True:
+        is_served = _is_served(datadir)
+        try:
+            if is_served:
+                return ask()
+            with _with_roster(datadir) as party:
+                return look_up(party)
+        except ClusterError as error:
+            asks_left -= 1
+            if error.code not in RESTARTING or not asks_left or not (is_served or _is_served(datadir)):
+                raise
+
+
+def _recorded_members(party: Party) -> MembersShown:
+    node = AtNode(_suspended(party)) if party.config.role == "node" else None
+    return members_shown(party.need_board(), node=node)
 
 
 def _is_served(datadir: DataDir) -> bool:

@@ -15,7 +15,7 @@ from itertools import count
 from pathlib import Path
 
 from assent._client.backup_copies import has_shares_outside
-from assent._client.boards import known_board
+from assent._client.boards import RESTARTING, known_board
 from assent._device.anchors import anchor_beside, anchored
 from assent._device.datadir import clear_half_made, kdf_cost, make_datadir, make_part
 from assent._device.device_members import beside
@@ -31,7 +31,7 @@ from cluster.members.copies import roster_records
 from cluster.members.effective import chain_of
 from cluster.process.config import read_config, write_config
 from cluster.process.device_connection import now
-from cluster.process.party import Party, opened, own_identity_beside, unseal_seed
+from cluster.process.party import UNSERVED_LOCK_TIMEOUT_S, Party, opened, own_identity_beside, unseal_seed
 from cluster.process.serving_node import node_of, policy_judge
 from cluster.records.journal import note
 from cluster.records.log import Record
@@ -54,9 +54,6 @@ __all__ = [
 
 _KEPT = frozenset({"policy", "policy-lists", "suspended", "resumed", "frozen", "thawed"})
 """The kinds of record that the successor takes over, so that it allows nothing which the old node would refuse."""
-
-_RESTARTING = frozenset({"datadir-in-use", "not-running", "control-connection-lost"})
-"""The codes of the errors from reading a node that is just starting or stopping."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -272,7 +269,7 @@ def check_forgettable(datadir: DataDir, moved: Collection[str]) -> Retirement:
     try:
         return _forgettable(datadir, moved)
     except ClusterError as error:
-        if error.code not in _RESTARTING:
+        if error.code not in RESTARTING:
             raise
         raise Waiting(
             "KEEP the old seed phrase: a node on this device is starting or changing over, and cannot say yet whether "
@@ -307,7 +304,7 @@ def _forgettable(datadir: DataDir, moved: Collection[str]) -> Retirement:
 def delete_retired(datadir: DataDir) -> None:
     """Delete the stopped old node's data directory and anchor file. After a crash, call this again."""
     retired = datadir.beside(RETIRED)
-    with retired.lock():
+    with retired.lock(UNSERVED_LOCK_TIMEOUT_S):
         if retired.seed_file.exists() and (anchor := read_config(retired).anchor):
             Path(anchor).unlink(missing_ok=True)
         retired.seed_file.unlink(missing_ok=True)

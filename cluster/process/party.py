@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -17,6 +18,7 @@ from cluster.members.board import Board
 from cluster.messages.codec import encode
 from cluster.messages.kinds import NO_ID
 from cluster.process.config import Config, read_config
+from cluster.process.control_socket import process_at
 from cluster.records.journal import PolicyRecord, note, read
 from cluster.records.log import NO_WALLET, Body, Head, Record
 from cluster.records.snapshots import EVERY
@@ -43,6 +45,9 @@ _DEVICE_ROLES = ("client", "person", "viewer")
 
 DEVICE_LOCK_TIMEOUT_S = 20.0
 """How long a client's or approver's command waits for the data directory's lock, which is not kept during prompts."""
+
+UNSERVED_LOCK_TIMEOUT_S = 5.0
+"""How long to wait for a node's or coordinator's lock while its process starts or stops, or a command reads it."""
 
 
 def public_file(datadir: DataDir) -> Path:
@@ -229,6 +234,32 @@ def opened(datadir: DataDir, *roles: str) -> Iterator[Party]:
         ConfigError: the member's role is not in `roles`, or the network is mainnet and `allow_mainnet` is not set.
         StateError: the directory is missing, in use, damaged or inconsistent.
     """
+    config, lock = _locked(datadir, roles)
+    with lock:
+        part = read_own_part(datadir, config)
+        party = Party(datadir, config, part, Store.open(datadir.database), lock=lock)
+        try:
+            party.load_roster()
+            yield party
+            party.leave()
+        finally:
+            party.close()
+
+
+def _locked(datadir: DataDir, roles: Sequence[str]) -> tuple[Config, DataDirLock]:
+    deadline = time.monotonic() + UNSERVED_LOCK_TIMEOUT_S
+    while True:
+        config = _checked_config(datadir, roles)  # the lock's holder may replace the directory
+        try:
+            return config, datadir.lock(DEVICE_LOCK_TIMEOUT_S if config.role in _DEVICE_ROLES else 0)
+        except StateError as error:
+            is_held = error.code == "datadir-in-use" and config.role not in _DEVICE_ROLES
+            if not is_held or time.monotonic() > deadline or process_at(datadir.control_socket):
+                raise
+        time.sleep(0.05)
+
+
+def _checked_config(datadir: DataDir, roles: Sequence[str]) -> Config:
     datadir.open()
     config = read_config(datadir)
     if roles and config.role not in roles and not ("client" in roles and config.is_client_or_viewer):
@@ -242,15 +273,7 @@ def opened(datadir: DataDir, *roles: str) -> Iterator[Party]:
             f"{datadir.config_file}: mainnet uses real money; set `allow_mainnet: true` first",
             code="mainnet-not-allowed",
         )
-    with datadir.lock(DEVICE_LOCK_TIMEOUT_S if config.role in _DEVICE_ROLES else 0) as lock:
-        part = read_own_part(datadir, config)
-        party = Party(datadir, config, part, Store.open(datadir.database), lock=lock)
-        try:
-            party.load_roster()
-            yield party
-            party.leave()
-        finally:
-            party.close()
+    return config
 
 
 def read_own_part(datadir: DataDir, config: Config) -> PublicPart:

@@ -352,7 +352,10 @@ def test_what_needs_something_first_says_what(
     assert error_of(capsys)
 
 
-def test_a_directory_in_use_is_left_alone(home: Path, capsys: pytest.CaptureFixture[str], last_error) -> None:
+def test_a_directory_in_use_is_left_alone(
+    home: Path, capsys: pytest.CaptureFixture[str], last_error, monkeypatch
+) -> None:
+    monkeypatch.setattr("cluster.process.party.UNSERVED_LOCK_TIMEOUT_S", 0)
     three(home, capsys)
     with DataDir(home / "one", "regtest").lock():
         assert run(["roster", "accept", "roster.json", "--yes", "--datadir", "one"]) == 3

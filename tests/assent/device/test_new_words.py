@@ -263,7 +263,8 @@ def test_the_old_words_are_kept_until_the_new_backup_is_copied(
     assert asked and ("Now destroy the paper" in capsys.readouterr().err) == is_copied
 
 
-def test_the_old_words_are_kept_while_the_device_changes_over(world, tmp_path, capsys):
+def test_the_old_words_are_kept_while_the_device_changes_over(world, tmp_path, capsys, monkeypatch):
+    monkeypatch.setattr("cluster.process.party.UNSERVED_LOCK_TIMEOUT_S", 0)
     datadir = device_of(world, tmp_path)
     advance(ignore, datadir, PASSPHRASE)
     with datadir.lock():
