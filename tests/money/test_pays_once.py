@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from itertools import count
 from pathlib import Path
 
 import pytest
@@ -10,6 +11,7 @@ from worlds.btcd import MINER
 from worlds.homely import Home
 from worlds.paper_money import Pocket, a_home
 
+from assent._client.payments.waiting import Wait
 from assent._client.values import coin_of
 from assent.cli.commands import run
 from chain.source import ChainFault, NoEvidence, NotTaken, Tip
@@ -329,13 +331,15 @@ def test_the_change_of_a_block_reward_that_left_the_chain_is_not_spent(pocket: P
     assert pocket("balance")["ready_sats"] == 0
 
 
-def test_a_backend_that_dies_during_the_wait_is_reported(pocket: Pocket) -> None:
-    send = pocket.node.send
+def test_a_backend_that_dies_during_the_wait_is_reported(pocket: Pocket, monkeypatch) -> None:
+    await_block, looks = Wait._await_block, count(1)
 
-    def last_act(raw: bytes) -> None:
-        send(raw)
-        pocket.node.away = True
+    def away_for_three_looks(wait: Wait) -> None:
+        pocket.node.away = next(looks) <= 3
+        if not pocket.node.away:
+            pocket.node.confirm()
+        await_block(wait)
 
-    pocket.node.send = last_act
-    pocket(*PAY)
+    monkeypatch.setattr(Wait, "_await_block", away_for_three_looks)
+    pocket(*PAY, "--wait", "5m")
     assert pocket.said.count("lost the chain backend") == 1
