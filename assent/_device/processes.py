@@ -56,7 +56,8 @@ _WAKE_SIGNALS = (signal.SIGCHLD, signal.SIGALRM)
 
 _LONGEST_RESTART_S = 300
 _TAKE_OVER_S = 5
-_START_TRIES = 20
+_START_TRIES = 3
+"""Each try waits 5 s for a locked data directory, some with the stop signals blocked."""
 _RETRY_S = 0.5
 
 _ONCE_CORRECTED = "the service starts by itself once the file is corrected"

@@ -308,6 +308,7 @@ def delete_retired(datadir: DataDir) -> None:
         if retired.seed_file.exists() and (anchor := read_config(retired).anchor):
             Path(anchor).unlink(missing_ok=True)
         retired.seed_file.unlink(missing_ok=True)
-        shutil.rmtree(retired.path)
+        with suppress(FileNotFoundError):  # the lock's last holder has deleted it
+            shutil.rmtree(retired.path)
     with suppress(OSError):  # it may hold another network's
         retired.root.rmdir()

@@ -55,7 +55,6 @@ class SuspendedDevices:
     def _ask_node(self) -> None:
         if time.monotonic() < self._ask_at:
             return
-        self._ask_at = time.monotonic() + _ASK_EVERY_S
         try:
             node = node_beside(self._party.datadir)
             # A stopped node suspends nobody, and reading its records again could keep it from starting.
@@ -67,6 +66,7 @@ class SuspendedDevices:
         except ClusterError as error:
             self._names = None
             self._trouble.report(self._wallet.progress, ServiceTrouble.of("members", error))
+        self._ask_at = time.monotonic() + _ASK_EVERY_S  # from now: the question can wait for the node's lock
 
 
 def _unsigned(state: PaymentState) -> list[Payment]:

@@ -49,6 +49,8 @@ DEVICE_LOCK_TIMEOUT_S = 20.0
 UNSERVED_LOCK_TIMEOUT_S = 5.0
 """How long to wait for a node's or coordinator's lock while its process starts or stops, or a command reads it."""
 
+_RETRY_S = 0.05
+
 
 def public_file(datadir: DataDir) -> Path:
     """Return the path of the file with this member's name and public keys."""
@@ -247,16 +249,22 @@ def opened(datadir: DataDir, *roles: str) -> Iterator[Party]:
 
 
 def _locked(datadir: DataDir, roles: Sequence[str]) -> tuple[Config, DataDirLock]:
+    config = _checked_config(datadir, roles)
+    if config.role in _DEVICE_ROLES:
+        return config, datadir.lock(DEVICE_LOCK_TIMEOUT_S)
     deadline = time.monotonic() + UNSERVED_LOCK_TIMEOUT_S
     while True:
-        config = _checked_config(datadir, roles)  # the lock's holder may replace the directory
         try:
-            return config, datadir.lock(DEVICE_LOCK_TIMEOUT_S if config.role in _DEVICE_ROLES else 0)
+            return config, datadir.lock()
         except StateError as error:
-            is_held = error.code == "datadir-in-use" and config.role not in _DEVICE_ROLES
+            is_held = error.code == "datadir-in-use"
             if not is_held or time.monotonic() > deadline or process_at(datadir.control_socket):
                 raise
-        time.sleep(0.05)
+        # The lock's holder may exchange the directory for a successor's, and for a moment there is none.
+        time.sleep(_RETRY_S)
+        while not datadir.path.is_dir() and time.monotonic() < deadline:
+            time.sleep(_RETRY_S)
+        config = _checked_config(datadir, roles)
 
 
 def _checked_config(datadir: DataDir, roles: Sequence[str]) -> Config:

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from itertools import pairwise
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from e2e.tour import REPOSITORY
@@ -21,6 +22,7 @@ from assent.cli.commands import run
 from chain.source import NoEvidence
 from cluster.errors import StateError
 from cluster.node.owner_commands import Answer
+from cluster.process.party import UNSERVED_LOCK_TIMEOUT_S
 from cluster.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from cluster.wallets.charter import LeafPlan
 from taproot import Network, address_to_script, script_to_address
@@ -257,3 +259,22 @@ def test_a_devices_payment_is_not_requested_while_the_node_cannot_say_who_is_sus
             assert not pocket.serve(5, lambda: paid_sats(pocket))
         assert pocket.troubles() == ["invalid-record"]
         assert pocket.serve(10, lambda: paid_sats(pocket) == [5_000])
+
+
+def test_a_node_that_keeps_the_service_waiting_is_not_asked_in_every_round(
+    make: MakePocket, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    clock, asked_at = SimpleNamespace(now=1.0, monotonic=lambda: clock.now), []
+
+    def locked(_: object) -> None:
+        asked_at.append(clock.now)
+        clock.now += UNSERVED_LOCK_TIMEOUT_S
+        raise StateError("the data directory is in use", code="datadir-in-use")
+
+    pocket = make(POLICY)
+    start_on(pocket, "node1", 5_000)
+    monkeypatch.setattr("assent.service.suspended.time", clock)
+    monkeypatch.setattr("assent.service.suspended.barred_parties", locked)
+    with pocket.serving():
+        pocket.serve(5)
+    assert asked_at == [1.0]

@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import shutil
 import socket
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
+from functools import partial
 
 import pytest
 from worlds.codes import has_code
@@ -34,13 +36,13 @@ def node(world, tmp_path) -> DataDir:
 
 
 @contextmanager
-def after_a_failed_lock(act: Callable[[], object]) -> Iterator[None]:
-    """Call `act` once, as soon as somebody has found a data directory locked and pauses."""
-    acts = [act]
+def after_a_failed_lock(*acts: Callable[[], object]) -> Iterator[None]:
+    """Call the next of `acts` each time that somebody pauses, having found a data directory locked."""
+    left = list(acts)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("time.sleep", lambda seconds: acts and acts.pop()())
+        patch.setattr("time.sleep", lambda seconds: left and left.pop(0)())
         yield
-    assert not acts
+    assert not left
 
 
 @contextmanager
@@ -58,14 +60,11 @@ def test_a_process_starts_once_a_command_has_read_its_records(node, role):
         assert party.need_roster().epoch == 1
 
 
-def test_whoever_waited_for_the_lock_reads_the_configuration_again(node):
-    lock = node.lock()
-
-    def change_over():
-        node.config_file.write_text(f"{node.config_file.read_text()}allow_mainnet: true\n")
-        lock.release()
-
-    with after_a_failed_lock(change_over), opened(node) as party:
+def test_whoever_waits_while_the_directory_is_exchanged_opens_the_new_one(world, node, tmp_path):
+    successor = world.write_device(tmp_path / "successor")
+    successor.config_file.write_text(f"{successor.config_file.read_text()}allow_mainnet: true\n")
+    renames = partial(node.path.rename, tmp_path / "old"), partial(successor.path.rename, node.path)
+    with node.lock(), after_a_failed_lock(*renames), opened(node) as party:
         assert party.config.allow_mainnet
 
 
@@ -118,24 +117,35 @@ def test_a_node_that_was_starting_answers_itself(world, node):
     servers[0].close()
 
 
-def test_a_node_that_never_replies_is_reported(node):
+def test_a_node_that_never_replies_is_asked_three_times(node):
     listener = listen(node.control_socket, 8)
     listener.setblocking(True)
-    is_over = threading.Event()
+    is_over, requests = threading.Event(), []
 
     def hang_up():
         while not is_over.is_set():
-            listener.accept()[0].close()
+            with listener.accept()[0] as connection:
+                requests.extend(connection.recv(1))
 
     with closing(listener), in_thread(hang_up), socket.socket(socket.AF_UNIX) as last:
         with pytest.raises(ClusterError, check=has_code("control-connection-lost")):
             known_members(node)
         is_over.set()
         at_path(node.control_socket, last.connect)
+        last.close()
+    assert len(requests) == 3
 
 
-def test_the_old_node_is_deleted_once_the_device_has_read_its_records(world, node):
+@pytest.mark.parametrize("other_deletes", [False, True])
+def test_the_old_node_is_deleted_once_another_command_has_released_it(world, node, other_deletes):
     retired = world.write_device(node.beside(RETIRED).root)
-    with after_a_failed_lock(retired.lock().release):
+    lock = retired.lock()
+
+    def finish():
+        if other_deletes:
+            shutil.rmtree(retired.path)
+        lock.release()
+
+    with after_a_failed_lock(finish):
         delete_retired(node)
     assert not retired.path.exists()
