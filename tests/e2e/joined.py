@@ -67,6 +67,17 @@ class Devices:
         self.people[name].sets_up(at)
         return at
 
+    def join_in_order(self, *names: str) -> list[Terminal]:
+        """Join each device only after the one before it has arrived: the order decides who is offered which role."""
+        host, terminals = self.typed[self.host], []
+        seen = host.seen
+        for name in names:
+            terminals.append(self.join(name))
+            if name != names[-1]:
+                host.see(rf"joined: [^\n(]*\b{name}\b")
+        host.seen = seen
+        return terminals
+
     def begin(self, name: str, *words: str) -> Terminal:
         self.typed[name] = self.people[name].gives(*words)
         return self.typed[name]
@@ -103,8 +114,7 @@ class Devices:
     def all_the_way(self, *more: str) -> str:
         """Run the whole set-up, from empty devices to the first address."""
         self.start(*more)
-        for name in (*self.names[1:], *self.treasurers):
-            self.join(name)
+        self.join_in_order(*self.names[1:], *self.treasurers)
         self.compare()
         if "shop" in more:
             host = self.typed[self.host]

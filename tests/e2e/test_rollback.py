@@ -116,8 +116,9 @@ def test_with_an_anchor_elsewhere_a_node_starts_alone_and_an_older_disk_does_not
         file.write(f"anchor: {anchor}\n")
     cluster.stop("home")
     cluster.start("home")
-    until(anchor.exists)
+    until(lambda: heads(cluster, "home")["settled"] is True)
     cluster.make_wallet("vault", 2)
+    assert anchor.exists()  # from the first commit after the peers have confirmed the records
     assert signed(cluster, "one")
     cluster.stop("home", kill=True)
     copy(cluster, "home", tmp_path / "saved")

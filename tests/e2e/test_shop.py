@@ -67,7 +67,7 @@ def eventually(attempt: Callable[[], Any]) -> Any:
 def test_the_set_up_goes_on_to_the_till(shop: Shop) -> None:
     devices, till_owner = shop.devices, shop.devices.people.pop("till")
     home = devices.start("--set-up", "shop")
-    others = [devices.join(name) for name in devices.names[1:]]
+    others = devices.join_in_order(*devices.names[1:])
     devices.compare()
     assert [at.end() for at in others] == [0, 0]
     devices.people["till"] = till_owner

@@ -127,6 +127,7 @@ class Held:
         self.words = create_key(self.phone)
         pass_paper_check(self.phone, self.words)
         self.phone.at("table")
+        home.see("joined: home, ")  # the last device to arrive is offered the spare's role
 
     def compare(self) -> None:
         """Agree to the rules, and type on each device the confirmation code that the next one shows."""
