@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 from e2e.overheard import Overheard
 from e2e.test_one_client_at_once import POLICY, asked, written
+from worlds.served import eventually
 from worlds.spends import STRANGER, payment
 
 from assent._client.closing import close_requests
@@ -66,7 +67,7 @@ def test_nine_connections_get_their_answers_and_a_close_ends_a_waiting_command(
             assert close_requests(session(cluster, stack), wallet.wallet_id, [request_id])
         ended = cluster.finish(waiting)
         assert (ended.code, ended.facts["error"]["code"]) == (4, "request-withdrawn")
-        assert [cluster.pending(node) for node in cluster.nodes] == [[], []]
+        eventually(lambda: not any(map(cluster.pending, cluster.nodes)))
         status = cluster.ask(COORDINATOR, {"do": "status"})
         assert (status["complaints"], status["traffic"]["flooded"]) == ([], 0)
         cluster.close()

@@ -59,12 +59,13 @@ def invite(owners: Owners) -> dict[str, str]:
         newcomers.append(owners.begins(join, name, prompts=True, INVITATION=invitation))
     for name, newcomer in zip(NEWCOMERS, newcomers, strict=True):
         owners.owner(name).sets_up(newcomer)
-    waiting = {newcomer.see(COMMON)[1]: newcomer for newcomer in newcomers}
-    for _ in NEWCOMERS:
-        newcomer = waiting[inviter.see(COMMON)[1]]
-        inviter_code, newcomer_code = inviter.see(OWN)[1], newcomer.see(OWN)[1]
+    for _ in NEWCOMERS:  # the second may get its codes only after the inviter has compared with the first
+        common, inviter_code = inviter.see(COMMON)[1], inviter.see(OWN)[1]
+        newcomer = newcomers[NEWCOMERS.index(inviter.see(ASKED)[1])]
+        assert newcomer.see(COMMON)[1] == common
+        newcomer_code = newcomer.see(OWN)[1]
         newcomer.answer(ASKED, inviter_code)
-        inviter.answer(ASKED, newcomer_code)
+        inviter.type(newcomer_code)
         newcomer.answer("Join with this policy.*: ", "y")
     inviter.answer("Passphrase[^\n]*: ", owners.owner("home").passphrase)
     words = newcomers[0].see(r"this fingerprint:(?s:.*?)12\. [a-z]+\n")[0]

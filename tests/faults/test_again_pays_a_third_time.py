@@ -21,7 +21,7 @@ def test_stopped_while_it_waits_for_a_block(tmp_path, monkeypatch, capsys):
     pocket(*PAY)
     with monkeypatch.context() as patch:
         patch.setattr("assent._client.payments.waiting.Wait._await_block", stopped)
-        pocket(*PAY, "--again", fails=130)
+        pocket(*PAY, "--again", "--wait", "5m", fails=130)
     run([*PAY, "--again", "--wait", "1s", "--datadir", "client", *PASS])  # a refusal is right too
     pocket.node.confirm()
     paid = [

@@ -86,7 +86,7 @@ def test_ctrl_c_does_not_advise_repeating_a_bump_that_was_broadcast(pocket, monk
     pocket("bump", "--fee", "9sat/vB", fails=130)
     assert "resume" in pocket.said
     pocket.fault = None
-    pocket("bump", "--fee", "9sat/vB", fails=130)
+    pocket("bump", "--fee", "9sat/vB", "--wait", "5m", fails=130)
     assert "resume" not in pocket.said
 
 
