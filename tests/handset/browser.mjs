@@ -48,7 +48,8 @@ const acts = {
     if (leaves) await page.locator(`body:not([data-view="${leaves}"])`).waitFor();
   },
   unfold: ({ page }, { name }) => page.locator("summary", { hasText: name }).first().click(),
-  type: ({ page }, { label, text }) => page.getByLabel(label).first().fill(text),
+  // Only fields: the view before may still be there, with a chart whose description contains the label.
+  type: ({ page }, { label, text }) => page.getByLabel(label).and(page.locator("input, textarea")).first().fill(text),
   async keys({ page }, { keys }) {
     for (const key of keys) await page.keyboard.press(key);
   },
