@@ -33,6 +33,7 @@ from assent._client.payments.requesting import collect_signatures
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.service_config import ServiceConfig, service_file
 from assent._client.state import SyncedWallet
+from assent._client.verdicts import NodeVerdict
 from assent._device.program import started
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from assent.events import ignore
@@ -56,11 +57,18 @@ def planner(wallet: SyncedWallet, sats: int, coin: int) -> PaymentPlanner:
     return PaymentPlanner(wallet, Order(PaymentKind.PAY, outputs, Fee(rate_kvb=2_000), coins=coins))
 
 
-def instruct(wallet: ServedWallet, sats: int, coin: int = 0) -> Plan:
-    """Store a payment and leave it to the service, as a phone's request does."""
+def instruct(wallet: ServedWallet, sats: int, coin: int = 0, decisions: tuple[str | None, ...] = ()) -> Plan:
+    """Store a payment and leave it to the service, as a phone's request does. `decisions` are the nodes' so far."""
     with wallet.opened() as (client, synced):
         plan = planner(synced, sats, coin)
-        return commit(synced, plan(), plan, Authority.of(client, synced.ledger.wallet_id), was_shown=False)
+        stored = commit(synced, plan(), plan, Authority.of(client, synced.ledger.wallet_id), was_shown=False)
+        if decisions:
+            verdicts = [
+                NodeVerdict(name, "online", said, ())
+                for name, said in zip(wallet.cluster.nodes, decisions, strict=True)
+            ]
+            synced.ledger.index.store_verdicts(stored.transaction.txid, verdicts, is_delayed=False)
+        return stored
 
 
 def count_requests(wallet: ServedWallet) -> int:
@@ -243,7 +251,10 @@ def test_a_request_waits_for_a_coordinator_that_has_moved(served: ServedWallet) 
     assert eventually(lambda: served.paid_sats(FRIEND)) == [43_000]
 
 
-def test_a_command_waits_for_the_change_of_a_payment_that_the_service_makes(served: ServedWallet) -> None:
+@pytest.mark.parametrize("decisions", [(), (None, None, "ask"), ("approve", "approve", "ask")], ids=str)
+def test_a_command_waits_for_the_change_of_a_payment_that_the_service_makes(
+    served: ServedWallet, decisions: tuple[str | None, ...]
+) -> None:
     served.fund(1_000_000)
     service = served.cluster.service_pid()
     with served.cluster.client.lock(20):  # so that the service is not stopped while it has the lock
@@ -252,7 +263,7 @@ def test_a_command_waits_for_the_change_of_a_payment_that_the_service_makes(serv
             lambda: "T" in subprocess.check_output(["ps", "-o", "stat=", "-p", str(service)], text=True)
         )
     try:
-        instruct(served, 56_000)
+        instruct(served, 56_000, decisions=decisions)  # the spare asks its owner about every payment
         paying = served.begin_paying(FRIEND, 57_000)
         eventually(lambda: "waiting for the change" in paying._errors.read_text() or paying.poll())
     finally:

@@ -22,6 +22,7 @@ from assent._client.state import SyncedWallet, backend_unreachable
 from cluster.errors import ChainError, ClusterError, Refused
 from cluster.process.control_socket import process_at
 from cluster.records.payments import Role
+from cluster.requests.age_reports import wait_in
 
 __all__ = [
     "LOOK_EVERY_S",
@@ -43,7 +44,7 @@ OVERRUN_S = 60.0
 """How long a command may wait past its deadline for another process to get first verdicts and evidence."""
 
 _FRESH_MS = 15_000
-"""How long the service gets to have a new payment signed and broadcast while a command waits for its change."""
+"""How long another process gets to have a new payment signed and broadcast while a command waits for it."""
 
 
 @dataclass(slots=True)
@@ -179,7 +180,7 @@ class Wait:
         is_prompt = (
             not is_driven
             and not state.carrier(payment).is_waiting
-            and not (unsigned is not None and _needs_people(unsigned))
+            and not (unsigned is not None and _needs_people(wallet, unsigned, state.now_ms))
         )
         if time.monotonic() < self.deadline + (OVERRUN_S if is_prompt else 0):
             return
@@ -248,14 +249,11 @@ def expects_change(wallet: SyncedWallet, *, is_patient: bool) -> bool:
         attempt = next(reversed(state.wanted(payment)), None)
         if attempt is None or attempt.has_evidence or attempt.record.change_index is None:
             continue
-        if (is_patient or not _needs_people(attempt)) and wallet.locks.is_driven_elsewhere(payment.id):
+        needs_people = _needs_people(wallet, attempt, state.now_ms)
+        if (is_patient or not needs_people) and wallet.locks.is_driven_elsewhere(payment.id):
             return True
         # The service locks a payment only for a moment, and may work on it for days.
-        if (
-            state.now_ms - attempt.record.at_ms < _FRESH_MS
-            and not _needs_people(attempt)
-            and has_service(wallet)
-        ):
+        if _is_fresh(attempt, state.now_ms) and not needs_people and has_service(wallet):
             return True
     return False
 
@@ -266,5 +264,20 @@ def has_service(wallet: SyncedWallet) -> bool:
     return party is not None and bool(process_at(party.datadir.control_socket))
 
 
-def _needs_people(attempt: Attempt) -> bool:
-    return not attempt.raw and any(verdict.decision in ("ask", "wait") for verdict in attempt.verdicts)
+def _is_fresh(attempt: Attempt, now_ms: int) -> bool:
+    return now_ms - attempt.record.at_ms < _FRESH_MS
+
+
+def _needs_people(wallet: SyncedWallet, attempt: Attempt, now_ms: int) -> bool:
+    """Return True if an attempt waits for an approval or a delay.
+
+    A spare asks its owner also about payments that the other nodes sign at once, so they get a moment to do that.
+    """
+    if attempt.raw or not any(verdict.decision in ("ask", "wait") for verdict in attempt.verdicts):
+        return False
+    willing = sum(
+        verdict.reach == "online" and verdict.decision in ("approve", None) and wait_in(verdict.codes) is None
+        for verdict in attempt.verdicts
+    )
+    route = wallet.known.wallet.routes.get(attempt.record.leaf)
+    return route is None or willing < route.approvals or not _is_fresh(attempt, now_ms)
