@@ -56,8 +56,9 @@ _WAKE_SIGNALS = (signal.SIGCHLD, signal.SIGALRM)
 
 _LONGEST_RESTART_S = 300
 _TAKE_OVER_S = 5
-_START_TRIES = 3
-"""Each try waits 5 s for a locked data directory, some with the stop signals blocked."""
+_START_TRIES = 20
+_RETIRED_TRIES = 3
+"""Few, because each can wait 5 s for a locked data directory while the stop signals are blocked."""
 _RETRY_S = 0.5
 
 _ONCE_CORRECTED = "the service starts by itself once the file is corrected"
@@ -306,7 +307,7 @@ def _start(
 
 def _start_retired(datadir: DataDir, passphrase: bytes) -> list[subprocess.Popen[bytes]]:
     """Start the node of the old seed phrase and wait for it, since `watching` could take the lock that it needs."""
-    for _ in range(_START_TRIES):
+    for _ in range(_RETIRED_TRIES):
         process = _spawn("node", datadir.beside(RETIRED), "--passphrase-fd", passphrase)
         if is_ready(process):
             return [process]
