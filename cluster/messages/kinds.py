@@ -23,6 +23,7 @@ from cluster.messages.blocks import (
     ProofsAnswer,
     ProofsQuery,
 )
+from cluster.messages.channels import ChannelPayload
 from cluster.messages.clocks import ClockAsk, ClockRelay, ClockReply
 from cluster.messages.closing import CloseReceipt, CloseRelay, CloseRequest
 from cluster.messages.drills import (
@@ -258,6 +259,10 @@ class Kind(IntEnum):
     BLOCK_QUERY = 219
     BLOCK_PIECE = 220
     CHAIN_UNAVAILABLE = 221
+    CHANNEL_ORDERS = 230
+    CHANNEL_REPLIES = 231
+    CHANNEL_REQUEST = 232
+    CHANNEL_STATUS = 233
 
 
 class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -277,7 +282,7 @@ class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 
 
 Body = (
-    Hello | StatusQuery | Status
+    Hello | StatusQuery | Status | ChannelPayload
     | Instruction | CloseRequest | CloseRelay | CloseReceipt | ActivityQuery | Activity
     | Request | Intent | Propose | Verdict | NonceRequest | Nonces | Order | PartialSignatures | Final
     | Gone | Busy | Withdraw | PartlySigned | Cosigned
@@ -429,6 +434,22 @@ KINDS: dict[Kind, KindRule] = {
     Kind.BLOCK_QUERY: _rule(BlockQuery, 1024, "node", "nothing", "another answer"),
     Kind.BLOCK_PIECE: _rule(BlockPiece, 489 * 1024, "coordinator", "nothing", "is ignored"),
     Kind.CHAIN_UNAVAILABLE: _rule(ChainUnavailable, 2 * 1024, "coordinator", "nothing", "is ignored"),
+    Kind.CHANNEL_ORDERS: _rule(
+        ChannelPayload,
+        _LARGE,
+        "coordinator",
+        "nothing",
+        "the stored acknowledgement or opening; a nonce signs once",
+    ),
+    Kind.CHANNEL_REPLIES: _rule(
+        ChannelPayload, _LARGE, "node", "entries, verdicts and openings", "is ignored"
+    ),
+    Kind.CHANNEL_REQUEST: _rule(
+        ChannelPayload, 260 * 1024, "client", "nothing", "the status of the channels"
+    ),
+    Kind.CHANNEL_STATUS: _rule(
+        ChannelPayload, _LARGE, "coordinator", "the request", "replaces the older one"
+    ),
     Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
     Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),
     Kind.BUNDLE_ASK: _rule(BundleAsk, _LARGE, "node client", "nothing", "another answer"),

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 ROOT_PREFIX = cluster.keys.seed.__file__.removesuffix("cluster/keys/seed.py")
 PACKAGES = tuple(
     f"{ROOT_PREFIX}{name}/"
-    for name in ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster", "assent")
+    for name in ("curve", "frost", "musig2", "taproot", "chain", "lightning", "policy", "cluster", "assent")
 )
 
 DOORS = {

@@ -15,7 +15,7 @@ import pytest
 pytestmark = pytest.mark.slow
 
 ROOT = Path(__file__).resolve().parents[2]
-PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "policy", "cluster", "assent")
+PACKAGES = ("curve", "frost", "musig2", "taproot", "chain", "lightning", "policy", "cluster", "assent")
 
 # One import for each contract, each in a file of its own.
 FORBIDDEN = {
@@ -34,7 +34,7 @@ FORBIDDEN = {
         "cluster/messages/codec",
         "import socket",
     ),
-    "Only taproot and chain know the Bitcoin libraries": ("assent/cli/call", "import wallycore"),
+    "Only taproot, chain and lightning know the Bitcoin libraries": ("assent/cli/call", "import wallycore"),
     "Only curve knows libsecp256k1": ("taproot", "import coincurve"),
     "The layers of cluster": ("cluster/records/log", "import cluster.machine.turn"),
     "The coordinator and the devices import nothing of a node, even indirectly": (

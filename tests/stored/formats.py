@@ -14,7 +14,7 @@ from assent._client.verdicts import NodeVerdict
 from cluster.messages import kinds
 from cluster.records import journal
 
-PACKAGES = ("assent", "chain", "cluster", "policy", "taproot")
+PACKAGES = ("assent", "chain", "cluster", "lightning", "policy", "taproot")
 SCHEMA = re.compile(
     r"\b(?:CREATE (?:UNIQUE )?(?:TABLE|INDEX|TRIGGER|VIEW)|ALTER TABLE) [^;]*\([^;]*|ALTER TABLE [^;]*"
 )

@@ -1,0 +1,1 @@
+"""The host: the Lightning peer inside a coordinator. It proposes changes of state and is not trusted."""

@@ -1,0 +1,11 @@
+"""The body of all messages about Lightning channels. Only machines with a channel wallet parse its payload."""
+
+from __future__ import annotations
+
+from msgspec import Struct
+
+
+class ChannelPayload(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """An encoded value of `cluster.channels`, about the wallet in the header (docs/design/channels.md)."""
+
+    payload: bytes

@@ -1,0 +1,1 @@
+"""The keys, scripts and transactions of simple Taproot channels (BOLT 3)."""

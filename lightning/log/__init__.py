@@ -1,0 +1,1 @@
+"""The log of a channel wallet: its state, the steps that change it, and what members promise about them."""

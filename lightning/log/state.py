@@ -1,0 +1,178 @@
+"""The state of a channel wallet. Members acknowledge its hash, so it depends on the log alone."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+from msgspec import Meta
+
+from lightning.book import BookHeader, Lock
+from lightning.terms import Balances, Htlc, Limits, Terms
+from lightning.values import (
+    MAX_CHANNELS,
+    MAX_HTLCS,
+    U16,
+    U32,
+    U63,
+    Bytes32,
+    Bytes33,
+    Bytes64,
+    Bytes66,
+    LockBytes,
+    Members,
+    Msat,
+    Sats,
+    Value,
+)
+
+MAX_INDEXES = 1_000
+"""Each channel takes one key index below this, for good."""
+
+
+class Add(Value, frozen=True, tag="add"):
+    """`update_add_htlc`."""
+
+    htlc: Htlc
+
+
+class Fail(Value, frozen=True, tag="fail"):
+    """`update_fail_malformed_htlc` with this failure code, for the other side's HTLC `id`."""
+
+    id: U63
+    code: U16
+
+
+class SetFee(Value, frozen=True, tag="fee"):
+    """`update_fee`."""
+
+    feerate: U32
+
+
+Update = Add | Fail | SetFee
+Updates = Annotated[tuple[Update, ...], Meta(max_length=8 * MAX_HTLCS)]
+HtlcSignatures = Annotated[tuple[Bytes64, ...], Meta(max_length=2 * MAX_HTLCS)]
+
+
+class Bounds(Value, frozen=True):
+    """The limits within which the peer's terms, and the fee rate of every commitment, must lie."""
+
+    max_delay: U16
+    max_reserve_sats: Sats
+    max_feerate: U32
+
+
+class Proposal(Value, frozen=True):
+    """A new channel, as members judge it. `channel` is its id in Assent, and `peer` the peer's node id.
+
+    Its keys are at `index`. It closes to the wallet's change address `closing_index`. Members scan the chain for
+    it from `birth_height`, and it may enter the log until the log's height is `last_height`.
+    """
+
+    channel: Bytes32
+    peer: Bytes33
+    we_fund: bool
+    sats: Sats
+    push_msat: Msat
+    feerate: U32
+    limits: Limits
+    bounds: Bounds
+    book: BookHeader
+    index: Annotated[int, Meta(ge=0, lt=MAX_INDEXES)]
+    closing_index: Annotated[int, Meta(ge=0, lt=2**31)]
+    birth_height: U32
+    last_height: U63
+
+
+class Signers(Value, frozen=True):
+    """The members who pre-sign one of our commitments, and the exit lock that completes their pre-signature."""
+
+    ids: Members
+    exit_lock: Lock
+
+
+class OurCommitment(Value, frozen=True):
+    """One of our commitments, with all that an exit needs but the exit lock's secret.
+
+    The point of `secret_lock` is its per-commitment point. `nonce_sums` is (R1, R2) of the signers.
+    """
+
+    number: U63
+    balances: Balances
+    secret_lock: LockBytes
+    signers: Signers
+    nonce_sums: Bytes66
+    presignature: Bytes32
+    peer_psig: Bytes32
+    peer_nonce: Bytes66
+    htlc_signatures: HtlcSignatures = ()
+
+
+class TheirCommitment(Value, frozen=True):
+    """One of the peer's commitments."""
+
+    number: U63
+    point: Bytes33
+    balances: Balances
+
+
+class Stage(StrEnum):
+    """What the log knows of a channel's funding coin."""
+
+    PROPOSED = "proposed"
+    """There is no funding coin yet."""
+    FUNDING = "funding"
+    FUNDED = "funded"
+    CLOSED = "closed"
+    ABANDONED = "abandoned"
+
+
+class Channel(Value, frozen=True):
+    """One channel. `ours` and `theirs` hold the live commitments, oldest first.
+
+    Our updates are in `signed` while only the peer's newest commitment has them, and in `acked` from the peer's
+    revocation until our commitment has them. The peer's updates are in `taken` while only our commitment has
+    them, and in `returned` from our next `sign` until the peer's revocation.
+    """
+
+    proposal: Proposal
+    next_signers: Signers
+    stage: Stage = Stage.PROPOSED
+    terms: Terms | None = None
+    their_next_point: Bytes33 | None = None
+    ours: Annotated[tuple[OurCommitment, ...], Meta(max_length=2)] = ()
+    theirs: Annotated[tuple[TheirCommitment, ...], Meta(max_length=2)] = ()
+    revoked_lock: Lock | None = None
+    """The secret lock of our newest commitment whose revocation counts."""
+    their_secrets: Annotated[tuple[tuple[U63, Bytes32], ...], Meta(max_length=49)] = ()
+    """The peer's shachain, as pairs of commitment number and secret."""
+    signed: Updates = ()
+    acked: Updates = ()
+    taken: Updates = ()
+    returned: Updates = ()
+    their_next_htlc_id: U63 = 0
+    took_last: bool = False
+    """True if our last `take` came after our last `sign`. A reconnection resends in that order."""
+    must_close: bool = False
+    """True, for good, once a revocation lacked w vouches. The channel then takes no further commitment."""
+
+    @property
+    def id(self) -> bytes:
+        """The channel's id in Assent."""
+        return self.proposal.channel
+
+
+class State(Value, frozen=True):
+    """A channel wallet after `height` entries. `State()` is the start, which needs no certificate."""
+
+    height: U63 = 0
+    rules: U16 = 1
+    """The version of the validator's rules."""
+    channels: Annotated[tuple[Channel, ...], Meta(max_length=MAX_CHANNELS)] = ()
+    used_indexes: Annotated[tuple[U16, ...], Meta(max_length=MAX_INDEXES)] = ()
+    used_ids: Annotated[tuple[Bytes32, ...], Meta(max_length=4 * MAX_INDEXES)] = ()
+    """The ids of all channels, books and funding coins so far."""
+
+    def channel(self, channel_id: bytes) -> Channel | None:
+        """Return the channel with this id, or None."""
+        return next((channel for channel in self.channels if channel.id == channel_id), None)

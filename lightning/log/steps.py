@@ -1,0 +1,171 @@
+"""The entries of the log, their steps, and the signed statements that they carry."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+from msgspec import Meta
+
+from lightning.book import ProvenLock
+from lightning.log.state import HtlcSignatures, Proposal, Updates
+from lightning.terms import Side
+from lightning.values import (
+    MAX_CHANNELS,
+    MAX_MEMBERS,
+    U16,
+    U63,
+    Bytes32,
+    Bytes33,
+    Bytes64,
+    Bytes66,
+    Member,
+    Members,
+    RawTx,
+    Value,
+)
+
+
+class Verdict(Value, frozen=True):
+    """A member's signed approval of a `Proposal` or a `Fact`."""
+
+    member: Member
+    signature: Bytes64
+
+
+Verdicts = Annotated[tuple[Verdict, ...], Meta(max_length=MAX_MEMBERS)]
+
+
+class FactKind(StrEnum):
+    """What a member can state about a channel from its own view of the chain."""
+
+    FUNDED = "funded"
+    """The funding coin is 6 blocks deep."""
+    CLOSED = "closed"
+    """Its spend is 6 blocks deep."""
+    ABANDONED = "abandoned"
+    """The funding coin is not expected any more. The channel keeps its exit."""
+    RESOLVED = "resolved"
+    """Nothing of ours is left in it, and none can arrive. The channel leaves the state."""
+
+
+class Fact(Value, frozen=True):
+    """A statement about one channel."""
+
+    channel: Bytes32
+    kind: FactKind
+
+
+class NamedSigners(Value, frozen=True):
+    """The signers of our next commitment, and the next unused exit lock."""
+
+    ids: Members
+    exit_lock: ProvenLock
+
+
+class Open(Value, frozen=True, tag="open"):
+    """Starts a channel that w members approved."""
+
+    proposal: Proposal
+    verdicts: Verdicts
+    signers: NamedSigners
+
+
+class Drop(Value, frozen=True, tag="drop"):
+    """Removes a channel that has no funding coin. Its book and index stay used."""
+
+    channel: Bytes32
+
+
+class Fund(Value, frozen=True, tag="fund"):
+    """Adds the peer's side and the funding coin. If we fund, `unsigned_tx` is the whole funding transaction."""
+
+    channel: Bytes32
+    theirs: Side
+    first_point: Bytes33
+    txid: Bytes32
+    vout: U16
+    unsigned_tx: RawTx = b""
+
+
+class Offered(Value, frozen=True):
+    """The peer's `commitment_signed` with its updates, the secret lock of that commitment, and our nonce sums."""
+
+    channel: Bytes32
+    updates: Updates
+    secret_lock: ProvenLock
+    peer_psig: Bytes32
+    peer_nonce: Bytes66
+    nonce_sums: Bytes66
+    htlc_signatures: HtlcSignatures = ()
+
+
+class Take(Value, frozen=True, tag="take"):
+    """Takes our next commitment, and so revokes the one before."""
+
+    offered: Offered
+    presignature: Bytes32
+    next_signers: NamedSigners
+
+
+class Sign(Value, frozen=True, tag="sign"):
+    """Adds the peer's next commitment. Only commitment 1 brings its `point`, from `channel_ready`."""
+
+    channel: Bytes32
+    updates: Updates = ()
+    point: Bytes33 | None = None
+
+
+class Revoked(Value, frozen=True, tag="revoked"):
+    """The peer's `revoke_and_ack`."""
+
+    channel: Bytes32
+    secret: Bytes32
+    next_point: Bytes33
+
+
+class Rename(Value, frozen=True, tag="signers"):
+    """Names new signers and the next exit lock, because a named signer has lost its nonce or is away."""
+
+    channel: Bytes32
+    signers: NamedSigners
+
+
+class Seen(Value, frozen=True, tag="seen"):
+    """A fact that w members state."""
+
+    fact: Fact
+    verdicts: Verdicts
+
+
+Step = Open | Drop | Fund | Take | Sign | Revoked | Rename | Seen
+Steps = Annotated[tuple[Step, ...], Meta(max_length=4 * MAX_CHANNELS)]
+
+
+class Ack(Value, frozen=True):
+    """A member's signature over an entry and the resulting state.
+
+    It vouches for the entry's revocations, except in the `listed` channels. `head` is the head of its record log.
+    """
+
+    member: Member
+    head: Bytes32
+    signature: Bytes64
+    listed: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
+
+
+class Certificate(Value, frozen=True):
+    """At least w acknowledgements of the entry at `height`."""
+
+    height: U63
+    entry_hash: Bytes32
+    state_hash: Bytes32
+    acks: Annotated[tuple[Ack, ...], Meta(max_length=MAX_MEMBERS)]
+
+
+class Entry(Value, frozen=True):
+    """The steps that lead to the state at `height`. Only the first entry has no certificate of the one before."""
+
+    height: U63
+    certificate: Certificate | None
+    steps: Steps = ()

@@ -1,0 +1,1 @@
+"""The encrypted transport (BOLT 8) and the messages (BOLT 1 and 2) between Lightning peers."""
