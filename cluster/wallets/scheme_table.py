@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from cluster.wallets.channel_wallet import channel_spec
 from cluster.wallets.charter import Charter
 from cluster.wallets.frost import FROST, Frost
 from cluster.wallets.musig2 import MUSIG2, Musig2
@@ -43,7 +44,7 @@ def secret_scheme_of(charter: Charter) -> SecretScheme:
 
 def check_new(charter: Charter) -> None:
     """Raise ValueError unless the charter uses the FROST or MuSig2 version that is supported for new wallets."""
-    if f"{charter.scheme} {charter.spec}" not in SCHEMES:
+    if _made_by(charter) not in SCHEMES:
         raise ValueError(
             f"{charter.scheme} {charter.spec} is not supported for new wallets; this program uses {', '.join(SCHEMES)}"
         )
@@ -55,7 +56,12 @@ def gather(charter: Charter, messages: Sequence[bytes], known: Known) -> KeygenC
 
 
 def _implementation(charter: Charter) -> Frost | Musig2:
-    made_by = f"{charter.scheme} {charter.spec}"
+    made_by = _made_by(charter)
     if made_by not in _IMPLEMENTATIONS:
         raise ValueError(f"{made_by} is unknown; this program supports {', '.join(_IMPLEMENTATIONS)}")
     return _IMPLEMENTATIONS[made_by]
+
+
+def _made_by(charter: Charter) -> str:
+    channels = channel_spec(charter)
+    return f"{charter.scheme} {charter.spec if channels is None else channels.standards}"
