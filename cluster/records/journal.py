@@ -37,6 +37,14 @@ from cluster.records.changes import (
     ConsentRecord,
     Payees,
 )
+from cluster.records.channels import (
+    ChannelEntryRecord,
+    ChannelHostRecord,
+    ChannelOpenedRecord,
+    ChannelStateRecord,
+    ChannelTxRecord,
+    ChannelVerdictRecord,
+)
 from cluster.records.clocks import (
     BootRecord,
     ClockCorrected,
@@ -441,6 +449,12 @@ KINDS: dict[str, type[Body]] = {
     "oracle-conflict": OracleConflict,
     "swap": SwapRecord,
     "swap-locked": SwapLocked,
+    "channel-entry": ChannelEntryRecord,
+    "channel-state": ChannelStateRecord,
+    "channel-opened": ChannelOpenedRecord,
+    "channel-verdict": ChannelVerdictRecord,
+    "channel-tx": ChannelTxRecord,
+    "channel-host": ChannelHostRecord,
     "visit": OfflineRunRecord,
     "keygen-dealt": KeygenDealt,
     "pool-moved": PoolMoved,

@@ -1,0 +1,35 @@
+"""Records about Lightning channels. Their payloads are opaque, so that reading a log loads no channel code."""
+
+from __future__ import annotations
+
+from cluster.records.log import Body
+
+
+class ChannelRecord(Body, frozen=True):
+    """The base class of these records. `payload` is a value encoded by `lightning.values.encode`."""
+
+    payload: bytes
+
+
+class ChannelEntryRecord(ChannelRecord, frozen=True):
+    """A member acknowledged an entry of a wallet's channel log. It holds the entry and the acknowledgement."""
+
+
+class ChannelStateRecord(ChannelRecord, frozen=True):
+    """A member's newest certified state of a wallet's channels, with its certificate."""
+
+
+class ChannelOpenedRecord(ChannelRecord, frozen=True):
+    """A member approved an exit, opened an exit lock, signed a mutual close, or was shown a commitment's secret."""
+
+
+class ChannelVerdictRecord(ChannelRecord, frozen=True):
+    """A member's verdict on a new channel, or its promise about a funding transaction."""
+
+
+class ChannelTxRecord(ChannelRecord, frozen=True):
+    """A signed transaction that a member broadcasts for a channel."""
+
+
+class ChannelHostRecord(ChannelRecord, frozen=True):
+    """What the host of a channel wallet must know after a restart."""
