@@ -1,1 +1,6 @@
-"""The keys, scripts and transactions of simple Taproot channels (BOLT 3)."""
+"""The transactions of a simple Taproot channel of the final type: BOLT 3 as `bolt-simple-taproot.md` changes it."""
+
+from lightning.bolt3.scripts import funding_script
+from lightning.bolt3.tx import wire_channel_id
+
+__all__ = ["funding_script", "wire_channel_id"]
