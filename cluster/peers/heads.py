@@ -28,6 +28,7 @@ from cluster.peers.answer_rate import ReplyLimiter
 from cluster.peers.heartbeats import BeatHandler
 from cluster.records.clocks import BootRecord, RecoveredRecord
 from cluster.records.heads import LineageRecord, QuarantineRecord
+from cluster.records.journal import KeygenSecond
 from cluster.records.log import NO_ANCHOR, Anchored, Body, Head, Record
 from cluster.records.past import RecordLog
 from cluster.records.snapshots import SnapshotRecord
@@ -118,6 +119,7 @@ class HeadHandler:
         self._rebuilt = False
         self._vouched = False
         self._last_status: tuple[bool, int, bool, bool] = (False, 0, False, False)
+        self._keygens: set[bytes] = set()
         self.deeds = 0
         self.lineage = 0
         self.quarantine: QuarantineRecord | None = None
@@ -139,6 +141,9 @@ class HeadHandler:
                 self.deeds = deeds
             case LineageRecord(lineage=lineage):
                 self.lineage, self.quarantine, self._rebuilt = lineage, None, False
+                self._keygens.clear()
+            case KeygenSecond(charter_digest=charter_digest):
+                self._keygens.add(charter_digest)
             case _:
                 pass
 
@@ -189,6 +194,15 @@ class HeadHandler:
     def anchor_fault(self) -> str:
         """The problem with the anchor file (which detects restored backups) at start-up, or "" if there was none."""
         return self._anchored.fault
+
+    @property
+    def is_anchored(self) -> bool:
+        """True if the anchor file had a head of this lineage at start-up. A log without it is in quarantine."""
+        return self._anchored.head is not None
+
+    def remembers(self, charter_digest: bytes) -> bool:
+        """Return False if this node was restored, or accepted a rollback, after it helped to make a wallet's key."""
+        return not self._rebuilt and (self.lineage == 0 or charter_digest in self._keygens)
 
     @property
     def speaks(self) -> bool:

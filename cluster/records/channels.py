@@ -6,7 +6,7 @@ from cluster.records.log import Body
 
 
 class ChannelRecord(Body, frozen=True):
-    """The base class of these records. `payload` is a value encoded by `lightning.values.encode`."""
+    """The base class of most of these records. `payload` is a value encoded by `lightning.values.encode`."""
 
     payload: bytes
 
@@ -20,7 +20,7 @@ class ChannelStateRecord(ChannelRecord, frozen=True):
 
 
 class ChannelOpenedRecord(ChannelRecord, frozen=True):
-    """A member approved an exit, opened an exit lock, signed a mutual close, or was shown a commitment's secret."""
+    """A member approved an exit, opened an exit lock, or signed a mutual close."""
 
 
 class ChannelVerdictRecord(ChannelRecord, frozen=True):
@@ -33,3 +33,7 @@ class ChannelTxRecord(ChannelRecord, frozen=True):
 
 class ChannelHostRecord(ChannelRecord, frozen=True):
     """What the host of a channel wallet must know after a restart."""
+
+
+class ChannelsUnproven(Body, frozen=True):
+    """A member of the wallet may have lost records, so it never again promises anything about its channels."""

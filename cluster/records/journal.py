@@ -42,6 +42,7 @@ from cluster.records.channels import (
     ChannelHostRecord,
     ChannelOpenedRecord,
     ChannelStateRecord,
+    ChannelsUnproven,
     ChannelTxRecord,
     ChannelVerdictRecord,
 )
@@ -454,6 +455,7 @@ KINDS: dict[str, type[Body]] = {
     "channel-opened": ChannelOpenedRecord,
     "channel-verdict": ChannelVerdictRecord,
     "channel-tx": ChannelTxRecord,
+    "channel-unproven": ChannelsUnproven,
     "channel-host": ChannelHostRecord,
     "visit": OfflineRunRecord,
     "keygen-dealt": KeygenDealt,

@@ -1,0 +1,175 @@
+"""What one node knows and has promised as a member of one channel wallet. Only records change it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from cluster.channels.group import group_of
+from cluster.messages.codec import Identity
+from cluster.node.channels.continuity import Continuity
+from cluster.node.channels.stored import (
+    Acknowledged,
+    CertifiedState,
+    CloseSigned,
+    ExitApproved,
+    LockOpened,
+    Promise,
+)
+from cluster.records.channels import ChannelEntryRecord, ChannelOpenedRecord, ChannelStateRecord
+from cluster.records.log import Body
+from cluster.roster.roster import Roster
+from cluster.wallets.wallet import Wallet
+from lightning.log.state import Channel, State
+from lightning.log.steps import Certificate
+from lightning.values import Refusal, decode
+
+MAINNET = "channel-mainnet"
+
+_T = TypeVar("_T")
+
+
+class Membership:
+    """A member's identity, its part of the log, and its promises.
+
+    `state` is the newest certified state, and `pending` the entry on top of it that this member has acknowledged.
+    `index` is its participant index.
+    """
+
+    def __init__(
+        self,
+        roster: Roster,
+        identity: Identity,
+        wallets: Mapping[bytes, Wallet],
+        wallet_id: bytes,
+        continuity: Continuity,
+    ) -> None:
+        self.roster = roster
+        self.wallet_id = wallet_id
+        self.group = group_of(wallets[wallet_id])
+        self.index = self.group.members.index(identity.public)
+        self.continuity = continuity
+        self._identity = identity
+        self._wallets = wallets
+        self.state = State()
+        self.certificate: Certificate | None = None
+        self.pending: Acknowledged | None = None
+        self.acknowledged: Acknowledged | None = None
+        """The last entry that this member acknowledged, even if it is certified by now."""
+        self.exits_approved: set[bytes] = set()
+        self.closes_signed: set[bytes] = set()
+        self.opened: dict[bytes, list[Channel]] = {}
+        """By channel id, each version of the channel whose newest commitment's exit lock this member has opened."""
+        self._newest: dict[type[Body], Body] = {}
+        self._channels: tuple[Channel, ...] | None = ()
+
+    @property
+    def wallet(self) -> Wallet:
+        """The wallet, with its current address indexes."""
+        return self._wallets[self.wallet_id]
+
+    def sign(self, message: bytes) -> bytes:
+        """Sign an acknowledgement or a verdict with this node's identity key."""
+        return self._identity.sign(message)
+
+    # Readiness.
+
+    def fault(self) -> Refusal | None:
+        """Return why this member gives no acknowledgement, verdict or opening now, or None. It still signs claims."""
+        if self.group.network == "mainnet":
+            return Refusal(MAINNET, "channels are not available on mainnet")
+        return self.continuity.fault()
+
+    @property
+    def is_ready(self) -> bool:
+        """True if this member may give acknowledgements, verdicts and openings."""
+        return self.fault() is None
+
+    def check_ready(self) -> None:
+        """Raise Refusal unless this member may give acknowledgements, verdicts and openings."""
+        if (fault := self.fault()) is not None:
+            raise fault
+
+    # Channels.
+
+    @property
+    def newest(self) -> State:
+        """The state after the newest entry that this member has acknowledged or seen certified."""
+        return self.state if self.pending is None else self.pending.state
+
+    @property
+    def channels(self) -> tuple[Channel, ...]:
+        """The channels as duties must read them. It is the same object until a record changes it.
+
+        Each has every commitment that may be mined as far as this member knows: the certified ones, those of the
+        pending entry, and those that it has opened. So `ours` and `theirs` may be longer than in a state, and two of
+        their commitments may have one number. The stage is the certified one, if there is one.
+        """
+        if self._channels is None:
+            versions: dict[bytes, list[Channel]] = {}
+            for channel in (*self.state.channels, *self.newest.channels):
+                versions.setdefault(channel.id, []).append(channel)
+            self._channels = tuple(
+                _merged(known, self.opened.get(key, ())) for key, known in versions.items()
+            )
+        return self._channels
+
+    def channel(self, channel_id: bytes) -> Channel | None:
+        """Return the channel with this id as duties must read it, or None."""
+        return next((channel for channel in self.channels if channel.id == channel_id), None)
+
+    # Records.
+
+    def apply(self, entry: Body) -> None:
+        """Update the membership from a new or replayed record of this wallet."""
+        self.continuity.apply(entry)
+        match entry:
+            case ChannelEntryRecord(payload=payload):
+                self.pending = self.acknowledged = decode(payload, Acknowledged)
+            case ChannelStateRecord(payload=payload):
+                certified = decode(payload, CertifiedState)
+                self.state, self.certificate = certified.state, certified.certificate
+            case ChannelOpenedRecord(payload=payload):
+                self._keep(decode(payload, Promise))
+            case _:
+                return
+        if self.pending is not None and self.pending.entry.height <= self.state.height:
+            self.pending = None
+        self._newest[type(entry)], self._channels = entry, None
+
+    def _keep(self, promise: Promise) -> None:
+        match promise.made:
+            case ExitApproved(channel=channel_id):
+                self.exits_approved.add(channel_id)
+            case CloseSigned(channel=channel_id):
+                self.closes_signed.add(channel_id)
+            case LockOpened(channel=channel_id, version=version):
+                self.opened.setdefault(channel_id, []).append(version)
+
+    def needs(self, entry: Body) -> bool:
+        """Return False for an entry or a state that a newer one has replaced, so that a snapshot can archive it."""
+        if isinstance(entry, ChannelEntryRecord | ChannelStateRecord):
+            return entry == self._newest.get(type(entry))
+        return True
+
+
+def _merged(known: Sequence[Channel], opened: Sequence[Channel]) -> Channel:
+    """Join the certified and the pending version of a channel, and add the commitments that were opened."""
+    versions = (*known, *opened)
+    funded = next(
+        (version for version in (*reversed(known), *opened) if version.terms is not None), known[-1]
+    )
+    ours = _distinct(commitment for version in versions for commitment in version.ours)
+    theirs = _distinct(commitment for version in known for commitment in version.theirs)
+    return replace(
+        funded,
+        stage=known[0].stage,
+        ours=tuple(sorted(ours, key=lambda commitment: commitment.signers.exit_lock.number)),
+        theirs=theirs,
+    )
+
+
+def _distinct(values: Iterable[_T]) -> tuple[_T, ...]:
+    return tuple(dict.fromkeys(values))
