@@ -10,6 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from typing import Protocol
 
 from nacl.bindings import (
     crypto_aead_xchacha20poly1305_ietf_decrypt,
@@ -39,6 +40,7 @@ from cluster.wallets.scheme_table import secret_scheme_of
 from cluster.wallets.single import SingleShare
 from cluster.wallets.wallet import Wallet, read_wallet
 from curve import schnorr_sign, tagged_hash
+from frost.keys import KeyShare
 from frost.reshare import (
     Contribution,
     KeyEpoch,
@@ -58,6 +60,13 @@ _POOL_NEXT = "assent/pool/next"
 
 class NoncesGone(Exception):
     """The secret nonces for a request are unavailable: they were used, wiped or never generated."""
+
+
+class ChannelNonces(Protocol):
+    """The vault's part for channels, which only a node with a channel wallet loads."""
+
+    def wipe(self, wallet_id: bytes | None = None) -> None:
+        """Wipe all nonces, or those of one wallet."""
 
 
 @dataclass(slots=True)
@@ -82,6 +91,7 @@ class Vault:
     _nonces: dict[tuple[bytes, bytes], Nonces] = field(default_factory=dict, repr=False)
     _keygens: dict[bytes, _Keygen] = field(default_factory=dict, repr=False)
     _batches: int = field(default=0, repr=False)
+    channels: ChannelNonces | None = field(default=None, repr=False)
 
     @property
     def is_open(self) -> bool:
@@ -133,6 +143,17 @@ class Vault:
         batch = self._nonces.pop((wallet_id, request_id), None)
         if batch is not None:
             batch.wipe()
+
+    def forget_channels(self, wallet_id: bytes | None = None) -> None:
+        """Wipe the nonces of all channels, or of one wallet's."""
+        if self.channels is not None:
+            self.channels.wipe(wallet_id)
+
+    def key_share(self, wallet_id: bytes) -> KeyShare:
+        """Return the share of a FROST wallet. Only the vault and its part for channels may call this."""
+        share = self._shares[wallet_id][""]
+        assert isinstance(share, FrostShare)  # only a FROST wallet has an origin or channels
+        return share.key_share
 
     # Air-gapped signing.
 
@@ -255,6 +276,7 @@ class Vault:
         if not shares:
             raise KeygenError("recovery-data")
         self._shares[charter.wallet_id] = shares
+        self.forget_channels(charter.wallet_id)
         self.keygen_drop(charter)
         return wallet
 
@@ -284,9 +306,9 @@ class Vault:
 
     def deal(self, wallet: Wallet, parent: KeyEpoch, proposal: ReshareProposal) -> bytes:
         """Return the contribution that deals this node's share of the epoch `parent` to the proposal's holders."""
-        share = self._shares[wallet.wallet_id][""]
-        assert isinstance(share, FrostShare)  # only a FROST wallet has an origin
-        return deal(parent, share.key_share, self.secrets(wallet.charter.index).host_key, proposal)
+        return deal(
+            parent, self.key_share(wallet.wallet_id), self.secrets(wallet.charter.index).host_key, proposal
+        )
 
     def certify(
         self, index: int, parent: KeyEpoch, proposal: ReshareProposal, chosen: Sequence[Contribution]

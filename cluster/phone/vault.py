@@ -71,6 +71,7 @@ class LentVault(Vault):
         for batch in self._nonces.values():
             batch.wipe()
         self._nonces.clear()
+        self.forget_channels()
 
 
 class AskingJudge(PolicyJudge):
