@@ -1,0 +1,111 @@
+"""What the host needs from its process, and what the process tells it. The host sees only plaintext messages."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Protocol
+
+if TYPE_CHECKING:
+    from cluster.machine.turn import Turn
+    from lightning.book import BookHeader
+    from lightning.dealing import Book
+    from lightning.group import Group
+    from lightning.wire.messages import Message
+
+
+@dataclass(frozen=True, slots=True)
+class Connected:
+    """The handshake is done and both sides have sent `init`. `features` has bit n set for the peer's feature n.
+
+    `connection` is a number that no other connection of this process has. It replaces the peer's older one.
+    """
+
+    connection: int
+    peer: bytes
+    features: int
+
+
+@dataclass(frozen=True, slots=True)
+class Received:
+    """A message other than `init`, `ping` and `pong` has arrived."""
+
+    connection: int
+    message: Message
+
+
+@dataclass(frozen=True, slots=True)
+class Disconnected:
+    """A connection has ended."""
+
+    connection: int
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class Unreachable:
+    """An attempt to connect to a wanted peer has failed before `Connected`."""
+
+    peer: bytes
+    reason: str
+
+
+PeerEvent = Connected | Received | Disconnected | Unreachable
+
+
+@dataclass(frozen=True, slots=True)
+class Send:
+    """Sends a message, or drops it if the connection has ended."""
+
+    connection: int
+    message: Message
+
+
+@dataclass(frozen=True, slots=True)
+class Disconnect:
+    """Ends a connection after the messages before. The host has forgotten it, and ignores its further events."""
+
+    connection: int
+
+
+PeerAction = Send | Disconnect
+
+
+class Books(Protocol):
+    """The files of the books that clients have uploaded. They are public."""
+
+    def headers(self, group: Group) -> Sequence[BookHeader]:
+        """Return the headers of the wallet's complete books, used or not, oldest first."""
+
+    def book(self, group: Group, book_id: bytes) -> Book | None:
+        """Return a complete book, or None if its file is missing or damaged. Repeated calls must be cheap."""
+
+    def add_piece(self, group: Group, header: BookHeader, offset: int, data: bytes) -> int:
+        """Store a piece if it starts where the file ends so far, and return the number of bytes now held.
+
+        The host has checked the header's signature. Raises `Refusal`, and drops the file, if the finished book
+        does not match its header or cannot be stored.
+        """
+
+    def delete(self, group: Group, book_id: bytes) -> None:
+        """Delete a book's file, if it exists."""
+
+
+class PeerSide(Protocol):
+    """The host, as its process sees it."""
+
+    @property
+    def is_named(self) -> bool:
+        """True if a channel wallet names this coordinator as its host. Otherwise it needs no sockets and no books."""
+
+    def attach(self, node_id: bytes, listens: str, books: Books) -> None:
+        """Give the host its Lightning node id, the address at which it listens (or ""), and its books."""
+
+    def handle(self, event: PeerEvent, turn: Turn) -> None:
+        """Take note of an event. Call it through `Coordinator.visited`."""
+
+    def wanted(self) -> Mapping[bytes, str]:
+        """Return the address of each peer to which the process should connect, and reconnect with back-off."""
+
+    def take_actions(self) -> list[PeerAction]:
+        """Return the queued actions, in order. Call it only when the records of all steps so far are committed."""
