@@ -124,6 +124,16 @@ class SignCommitment(Value, frozen=True, tag="sign-commitment"):
     peer_nonce: Bytes66
 
 
+class AskClose(Value, frozen=True, tag="ask-close"):
+    """Asks whether the member would approve the client's `request` for a mutual close. Answered by `Done`.
+
+    The host asks before it sends `shutdown`, which cannot be taken back.
+    """
+
+    channel: Bytes32
+    request: SignedMessage
+
+
 class SignClose(Value, frozen=True, tag="sign-close"):
     """Asks to sign a mutual close. Answered by `Parts`.
 
@@ -144,11 +154,13 @@ class SignClose(Value, frozen=True, tag="sign-close"):
 class AskExit(Value, frozen=True, tag="ask-exit"):
     """Asks for an opening of the exit lock, on the client's `request` for a forced close. Answered by `ExitOpening`.
 
-    A member that has approved the exit before needs no request.
+    A member that has approved the exit before needs no request. `entry` is an entry on top of the certified state
+    that another member holds: if it is valid, the member opens its later lock without acknowledging it.
     """
 
     channel: Bytes32
     request: SignedMessage | None = None
+    entry: Entry | None = None
 
 
 class AskClaimNonces(Value, frozen=True, tag="ask-claim-nonces"):
@@ -184,6 +196,7 @@ Order = (
     | AskSecret
     | AskNonces
     | SignCommitment
+    | AskClose
     | SignClose
     | AskExit
     | AskClaimNonces
