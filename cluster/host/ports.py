@@ -11,19 +11,20 @@ if TYPE_CHECKING:
     from lightning.book import BookHeader
     from lightning.dealing import Book
     from lightning.group import Group
-    from lightning.wire.messages import Message
+    from lightning.wire.features import Features
+    from lightning.wire.fields import Message
 
 
 @dataclass(frozen=True, slots=True)
 class Connected:
-    """The handshake is done and both sides have sent `init`. `features` has bit n set for the peer's feature n.
+    """The handshake is done and both sides have sent `init`.
 
     `connection` is a number that no other connection of this process has. It replaces the peer's older one.
     """
 
     connection: int
     peer: bytes
-    features: int
+    features: Features
 
 
 @dataclass(frozen=True, slots=True)
