@@ -135,6 +135,7 @@ def _more_fewer(more: int, fewer: int, what: str) -> str:
 def _layer_edits(pair: _Pair) -> Iterator[Part]:
     yield from _plain(pair)
     yield from _settings(pair)
+    yield from _channels(pair)
     yield from _velocity(pair)
     yield from _deny(pair)
     yield from _tiers(pair)
@@ -220,6 +221,14 @@ def _settings(pair: _Pair) -> Iterator[Part]:
         text = f"`limits.swaps`: {pair.old.swaps or 'not written'} -> {swaps or 'not written'}"
         layer = replace(pair.old, swaps=swaps, refuses_swaps=pair.new.refuses_swaps)
         yield "limits.swaps", 0 if swaps is None else swaps.line, text, layer
+
+
+def _channels(pair: _Pair) -> Iterator[Part]:
+    if pair.old.channels != (rule := pair.new.channels):
+        from policy.comparing.channels import channel_change  # imported late: most profiles allow no channels
+
+        text = f"`channels`: {channel_change(pair.old.channels, rule)}"
+        yield "channels", 0 if rule is None else rule.line, text, replace(pair.old, channels=rule)
 
 
 def _velocity(pair: _Pair) -> Iterator[Part]:

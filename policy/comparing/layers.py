@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 
 from policy.comparing.implying import Ground, ground_of
 from policy.judging.rescuing import reads_chain, rescue_tier
@@ -12,6 +13,9 @@ from policy.profile.swap_limits import SwapLimits
 from policy.profile.values import CoinSet, Plain
 from policy.profile.windows import Velocity
 from taproot import Network
+
+if TYPE_CHECKING:
+    from policy.profile.channels import ChannelRule
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +44,7 @@ class Layer:
     swaps: SwapLimits | None
     refuses_swaps: bool
     oracles: Plain
+    channels: ChannelRule | None
 
 
 Layers = tuple[Layer, ...]
@@ -82,6 +87,7 @@ def _layer(profile: Profile, listed: frozenset[bytes]) -> Layer:
         profile.swaps,
         profile.swaps is None and profile.base is None,
         None if profile.oracles is None else profile.oracles.plain(),
+        profile.channels,
     )
 
 

@@ -123,6 +123,18 @@ def _swaps(new: Layers, old: Layers) -> bool:
     )
 
 
+def _channels(new: Layers, old: Layers) -> bool:
+    """Return True if the new policy neither enables Lightning channels nor relaxes any limit on them."""
+    mine, theirs = ([layer.channels for layer in layers if layer.channels] for layers in (new, old))
+    if mine == theirs:
+        return True
+    from policy.comparing.channels import (
+        at_least_as_strict_on_channels,
+    )  # imported late: few profiles get here
+
+    return at_least_as_strict_on_channels(mine, theirs)
+
+
 def _receive_only(new: Layers, old: Layers) -> bool:
     return any(layer.receive_only for layer in new) or not any(layer.receive_only for layer in old)
 
@@ -395,6 +407,7 @@ class _Pair:
 
 PARTS: tuple[Callable[[Layers, Layers], bool], ...] = (
     _network, _evil, _settings, _receive_only, _leaves, _frozen, _intents, _change, _verdict_overflow, _alarms, _swaps,
+    _channels,
 )  # fmt: skip
 """The cheap comparisons, which run first. Each returns True if the new layers are at least as strict."""
 

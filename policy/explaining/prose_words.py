@@ -136,6 +136,7 @@ CONDITION_WORDS: dict[str, Say] = {
     "paid_before": _flag("every recipient was paid before", "some recipient was never paid before"),
     "listed_for": _number("every recipient has been in a list for", DURATION),
     "script_types": _names("every output to others is of type"),
+    "funds_channel": _flag("it funds a Lightning channel", "it funds no Lightning channel"),
     "carries_data": _flag("it carries data (OP_RETURN)", "it carries no data (OP_RETURN)"),
     "round_trip": _flag("all of it comes back to this wallet", "it pays somebody else"),
     "recipients_up_to": _number("the number of recipients is at most", COUNT),

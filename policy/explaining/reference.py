@@ -71,6 +71,7 @@ _KEYS = (
     ("`drills`", "`{a_day: 10}` or `none`: how many drills a day this node takes part in; default 10"),
     ("`change`", "the approvals and the delay needed to replace this profile with a looser one"),
     ("`chain`", "the oracles that a node without a chain backend believes; see [below](#oracles)"),
+    ("`channels`", "enables Lightning channels in a channel wallet; see [below](#channels)"),
     ("`tests`", "test cases with their expected verdicts; `assent policy test` runs them"),
 )
 

@@ -156,6 +156,7 @@ def facts_for(
         book=_book(place, now) if book is None else book,
         intent=None if now.by_token else intent,
         listed_since_ms=dict.fromkeys(member.profile.listed_scripts, _LONG_AGO),
+        funds_channel=now.as_channel and not (place.own or place.listed),
     )
 
 

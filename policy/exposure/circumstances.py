@@ -31,6 +31,7 @@ class Circumstance:
     """One combination of requester, time, coin and number of outputs. The defaults describe an ordinary spend.
 
     `by_token` means that the thief has only a token: he cannot sign an intent, nor request as any other client.
+    `as_channel` means that a stranger is paid by funding a channel with him, which a hostile dealer can empty.
     """
 
     now_ms: int
@@ -43,6 +44,7 @@ class Circumstance:
     replaceable: bool = True
     outputs: int = 1
     by_token: bool = False
+    as_channel: bool = False
 
 
 def circumstances_of(profiles: Iterable[Profile], now_ms: int) -> tuple[tuple[Circumstance, ...], bool]:
@@ -62,10 +64,11 @@ def circumstances_of(profiles: Iterable[Profile], now_ms: int) -> tuple[tuple[Ci
         [False, True] if "paid_before" in keys else [False],
         [True, False] if "replaceable" in keys else [True],
         [1, *_many_outputs(every, keys)],
+        [False, True] if "funds_channel" in keys else [False],
     )
     kept = tuple(
-        Circumstance(moment, client, roles, device, coin, path, before, replaceable, outputs)
-        for moment, client, roles, device, (coin, path), before, replaceable, outputs in islice(
+        Circumstance(moment, client, roles, device, coin, path, before, replaceable, outputs, False, channel)
+        for moment, client, roles, device, (coin, path), before, replaceable, outputs, channel in islice(
             combinations, MAX_CIRCUMSTANCES + 1
         )
     )

@@ -113,6 +113,12 @@ ORACLES_ASSUMED = (
 )
 
 
+CHANNELS_ASSUMED = (
+    "funding a channel counts as paying a stranger; losses leave out what is already in channels, which their "
+    "dealer can take up to its cap if it was hostile while it dealt, and the fees of closing them"
+)
+
+
 def survey(
     profiles: Mapping[Role, Profile],
     *,
@@ -149,6 +155,7 @@ def survey(
         [] if thefts.complete else ["too many rules depend on earlier spends; some cases were not checked"]
     )
     notes += [ORACLES_ASSUMED] if any(profile.oracles for profile in every) else []
+    notes += [CHANNELS_ASSUMED] if any(profile.channel_rules for profile in every) else []
     return Survey(threshold, roles, bands, kept, _rescue(bands, kept), losses, tuple(notes), unchecked(every))
 
 

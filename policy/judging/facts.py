@@ -185,6 +185,8 @@ class Facts(Struct, frozen=True, dict=True):
     age: AgeFacts = AgeFacts()
     chain_unknown: ChainUnknown | None = None
     """Why `chain` is None, if the profile names oracles."""
+    funds_channel: bool = False
+    """True if this node has verified that the spend is the funding transaction of a channel that it approved."""
 
     @property
     def height(self) -> int | None:

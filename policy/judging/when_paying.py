@@ -107,6 +107,10 @@ def _carries_data(_profile: Profile, facts: Facts) -> Said:
     return Said(carries, "it carries data (OP_RETURN)" if carries else "it carries no data (OP_RETURN)")
 
 
+def _funds_channel(_profile: Profile, facts: Facts) -> Said:
+    return Said(facts.funds_channel, "it funds a channel" if facts.funds_channel else "it funds no channel")
+
+
 def _recipients(_profile: Profile, facts: Facts) -> int:
     return len({output.payee for output in facts.spend.outputs_to_others})
 
@@ -148,6 +152,10 @@ PAYING = (
     flag("carries_data", "policy-data", "an output carries data (OP_RETURN)", _SPEND, _carries_data),
     flag(
         "round_trip", "policy-round-trip", "all outputs are this wallet's own", _WALLET, _round_trip
+    ),
+    flag(
+        "funds_channel", "policy-funds-channel", "it is the funding transaction of a channel that `channels` allows",
+        "the channel wallet's certified state", _funds_channel,
     ),
     *measured(
         "recipients", COUNT, _recipients, "the number of recipients is", "the number of recipients is", _WALLET,

@@ -12,6 +12,7 @@ from policy.judging.condition import CHAIN
 from policy.judging.registry import RULES
 from policy.linting.budgets import budgets
 from policy.linting.bypasses import bypasses
+from policy.linting.channels import channels
 from policy.linting.names import names
 from policy.linting.offline import offline
 from policy.linting.remarks import NOTHING_KNOWN, Known, Remark, Severity
@@ -29,7 +30,7 @@ _SHORT_COOLDOWN_MS = 3_600_000
 def lint(profile: Profile, known: Known = NOTHING_KNOWN) -> tuple[Remark, ...]:
     """Check a policy file for likely mistakes and return them in line order. Its parent profile is not checked."""
     checks: tuple[Callable[[Profile, Known], Iterator[Remark]], ...] = (
-        _whole, rules, tiers, bypasses, budgets, names, swaps, _change,
+        _whole, rules, tiers, bypasses, budgets, names, swaps, channels, _change,
     )  # fmt: skip
     remarks = dict.fromkeys(remark for check in checks for remark in check(profile, known))
     remarks |= dict.fromkeys(offline(profile) if known.is_offline else ())

@@ -168,4 +168,5 @@ class Case:
     quorum: tuple[CaseSeat, ...] = ()
     swap: CaseSwap = CaseSwap()
     refund: bool = False
+    funds_channel: bool = False
     rejected_by: frozenset[str] = frozenset()

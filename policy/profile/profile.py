@@ -17,6 +17,7 @@ from policy.quorum import Conditions
 from taproot import Network
 
 if TYPE_CHECKING:
+    from policy.profile.channels import ChannelRule
     from policy.profile.oracles import OracleRule
 
 T = TypeVar("T")
@@ -189,6 +190,7 @@ class Profile:
     swaps: SwapLimits | None = None
     tests: tuple[Case, ...] = field(default=(), compare=False)
     chain: OracleRule | None = None
+    channels: ChannelRule | None = None
     digest: bytes = field(init=False, default=b"", compare=False)
 
     def __post_init__(self) -> None:
@@ -220,6 +222,12 @@ class Profile:
     def oracles(self) -> OracleRule | None:
         """The oracles that this profile or its base names, or None."""
         return self.chain or (None if self.base is None else self.base.oracles)
+
+    @property
+    def channel_rules(self) -> tuple[ChannelRule, ...]:
+        """The `channels:` sections of this profile and its bases, which all apply. Without one, no channel opens."""
+        below = () if self.base is None else self.base.channel_rules
+        return below if self.channels is None else (self.channels, *below)
 
     @property
     def allowed_leaves(self) -> frozenset[str] | None:
@@ -382,6 +390,7 @@ def canonical(profile: Profile) -> bytes:
             *((tuple(sorted(files)),) if files else ()),
             *(() if profile.swaps is None else (profile.swaps.plain(),)),
             *(() if profile.chain is None else (profile.chain.plain(),)),
+            *(() if profile.channels is None else (profile.channels.plain(),)),
         )
     )
 

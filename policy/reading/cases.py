@@ -61,7 +61,7 @@ _SPENT_FEE_SATS = 300
 KEYS = (
     "name", "expect", "tag", "pay", "at", "wallet", "client", "fee", "rate", "inputs", "change", "data", "locktime",
     "replaceable", "owner", "people", "against", "waited", "spent", "chain", "listed", "in_doubt", "recovered",
-    "frozen", "intent", "grants", "quorum", "leaf", "swap", "refund", "rejected_by",
+    "frozen", "intent", "grants", "quorum", "leaf", "swap", "refund", "rejected_by", "channel",
 )  # fmt: skip
 """The keys that a test case may have."""
 
@@ -125,6 +125,7 @@ def _case(node: Node, shared: Fields | None, context: Context, known_tags: froze
         quorum=_each(fields.get("quorum"), _signer),
         swap=read_case_swap(fields.get("swap")),
         refund=_flag(fields, "refund"),
+        funds_channel=_flag(fields, "channel"),
         rejected_by=frozenset(_each(fields.get("rejected_by"), read_who)),
     )
 

@@ -39,11 +39,13 @@ from policy.reading.swaps import read_swap_limits
 from taproot import Network
 
 if TYPE_CHECKING:
+    from policy.profile.channels import ChannelRule
     from policy.profile.oracles import OracleRule
 
 _TOP = (
     "schema", "name", "network", "extends", "zone", "evil_nodes", "receive_only", "leaves", "lists", "coins",
-    "baseline", "limits", "intents", "deny", "tiers", "rescue", "freeze", "drills", "change", "chain", "tests",
+    "baseline", "limits", "intents", "deny", "tiers", "rescue", "freeze", "drills", "change", "chain", "channels",
+    "tests",
 )  # fmt: skip
 
 
@@ -92,6 +94,7 @@ def read_profile(tree: Node, readers: Readers, base: Profile | None = None) -> P
         base=base,
         swaps=read_swap_limits(limits.get("swaps")),
         chain=_oracles(top.get("chain"), base),
+        channels=_channels(top.get("channels"), base),
         tests=read_cases(top.get("tests"), context, frozenset(tag.name for tag in TAGS)),
     )
 
@@ -202,6 +205,14 @@ def _oracles(node: Node | None, base: Profile | None) -> OracleRule | None:
     from policy.reading.oracles import read_oracles  # imported late: most profiles name no oracles
 
     return read_oracles(node, base)
+
+
+def _channels(node: Node | None, base: Profile | None) -> ChannelRule | None:
+    if node is None:
+        return None
+    from policy.reading.channels import read_channels  # imported late: most profiles allow no channels
+
+    return read_channels(node, base)
 
 
 # Lists.

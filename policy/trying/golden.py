@@ -137,6 +137,7 @@ def facts_of(profile: Profile, case: Case) -> Facts:
         waiting_since_ms=None if case.waited_ms is None else case.at_ms - case.waited_ms,
         age=AgeFacts(case.waited_ms or 0, rejected_by=case.rejected_by),
         frozen="set by the test case" if case.frozen else "",
+        funds_channel=case.funds_channel,
         grants=grants,
         intent=_intent(case, spend),
         lockups={

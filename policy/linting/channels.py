@@ -1,0 +1,65 @@
+"""Lint checks for the `channels:` section."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from policy.exposure.places import clauses_of
+from policy.linting.remarks import Known, Remark
+from policy.profile.channels import ChannelRule
+from policy.profile.profile import Profile
+from policy.profile.wording import rate, sats
+from taproot import Network
+
+_LND_RATE = 10_000
+"""The highest fee rate that lnd gives a commitment by default."""
+
+
+def channels(profile: Profile, known: Known) -> Iterator[Remark]:
+    """Yield remarks on the profile's limits for Lightning channels."""
+    rule = profile.channels
+    if rule is not None:
+        yield from _section(profile, rule)
+        yield from _clients(rule, known)
+    if not profile.channel_rules:
+        for clause in clauses_of(profile, below=False):
+            if clause.key == "funds_channel" and clause.value:
+                text = "never holds, because the profile allows no channels"
+                yield Remark.warning(clause.line, clause.key, text, "write a `channels` section")
+
+
+def _section(profile: Profile, rule: ChannelRule) -> Iterator[Remark]:
+    def warning(key: str, text: str, mend: str) -> Remark:
+        return Remark.warning(rule.line, f"channels{key}", text, mend)
+
+    at_risk = sats(sum(cap for _, cap in rule.dealers))
+    yield Remark.note(
+        rule.line, "channels.dealers",
+        f"are trusted while they deal: with the host and a peer they could take {at_risk}, whatever the budgets",
+        "name only an air-gapped signer, and keep the caps low",
+    )  # fmt: skip
+    if profile.network is Network.MAINNET:
+        yield warning("", "allows nothing: channels are refused on mainnet", "try them on signet")
+    if rule.accept is not None and rule.accept.min_sats > rule.max_sats:
+        yield warning(
+            ".accept.min", "is above `max`, so no peer can open a channel", "lower it, or raise `max`"
+        )
+    if rule.reserve_sats * 100 < rule.max_sats:
+        text = "is below 1% of `max`, which peers usually demand"
+        yield warning(".reserve", text, f"write {sats(-(-rule.max_sats // 100))}")
+    if rule.commitment_rate < _LND_RATE:
+        text = "is below what lnd may propose, and a refused fee update closes the channel"
+        yield warning(".commitment_rate", text, f"write {rate(_LND_RATE)}")
+    if rule.exit_rate <= rule.commitment_rate:
+        yield warning(
+            ".exit_rate", "is not above `commitment_rate`, so it prepares for no fee spike", "raise it"
+        )
+
+
+def _clients(rule: ChannelRule, known: Known) -> Iterator[Remark]:
+    if known.names is None:
+        return
+    for key, names in (("opened_by", rule.opened_by), ("closed_by", rule.closed_by)):
+        for name in sorted((names or frozenset()) - known.names.clients):
+            text = f"the roster has no client `{name}`"
+            yield Remark.warning(rule.line, f"channels.{key}", text, "use a name from `assent roster show`")

@@ -1,0 +1,88 @@
+"""A profile's `channels:` section: which Lightning channels this node agrees to, and who may open and close them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from policy.profile.values import Plain
+from policy.profile.wording import duration, rate, sats
+
+PEER_DELAY, OUR_DELAY = 1_008, 2_016
+"""The fewest blocks that the peer waits after its forced close, and the most that we do. A profile may only tighten."""
+
+Names = frozenset[str] | None
+"""Roster names of clients. None stands for every client."""
+
+
+@dataclass(frozen=True, slots=True)
+class Accept:
+    """The channels that peers may open to us: `count` in `window_ms`. `peers` has node ids, or is None for anyone."""
+
+    peers: frozenset[bytes] | None
+    min_sats: int
+    count: int
+    window_ms: int
+
+    def plain(self) -> Plain:
+        """Return the canonical form used for the profile's digest."""
+        peers = None if self.peers is None else tuple(sorted(self.peers))
+        return (peers, self.min_sats, self.count, self.window_ms)
+
+    def __str__(self) -> str:
+        who = "anyone" if self.peers is None else ", ".join(f"node:{key.hex()}" for key in sorted(self.peers))
+        return f"{who}, from {sats(self.min_sats)}, {self.count:_} in {duration(self.window_ms)}"
+
+
+@dataclass(frozen=True, slots=True)
+class ChannelRule:
+    """The limits on channels. `dealers` has each dealer's roster name and cap. Fee rates are in sat per 1,000 vB."""
+
+    dealers: tuple[tuple[str, int], ...]
+    max_sats: int
+    funding_sats: int
+    funding_window_ms: int
+    accept: Accept | None = None
+    peer_delay: int = PEER_DELAY
+    our_delay: int = OUR_DELAY
+    reserve_sats: int = 200_000
+    commitment_rate: int = 10_000
+    exit_rate: int = 25_000
+    close_fee_sats: int = 20_000
+    opened_by: Names = None
+    closed_by: Names = None
+    line: int = field(default=0, compare=False)
+
+    def plain(self) -> Plain:
+        """Return the canonical form used for the profile's digest."""
+        return (
+            "channels",
+            self.dealers,
+            (self.max_sats, self.funding_sats, self.funding_window_ms),
+            None if self.accept is None else self.accept.plain(),
+            (self.peer_delay, self.our_delay, self.reserve_sats),
+            (self.commitment_rate, self.exit_rate, self.close_fee_sats),
+            tuple(
+                None if names is None else tuple(sorted(names)) for names in (self.opened_by, self.closed_by)
+            ),
+        )
+
+    def words(self) -> dict[str, str]:
+        """Return the value of each key of the section, as text."""
+        return {
+            "dealers": ", ".join(f"{name} up to {sats(cap)}" for name, cap in self.dealers),
+            "max": sats(self.max_sats),
+            "funding": f"{sats(self.funding_sats)} in {duration(self.funding_window_ms)}",
+            "accept": str(self.accept or "nobody"),
+            "peer_delay": f"{self.peer_delay:_} blocks",
+            "our_delay": f"{self.our_delay:_} blocks",
+            "reserve": sats(self.reserve_sats),
+            "commitment_rate": rate(self.commitment_rate),
+            "exit_rate": rate(self.exit_rate),
+            "close_fee": sats(self.close_fee_sats),
+            "opened_by": _clients(self.opened_by),
+            "closed_by": _clients(self.closed_by),
+        }
+
+
+def _clients(names: Names) -> str:
+    return "any client" if names is None else ", ".join(sorted(names))
