@@ -192,7 +192,7 @@ def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
         return ExportedBackup(reply.wallet, reply.stage, reply.file.encode())
     with opened(datadir, "client") as party:
         book = wallets_of_client(party)
-        if not name and len(book.wallets) > 1:
+        if not name and len(book.unnamed) > 1:
             raise UsageError(
                 f"there are several wallets ({', '.join(book.wallets)})",
                 code="ambiguous-wallet",
@@ -200,7 +200,9 @@ def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
         entry = wallet_of(book, name)
         swaps = [] if entry.wallet is None else clients_swaps(entry.wallet, datadir)
         content = write_backup(clients_backup(party, book, entry), entry.made_ms, swaps)
-        return ExportedBackup(name or next(iter(book.wallets)), entry.stage, content)
+        return ExportedBackup(
+            next(key for key, known in book.wallets.items() if known is entry), entry.stage, content
+        )
 
 
 def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCopy:

@@ -15,6 +15,7 @@ from cluster.admin.replies import FreezeState, Receipt
 from cluster.errors import PeerError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.roster.roster import Roster
+from cluster.wallets.channel_wallet import meant
 from cluster.wallets.wallet import Wallet
 
 __all__ = ["ApproverFreeze", "freeze_as_approver", "freeze_everywhere"]
@@ -97,7 +98,7 @@ def _find_wallet(connection: PersonConnection, name: str) -> Wallet:
     person = connection.person
 
     def matches() -> list[Wallet]:
-        return [wallet for wallet in person.wallets.values() if name in {"", wallet.charter.name}]
+        return meant(name, person.wallets.values(), lambda wallet: (wallet.charter.name, wallet.charter.spec))
 
     for _ in connection.rounds():
         if name and matches():

@@ -150,7 +150,7 @@ def prepare_proposal(
         raise UsageError(
             f"--threshold must be between 1 and {signers}, the number of signers", code="invalid-threshold"
         )
-    shape = Shape(template.scheme, threshold, parts)
+    shape = Shape(template.scheme, threshold, parts, template.channels)
     earlier = _earlier_proposal(book, name, shape, nodes, index)
     return Proposal(
         earlier.charter if earlier else new_charter(roster, book, name, shape, nodes, index), earlier

@@ -16,6 +16,7 @@ from cluster.roster.roster import Roster
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import MAX_FILE_BYTES, Backup
+from cluster.wallets.channel_wallet import meant
 from cluster.wallets.wallet import Wallet
 from taproot import same_wallet
 
@@ -33,7 +34,7 @@ def running_wallet(datadir: DataDir, name: str) -> tuple[WalletShown, Backup, Wa
     """Fetch a complete wallet from the running node or coordinator. An empty name selects the only wallet."""
     process = process_of(datadir)
     listed = process.wallets()
-    matches = [summary for summary in listed if name in {"", summary.name}]
+    matches = meant(name, listed, lambda summary: (summary.name, summary.scheme))
     if len(matches) != 1:
         names = ", ".join(summary.name for summary in listed) or "none"
         if matches:

@@ -22,6 +22,7 @@ from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 from cluster.records.journal import GrantRecord, GrantRevoked, WalletRecord, read
 from cluster.storage.datadir import DataDir
+from cluster.wallets.channel_wallet import meant
 from cluster.wallets.charter import Charter
 
 __all__ = ["draft_grant", "list_grants", "make_grant", "revoke_grant", "wallet_for_grant"]
@@ -34,15 +35,14 @@ def wallet_for_grant(datadir: DataDir, name: str) -> bytes:
         raise ConfigError(
             f"{datadir.path}: this is a {role}'s data directory; make grants on a node", code="wrong-role"
         )
-    wallets = _wallet_ids(datadir)
-    if name in wallets:
-        return wallets[name]
-    if name or len(wallets) != 1:
+    wallets = _wallets(datadir)
+    matches = meant(name, wallets, lambda key: (key, wallets[key][1]))
+    if len(matches) != 1:
         raise ConfigError(
             f"the grant must name one of this node's wallets: {', '.join(sorted(wallets)) or 'none'}",
             code="unknown-wallet" if name or not wallets else "ambiguous-wallet",
         )
-    return next(iter(wallets.values()))
+    return wallets[matches[0]][0]
 
 
 def draft_grant(
@@ -98,12 +98,13 @@ def revoke_grant(datadir: DataDir, prefix: str) -> str:
     return grant_id
 
 
-def _wallet_ids(datadir: DataDir) -> dict[str, bytes]:
+def _wallets(datadir: DataDir) -> dict[str, tuple[bytes, str]]:
+    """Return the id and the `spec` of each of the node's wallets, by name."""
     node = Node(datadir)
     if node.is_running():
-        return {wallet.name: bytes.fromhex(wallet.wallet_id) for wallet in node.wallets()}
+        return {wallet.name: (bytes.fromhex(wallet.wallet_id), wallet.scheme) for wallet in node.wallets()}
     with opened(datadir, "node") as party:
-        return {charter.name: charter.wallet_id for charter in _charters(party).values()}
+        return {charter.name: (charter.wallet_id, charter.spec) for charter in _charters(party).values()}
 
 
 def _store_at_stopped_node(

@@ -18,6 +18,7 @@ from cluster.admin.facts import no_wallet, several_wallets
 from cluster.admin.replies import FreezeState, Receipt
 from cluster.errors import UsageError
 from cluster.process.config import read_config
+from cluster.wallets.channel_wallet import meant
 from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["freeze", "thaw"]
@@ -97,7 +98,9 @@ def thaw(call: Call, *, wallet: str, yes: bool) -> None:
 
 def _wallet_at(node: Node, name: str) -> str:
     """Return the name of the wallet that `--wallet` means, or raise the error that the node would."""
-    names = [wallet.name for wallet in node.wallets() if name in {"", wallet.name}]
+    names = [
+        wallet.name for wallet in meant(name, node.wallets(), lambda wallet: (wallet.name, wallet.scheme))
+    ]
     if len(names) != 1:
         raise several_wallets(names) if names else no_wallet(name)
     return names[0]

@@ -15,6 +15,7 @@ from cluster.devices.client_wallets import Proposed
 from cluster.errors import UsageError
 from cluster.messages.kinds import NO_ID
 from cluster.roster.roster import NAME
+from cluster.wallets.channel_wallet import is_channel_wallet, spec_for_channels
 from cluster.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME, Charter, LeafPlan, Outsider
 from cluster.wallets.scheme_table import spec_of
 from taproot import OLDER_IS_TIME
@@ -61,6 +62,7 @@ class Template:
     cosigners: tuple[str, ...] = ()
     heirs: tuple[str, ...] = ()
     leaves: tuple[str, ...] = ()
+    channels: tuple[int, bytes] | None = None
 
     def parts(self, members: Sequence[str], wallets: Mapping[str, Proposed]) -> Parts:
         """Parse the options for a wallet with these members. Raise UsageError if one is invalid.
@@ -83,11 +85,14 @@ class Shape:
     scheme: str
     threshold: int
     parts: Parts
+    channels: tuple[int, bytes] | None = None
+    """For a channel wallet, how many members may be hostile, and the host's identity key."""
 
     @property
     def spec(self) -> str:
         """The version label of the FROST or MuSig2 specification that the new wallet will follow."""
-        return spec_of(self.scheme)
+        standards = spec_of(self.scheme)
+        return standards if self.channels is None else spec_for_channels(standards, *self.channels)
 
     def favourite(self, members: int) -> tuple[int, ...]:
         """Return the participants who sign by the Taproot key path of a t-of-n MuSig2 wallet.
@@ -101,6 +106,8 @@ class Shape:
 
     def fits(self, charter: Charter) -> bool:
         """Return True if a charter has this scheme, threshold, external keys, recovery leaves and key-path quorum."""
+        if (self.channels is not None or is_channel_wallet(charter)) and charter.spec != self.spec:
+            return False
         return (charter.scheme, charter.t, charter.outsiders, charter.leaves, charter.favourite) == (
             self.scheme,
             self.threshold,
@@ -154,6 +161,11 @@ def _leaf(text: str, names: Sequence[str], wallets: Mapping[str, Proposed]) -> L
         if other.charter.scheme != FROST_SCHEME:
             raise UsageError(
                 f"--leaf {name}: {matched['wallet']} is not a FROST wallet; list its members in musig(...) instead"
+            )
+        if is_channel_wallet(other.charter):
+            raise UsageError(
+                f"--leaf {name}: {matched['wallet']} is a channel wallet, whose key must guard no other coins",
+                code="invalid-charter",
             )
         key = other.wallet.public.key.key.public_key
         return LeafPlan(name, "frost", (), 0, older, after, other.charter.wallet_id, key)

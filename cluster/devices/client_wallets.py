@@ -27,6 +27,7 @@ from cluster.records.log import Body, Record
 from cluster.records.members import LaneRecord
 from cluster.records.moves import MoveRecord
 from cluster.roster.roster import Roster, digest
+from cluster.wallets.channel_wallet import meant
 from cluster.wallets.charter import Charter
 from cluster.wallets.lanes import Lane
 from cluster.wallets.origin import as_in
@@ -130,9 +131,14 @@ class ClientWallets:
         return by_name
 
     @property
+    def unnamed(self) -> list[Proposed]:
+        """The finished wallets that a command can mean if it names none. A channel wallet must be named."""
+        return meant("", self.wallets.values(), lambda entry: (entry.charter.name, entry.charter.spec))
+
+    @property
     def default(self) -> Proposed | None:
         """The wallet of a command that names none: the only finished one whose coins have not been moved away."""
-        in_use = [entry for entry in self.wallets.values() if not entry.is_moved]
+        in_use = [entry for entry in self.unnamed if not entry.is_moved]
         return in_use[0] if len(in_use) == 1 else None
 
     @property

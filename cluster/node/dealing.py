@@ -6,7 +6,7 @@ Receiving gives nothing away, and needs no approval. Each step is stored togethe
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from enum import StrEnum
 
@@ -32,6 +32,7 @@ from cluster.peers.heads import HeadHandler
 from cluster.records.journal import UsedRecord, WalletComplete, WalletCreationTime, WalletRecord
 from cluster.records.members import LinkRecord, ShareCertified, ShareDealt
 from cluster.roster.roster import Roster
+from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.origin import Origin, origin_of
 from cluster.wallets.wallet import Wallet
 from frost.reshare import BadShare
@@ -95,6 +96,8 @@ class DealingHandler:
         self._origins: dict[bytes, Origin | None] = {}
         self._has_copy: dict[bytes, tuple[int, bool]] = {}
         self._unusable: set[bytes] = set()
+        self.has_channels: Callable[[bytes], bool] = lambda wallet_id: True
+        """Returns False if the channel wallet with this id is known to have no coins in channels."""
 
     def tick(self, turn: Turn) -> None:
         """Take every step that is due."""
@@ -108,8 +111,19 @@ class DealingHandler:
         self._acknowledge_all(turn)
 
     def check(self, edits: Edits) -> None:
-        """Raise ValueError if a change gives the id, name or index of a wallet of this node to another key."""
+        """Raise ValueError if a change gives the id, name or index of a wallet of this node to another key.
+
+        Also if it would take a working member away from open channels.
+        """
         charters = [wallet.charter for wallet in self._keygen.wallets.values()]
+        # Nothing may delay the report of a loss or a theft, which other wallets need.
+        working = set(edits.removed).difference(edits.lost, edits.stolen)
+        for charter in filter(is_channel_wallet, charters):
+            if charter.participants(working) and self.has_channels(charter.wallet_id):
+                raise ValueError(
+                    f"the change removes a member of wallet {charter.name}, which has channels; close them with "
+                    "`assent channel close`, and wait until their coins are back"
+                )
         for origin in (wallet.origin for wallet in edits.wallets if self._wallet_of(wallet.origin) is None):
             if any(origin.wallet_id == own.wallet_id or origin.name == own.name for own in charters):
                 raise ValueError(

@@ -8,6 +8,9 @@ twice.
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
+from cluster.judge.profiles import Profiles
 from cluster.judge.suspensions import NOT_A_MEMBER, SUSPENDED, Suspensions
 from cluster.machine.step import ApprovalPrompt
 from cluster.machine.turn import Turn
@@ -43,6 +46,8 @@ from cluster.records.log import Body
 from cluster.records.offline import KeygenDealt
 from cluster.requests.approvals import consent_fault
 from cluster.roster.roster import Roster, digest
+from cluster.wallets.channel_wallet import Fitness, channel_spec, is_channel_wallet
+from cluster.wallets.charter import Charter
 from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, known_keys
 from taproot import check_own_descriptor
@@ -62,6 +67,11 @@ class KeygenHandler:
         self._plans = WalletProposals(roster, me, vault)
         self.plans = self._plans.all
         self.wallets = self._plans.wallets
+        self.fitness: Callable[[], Fitness] = lambda: Fitness(
+            stays_on=True, has_anchor=True, has_backend=True
+        )
+        """Returns what this node has of the things that a member of a channel wallet needs."""
+        self.profiles: Profiles | None = None
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the proposed wallets and their key generation progress from a new or replayed log record."""
@@ -111,6 +121,7 @@ class KeygenHandler:
                 return
             try:
                 charter = self._plans.consider(charter_bytes, turn.now.wall_ms)
+                self._check_channels(charter)
             except BadMessage as bad:
                 # The client would otherwise keep waiting for this owner.
                 self._reply_fault(message, bad.code, (), turn)
@@ -119,6 +130,12 @@ class KeygenHandler:
             plan = self.plans[charter_digest]
             turn.ask(self.question(plan))
         self._repeat(plan, message.header.sender, turn)
+
+    def _check_channels(self, charter: Charter) -> None:
+        if (spec := channel_spec(charter)) is not None:
+            from cluster.node.channel_keygen import check_proposal
+
+            check_proposal(charter, spec, self._roster, self.fitness())
 
     def _repeat(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
         """Send this node's latest answer to a wallet proposal, such as its consent, to a coordinator."""
@@ -242,6 +259,10 @@ class KeygenHandler:
         sealed = self._vault.seal(plan.charter.wallet_id, recovery_data, turn.random())
         self._plans.just_made = wallet
         turn.store(WalletRecord(turn.now.wall_ms, plan.exact, sealed), plan.charter.wallet_id)
+        if is_channel_wallet(plan.charter) and self.profiles is not None:
+            from cluster.node.channel_keygen import store_first_policy
+
+            store_first_policy(plan, self._roster, self.profiles, turn)
         turn.ask(self.question(plan))
 
     def _finish(
@@ -317,7 +338,12 @@ class KeygenHandler:
 
     def question(self, plan: WalletProposal) -> ApprovalPrompt:
         """Return the owner's prompt for a wallet proposal: approve it or, once the key exists, back it up."""
-        return prompt_for(plan, self._roster, self.wallets, self._suspensions.keys)
+        policy: tuple[str, ...] = ()
+        if is_channel_wallet(plan.charter) and self.profiles is not None:
+            from cluster.node.channel_keygen import policy_lines
+
+            policy = policy_lines(plan, self._roster, self.profiles)
+        return prompt_for(plan, self._roster, self.wallets, self._suspensions.keys, policy)
 
     @property
     def begun(self) -> tuple[WalletProposal, ...]:

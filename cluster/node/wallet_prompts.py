@@ -13,11 +13,22 @@ from cluster.wallets.wallet import Wallet
 
 
 def prompt_for(
-    plan: WalletProposal, roster: Roster, wallets: Mapping[bytes, Wallet], suspended: Collection[bytes]
+    plan: WalletProposal,
+    roster: Roster,
+    wallets: Mapping[bytes, Wallet],
+    suspended: Collection[bytes],
+    policy: tuple[str, ...] = (),
 ) -> ApprovalPrompt:
-    """Return the owner's prompt for a wallet proposal. `wallets` are the node's, which a proposal may name."""
+    """Return the owner's prompt for a wallet proposal. `wallets` are the node's, which a proposal may name.
+
+    `policy` describes the policy that approval would apply to the wallet, if that is not the node's own.
+    """
     charter = plan.charter
-    lines = _backup_lines(charter) if plan.stage is Stage.MADE else _approval_lines(charter, roster, wallets)
+    lines = (
+        _backup_lines(charter)
+        if plan.stage is Stage.MADE
+        else _approval_lines(charter, roster, wallets, policy)
+    )
     warnings = (
         f"WARNING: {roster.name_of(member.identity)} is suspended here, and would hold a key; if it was stolen, reject"
         " this wallet"
@@ -27,13 +38,16 @@ def prompt_for(
     return ApprovalPrompt(plan.digest, charter.name, (*lines, *warnings), plan.expires_at_ms)
 
 
-def _approval_lines(charter: Charter, roster: Roster, wallets: Mapping[bytes, Wallet]) -> tuple[str, ...]:
+def _approval_lines(
+    charter: Charter, roster: Roster, wallets: Mapping[bytes, Wallet], policy: tuple[str, ...]
+) -> tuple[str, ...]:
     names = participant_names(charter, roster)
     members = ", ".join(names[i] for i in charter.cosigners)
     return (
         f"make wallet {charter.name}: {charter.t} of {len(charter.cosigners)} ({members}), {charter.scheme}, "
         f"{charter.network}",
         *charter_lines(charter, roster, {wallet_id: w.charter.t for wallet_id, w in wallets.items()}),
+        *policy,
         "compare its fingerprint with every other owner before you approve",
     )
 

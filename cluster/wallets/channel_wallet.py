@@ -3,9 +3,16 @@
 from __future__ import annotations
 
 import re
-from typing import NamedTuple
+from collections.abc import Callable, Iterable
+from typing import NamedTuple, TypeVar
 
 from cluster.wallets.charter import FROST_SCHEME, Charter
+
+TRUSTED = (
+    "channels still trust the dealer of a book while it deals, and cryptography that no outsider has reviewed"
+)
+
+_Item = TypeVar("_Item")
 
 _SUFFIX = re.compile(r"(.+) LN1 f=([1-9]) host=([0-9a-f]{16})")
 
@@ -18,6 +25,14 @@ class ChannelSpec(NamedTuple):
     host_prefix: bytes
 
 
+class Fitness(NamedTuple):
+    """What a node has of the things that a member of a channel wallet needs."""
+
+    stays_on: bool
+    has_anchor: bool
+    has_backend: bool
+
+
 def channel_spec(charter: Charter) -> ChannelSpec | None:
     """Return what a channel wallet's charter says about channels, or None for any other wallet."""
     match = _SUFFIX.fullmatch(charter.spec) if charter.scheme == FROST_SCHEME else None
@@ -27,3 +42,18 @@ def channel_spec(charter: Charter) -> ChannelSpec | None:
 def spec_for_channels(standards: str, f: int, host: bytes) -> str:
     """Return the `spec` of a new channel wallet. Releases without channels refuse it as unknown."""
     return f"{standards} LN1 f={f} host={host[:8].hex()}"
+
+
+def is_channel_wallet(charter: Charter) -> bool:
+    """Return True if this is the charter of a channel wallet."""
+    return channel_spec(charter) is not None
+
+
+def meant(name: str, wallets: Iterable[_Item], facts: Callable[[_Item], tuple[str, str]]) -> list[_Item]:
+    """Return the wallets that `name` can mean. `facts` returns a wallet's name, and text that ends with its `spec`.
+
+    An empty name means any wallet, but a channel wallet only if there is no other.
+    """
+    matches = [wallet for wallet in wallets if name in {"", facts(wallet)[0]}]
+    ordinary = [wallet for wallet in matches if name or not _SUFFIX.fullmatch(facts(wallet)[1])]
+    return ordinary or matches

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from types import MappingProxyType
 
 from cluster.roster.roster import Roster
+from cluster.wallets.channel_wallet import channel_spec
 from cluster.wallets.charter import Charter, LeafPlan
 from taproot import AFTER_IS_TIME, OLDER_IS_TIME
 
@@ -34,6 +35,10 @@ def charter_lines(
         f"{outsider.name} is no node: {outsider.key}{'' if outsider.cosigns else ' (only in leaves)'}"
         for outsider in charter.outsiders
     ]
+    if (spec := channel_spec(charter)) is not None:
+        from cluster.wallets.channel_shape import channel_lines
+
+        lines += channel_lines(charter, spec, roster)
     if charter.is_tree:
         lines.append(f"signs by the key path: {', '.join(names[i] for i in charter.favourite)}")
     warned = ((leaf, leaf_warning(charter, leaf, thresholds)) for leaf in charter.leaves)

@@ -7,6 +7,7 @@ from dataclasses import dataclass, field, replace
 
 from cluster.messages.codec import encode
 from cluster.roster.roster import Holders, RosterError, digest
+from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.charter import Charter
 from cluster.wallets.frost import FROST
 from cluster.wallets.outputs import public_wallet
@@ -176,9 +177,14 @@ class Wallet:
 def known_keys(wallets: Mapping[bytes, Wallet]) -> Known:
     """Return the public keys of the FROST wallets, by wallet id. Another wallet's recovery leaf may use these keys.
 
-    A leaf is always signed with the first shares, since its wallet has the first members.
+    A leaf is always signed with the first shares, since its wallet has the first members. Channel wallets are left out,
+    so that a flaw in channels cannot reach another wallet's coins.
     """
-    return {key: wallet.origin.key for key, wallet in wallets.items() if wallet.charter.scheme == FROST.name}
+    return {
+        key: wallet.origin.key
+        for key, wallet in wallets.items()
+        if wallet.charter.scheme == FROST.name and not is_channel_wallet(wallet.charter)
+    }
 
 
 def finished(wallets: Mapping[bytes, Wallet]) -> dict[bytes, Wallet]:

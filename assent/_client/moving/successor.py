@@ -14,6 +14,7 @@ from cluster.errors import ConfigError, UsageError
 from cluster.members.board import Board
 from cluster.members.nodes import Exit
 from cluster.roster.roster import Roster
+from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.charter import Charter
 from cluster.wallets.charter_summary import participant_names
 
@@ -45,6 +46,13 @@ def plan_move(board: Board, book: ClientWallets, name: str, wishes: Wishes) -> M
         UsageError: no successor can meet the wishes.
     """
     old = _old_wallet(book, name, wishes)
+    if is_channel_wallet(old.charter):
+        raise UsageError(
+            f"wallet {old.charter.name} is a channel wallet, whose channels cannot move; close them with `assent "
+            f"channel close`, wait for their coins, and send all with `assent pay ADDRESS --all --wallet "
+            f"{old.charter.name}`",
+            code="channel-wallet-fixed",
+        )
     earlier = _earlier_successor(book, old)
     _check_names(board.roster, _present(old), wishes)
     if earlier is not None and not earlier.failed:
@@ -78,7 +86,7 @@ def _old_wallet(book: ClientWallets, name: str, wishes: Wishes) -> Proposed:
         return wallet_of(book, name)
     wallets = book.wallets
     candidates = [entry for entry in wallets.values() if entry.successors] or [
-        entry for key, entry in wallets.items() if key != wishes.to
+        entry for key, entry in wallets.items() if key != wishes.to and not is_channel_wallet(entry.charter)
     ]
     if len(candidates) > 1:
         raise ConfigError(f"this client has several wallets ({', '.join(wallets)})", code="ambiguous-wallet")
@@ -143,6 +151,8 @@ def _existing(board: Board, book: ClientWallets, old: Proposed, wishes: Wishes) 
     require_complete(chosen.wallet)
     obstacle = "is the wallet to move" if chosen is old else _removed_holder(board, chosen, Exit.RETIRED)
     obstacle = obstacle or _obstacle(board.roster, book, chosen, wishes)
+    if not obstacle and is_channel_wallet(chosen.charter):
+        obstacle = "is a channel wallet"
     if not obstacle and chosen.successors:
         obstacle = "is itself being moved"
     if not obstacle and old.charter.wallet_id in chosen.charter.named_wallets:

@@ -1,0 +1,55 @@
+"""A node's own checks of a proposed channel wallet, and the policy with which it starts one."""
+
+from __future__ import annotations
+
+from cluster.judge.channel_policy import channel_policy_lines, first_channel_policy
+from cluster.judge.profiles import Profiles
+from cluster.machine.turn import Turn
+from cluster.messages.codec import BadMessage, stored_message
+from cluster.node.wallet_proposals import WalletProposal
+from cluster.roster.roster import Roster
+from cluster.wallets.channel_shape import AIR_GAPPED_ROLE, check_channel_shape
+from cluster.wallets.channel_wallet import ChannelSpec, Fitness
+from cluster.wallets.charter import Charter
+
+
+def check_proposal(charter: Charter, spec: ChannelSpec, roster: Roster, fitness: Fitness) -> None:
+    """Raise BadMessage unless the wallet's shape is allowed, and this node can do a member's work."""
+    try:
+        check_channel_shape(charter, spec, roster)
+    except ValueError as error:
+        raise BadMessage("channel-shape", str(error)) from None
+    if not fitness.stays_on:
+        raise BadMessage(
+            "channel-device", "a phone or an air-gapped signer cannot be a member of a channel wallet"
+        )
+    if not fitness.has_anchor:
+        raise BadMessage(
+            "channel-no-anchor", "a member of a channel wallet needs an anchor; see `assent doctor`"
+        )
+    if not fitness.has_backend:
+        raise BadMessage(
+            "channel-no-backend", "a member of a channel wallet needs a chain backend; see `assent chain use`"
+        )
+
+
+def policy_lines(plan: WalletProposal, roster: Roster, profiles: Profiles) -> tuple[str, ...]:
+    """Tell the owner which policy this node will apply to a proposed channel wallet."""
+    return channel_policy_lines(profiles, plan.charter.network, _dealers(plan, roster))
+
+
+def store_first_policy(plan: WalletProposal, roster: Roster, profiles: Profiles, turn: Turn) -> None:
+    """Store the policy of a channel wallet whose key has just been made."""
+    charter = plan.charter
+    dealers = _dealers(plan, roster)
+    record = first_channel_policy(profiles, charter.network, dealers, charter.wallet_id, turn.now.wall_ms)
+    if record is not None:
+        turn.store(record, charter.wallet_id)
+
+
+def _dealers(plan: WalletProposal, roster: Roster) -> tuple[str, ...]:
+    proposers = (stored_message(request).header.sender for request in plan.request)
+    # From the first roster, so that no later change adds a dealer whom the owner's prompt did not name.
+    signers = (node.identity for node in roster.first.nodes if node.role == AIR_GAPPED_ROLE)
+    outside = (key for key in signers if plan.charter.participant(key) is None and not roster.has_left(key))
+    return tuple(map(roster.name_of, (*proposers, *outside)))
