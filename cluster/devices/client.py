@@ -24,7 +24,8 @@ from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.closing import Closing
 from cluster.devices.device import REPEAT_MS, Device, Enrolled
 from cluster.devices.dry_run import DryRunVerdicts
-from cluster.devices.exchanges import Exchanges
+from cluster.devices.exchanges import Exchange, Exchanges
+from cluster.devices.host_call import HostCall
 from cluster.devices.service_call import ServiceCall
 from cluster.devices.swap_search import SwapSearch
 from cluster.devices.wallet_search import WalletSearch
@@ -32,6 +33,7 @@ from cluster.machine.courier import Courier
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Turn
 from cluster.messages.activity import Activity
+from cluster.messages.channels import ChannelPayload
 from cluster.messages.closing import WITHDRAWN, CloseReceipt
 from cluster.messages.codec import BadMessage, Message, encode, header_of
 from cluster.messages.drills import DrillFinal, DrillRequest
@@ -277,6 +279,12 @@ class Client(Device):
         self._begin(search, turn)
         return search, self._said(turn)
 
+    def call_host(self, call: HostCall, now: Now, entropy: bytes) -> Step:
+        """Send a request about a channel wallet, and repeat it until `call` has its replies or is ended."""
+        turn = self._turn(now, entropy)
+        self._begin(call, turn)
+        return self._said(turn)
+
     def clocks_ahead_ms(self, now: Now) -> dict[bytes, int]:
         """Return how far each coordinator's and online node's clock is ahead of this one, by identity key."""
         beats = {node: seen.beat for node, seen in self.cluster.nodes.items() if seen.reach == "online"}
@@ -306,7 +314,7 @@ class Client(Device):
         self._begin(closing, turn)
         return closing
 
-    def _begin(self, exchange: Closing | ActivitySearch, turn: Turn) -> None:
+    def _begin(self, exchange: Exchange, turn: Turn) -> None:
         for coordinator in self._exchanges.begin(exchange, turn):
             self._greet(turn, coordinator)
 
@@ -366,7 +374,7 @@ class Client(Device):
                 self._exchanges.receive(message, turn)
             case Activity(entries=[entry]) if view is not None:
                 view.votes.add(entry, view.subject, self.roster, turn.now.wall_ms)
-            case Activity() | CloseReceipt():
+            case Activity() | CloseReceipt() | ChannelPayload():
                 self._exchanges.receive(message, turn)
             case _ if message.header.kind in _REPLY_KINDS and not self._has_asked(request_id):
                 self.cluster.heard = True  # it answers another process of this client

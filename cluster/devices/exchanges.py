@@ -1,6 +1,7 @@
-"""Runs a client's exchanges that coordinators of older releases must not be sent: closings and activity queries.
+"""Runs a client's exchanges that coordinators of older releases must not be sent.
 
-Each starts once a coordinator's `Hello` has shown that it reads these messages.
+They are closings, activity queries and requests about channels. Each starts once a coordinator's `Hello` has shown
+that it reads these messages.
 """
 
 from __future__ import annotations
@@ -8,6 +9,7 @@ from __future__ import annotations
 from cluster.devices.activity import ActivitySearch
 from cluster.devices.closing import Closing
 from cluster.devices.greetings import Greetings
+from cluster.devices.host_call import HostCall
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
 
@@ -17,17 +19,19 @@ CLOSING_LIFE_MS = 24 * 3_600_000
 SEARCH_LIFE_MS = 10_000
 """How long a process retries an activity query."""
 
+Exchange = Closing | ActivitySearch | HostCall
+
 
 class Exchanges:
-    """A client's unfinished closings and activity queries, each with the monotonic time at which it is given up."""
+    """A client's unfinished exchanges, each with the monotonic time at which it is given up."""
 
     def __init__(self, greetings: Greetings) -> None:
         self._greetings = greetings
-        self._until_ms: dict[Closing | ActivitySearch, int] = {}
+        self._until_ms: dict[Exchange, int] = {}
 
-    def begin(self, exchange: Closing | ActivitySearch, turn: Turn) -> list[bytes]:
+    def begin(self, exchange: Exchange, turn: Turn) -> list[bytes]:
         """Start an exchange. Return the coordinators that must be greeted first."""
-        life_ms = CLOSING_LIFE_MS if isinstance(exchange, Closing) else SEARCH_LIFE_MS
+        life_ms = SEARCH_LIFE_MS if isinstance(exchange, ActivitySearch) else CLOSING_LIFE_MS
         self._until_ms[exchange] = turn.now.monotonic_ms + life_ms
         return self._send(turn, again=False)
 
@@ -46,11 +50,13 @@ class Exchanges:
         self._until_ms = {item: ms for item, ms in self._until_ms.items() if item.awaited and ms > now_ms}
         for exchange in self._until_ms:
             for coordinator in exchange.awaited:
-                match self._greetings.is_revised(coordinator):
-                    case None:
-                        silent[coordinator] = None
-                    case True:
-                        exchange.send(coordinator, turn, again=again)
-                    case False:
-                        exchange.skip(coordinator)
+                revision = self._greetings.revision(coordinator)
+                if revision is None:
+                    silent[coordinator] = None
+                elif isinstance(exchange, HostCall):
+                    exchange.offer(coordinator, revision, turn, again=again)
+                elif self._greetings.is_revised(coordinator):
+                    exchange.send(coordinator, turn, again=again)
+                else:
+                    exchange.skip(coordinator)
         return list(silent)

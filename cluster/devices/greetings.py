@@ -27,6 +27,11 @@ class Greetings:
             return True
         return False
 
+    def revision(self, coordinator: bytes) -> bytes | None:
+        """Return the revision with which a coordinator greeted, or None until it has."""
+        header = self._headers.get(coordinator)
+        return None if header is None else header.session_id
+
     def is_revised(self, coordinator: bytes) -> bool | None:
         """Return whether a coordinator reads `CloseRequest` and `ActivityQuery`, or None until it has greeted."""
         header = self._headers.get(coordinator)

@@ -1,0 +1,178 @@
+"""Finds a client's channel wallet, and sends requests to its host."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+
+from assent._client.channels.listing import ChannelInfo, ChannelList, channel_list, read_status
+from assent._client.records import wallet_of
+from assent._client.session import ClientSession
+from assent._client.wallets import require_complete
+from cluster.channels.orders import Refused as HostRefusal
+from cluster.channels.requests import Query, Request, Status
+from cluster.devices.client_wallets import ClientWallets, Proposed
+from cluster.devices.host_call import HostCall
+from cluster.errors import ClusterError, ConfigError, NoQuorum, PeerError, Refused, one_line
+from cluster.machine.turn import MESSAGE_LIFE_MS, Topic
+from cluster.messages.kinds import NO_ID
+from cluster.process.device_connection import ClientConnection, now
+from cluster.roster.roster import CoordinatorEntry, Roster
+from cluster.wallets.channel_shape import NOT_ON_MAINNET, host_in
+from cluster.wallets.channel_wallet import channel_spec, is_channel_wallet
+from cluster.wallets.wallet import Wallet
+from lightning.values import encode
+
+__all__ = ["HostLink", "channel_wallet", "host_link", "host_of", "list_channels", "refusal_error"]
+
+ANSWER_S = 20.0
+"""How long the host gets to answer one request."""
+
+_POLL_S = 0.4
+_QUERY = Request(Query())
+
+
+def check_network(network: str) -> None:
+    """Raise Refused on mainnet."""
+    if network == "mainnet":
+        raise Refused(NOT_ON_MAINNET, code="channels-on-mainnet")
+
+
+def channel_wallet(book: ClientWallets, network: str, name: str) -> Proposed:
+    """Return the channel wallet called `name`, or the only one if `name` is empty. Raise ConfigError otherwise."""
+    check_network(network)
+    names = [key for key, entry in book.wallets.items() if is_channel_wallet(entry.charter)]
+    if not name and len(names) > 1:
+        raise ConfigError(
+            f"this client has several channel wallets ({', '.join(names)})", code="ambiguous-wallet"
+        )
+    if not name and not names:
+        raise ConfigError(
+            "this client has no channel wallet; make one with `assent channel setup`, or fetch the cluster's with "
+            "`assent wallet take`",
+            code="no-channel-wallet",
+        )
+    entry = wallet_of(book, name or names[0])
+    if not is_channel_wallet(entry.charter):
+        advice = f"use {' or '.join(names)}" if names else "make one with `assent channel setup`"
+        raise ConfigError(f"wallet {name} is not a channel wallet; {advice}", code="no-channel-wallet")
+    require_complete(entry.wallet)
+    return entry
+
+
+def host_of(wallet: Wallet, roster: Roster) -> CoordinatorEntry:
+    """Return the coordinator that hosts a channel wallet. Raise PeerError if it has left the roster."""
+    spec = channel_spec(wallet.charter)
+    host = None if spec is None else host_in(roster, spec)
+    if host is None:
+        raise PeerError(
+            f"the host of wallet {wallet.charter.name} has left the roster; close its channels with "
+            f"`assent channel close ID --force` on {wallet.charter.t} of its nodes",
+            code="channel-host-gone",
+        )
+    return host
+
+
+def older_coordinator(name: str) -> PeerError:
+    """Return the error for a coordinator whose release has no channels."""
+    return PeerError(
+        f"coordinator {name} runs a release without channels; upgrade it, restart it, and try again",
+        code="coordinator-too-old",
+    )
+
+
+def refusal_error(refusal: HostRefusal, lead: str) -> ClusterError:
+    """Return the error for what the host, the members or the peer refused. `lead` says what did not happen."""
+    text = f"{lead}: {one_line(refusal.reason)} ({refusal.tag})"
+    if refusal.tag.startswith("peer-"):
+        return PeerError(text, code="channel-peer-failed")
+    if "asleep" in refusal.tag:
+        return NoQuorum(text, code="channel-members-asleep")
+    return Refused(text, code="channel-refused")
+
+
+@dataclass(frozen=True, slots=True)
+class HostLink:
+    """A client's connection for requests about one channel wallet. Every state that it returns is certified."""
+
+    connection: ClientConnection
+    wallet: Wallet
+
+    @property
+    def roster(self) -> Roster:
+        """The client's newest roster."""
+        return self.connection.client.roster
+
+    def ask(
+        self, request: Request = _QUERY, request_id: bytes = NO_ID, life_ms: int = MESSAGE_LIFE_MS
+    ) -> Status:
+        """Send a request to the host and return its status, which may say that the request was refused.
+
+        Raises:
+            PeerError: the host does not answer, or runs an older release.
+            Misbehaviour: its answer is invalid.
+        """
+        host, topic = host_of(self.wallet, self.roster), Topic(self.wallet.wallet_id, request_id)
+        call = HostCall(topic, os.urandom(32), (host.identity,), encode(request), life_ms)
+        run_call(self.connection, call, ANSWER_S)
+        if call.older:
+            raise older_coordinator(host.name)
+        if not call.replies:
+            raise PeerError(
+                f"{host.name}, the host of the channels, did not answer; check that it runs (`assent run`), and "
+                "run this command again",
+                code="channel-host-unreachable",
+            )
+        return read_status(self.wallet, call.replies[host.identity])
+
+    def demand(
+        self, request: Request, lead: str, request_id: bytes = NO_ID, life_ms: int = MESSAGE_LIFE_MS
+    ) -> Status:
+        """Send a request as `ask` does, and raise the error that starts with `lead` if it is refused."""
+        status = self.ask(request, request_id, life_ms)
+        if status.refused is not None:
+            raise refusal_error(status.refused, lead)
+        return status
+
+    def follow(self, status: Status, until: Callable[[Status], bool], deadline: float) -> Status:
+        """Ask for the status until it satisfies `until` or the monotonic `deadline` passes, and return the last."""
+        started = time.monotonic()
+        while not until(status) and (left_s := deadline - time.monotonic()) > 0:
+            pause_s = min(left_s, 3.0, _POLL_S + (time.monotonic() - started) / 20)
+            self.connection.wait(lambda: False, pause_s)
+            status = self.ask()
+        return status
+
+    def listing(self, status: Status) -> ChannelList:
+        """Describe a status of this wallet."""
+        return channel_list(self.wallet, self.roster, status)
+
+    def channel(self, status: Status, channel_id: bytes) -> ChannelInfo | None:
+        """Describe one channel of a status, or return None if it has none with this id."""
+        return next((info for info in self.listing(status).channels if info.id == channel_id.hex()), None)
+
+
+def run_call(connection: ClientConnection, call: HostCall, timeout_s: float) -> None:
+    """Send a call, and wait until all its coordinators have answered or the time is up."""
+    connection.send(connection.client.call_host(call, now(), os.urandom(32)))
+    try:
+        connection.wait(lambda: not call.awaited, timeout_s)
+    finally:
+        call.end()
+
+
+@contextmanager
+def host_link(client: ClientSession, wallet: Wallet) -> Iterator[HostLink]:
+    """Connect to the coordinators for a `with` block."""
+    with client.line() as connection:
+        yield HostLink(connection, wallet)
+
+
+def list_channels(client: ClientSession, name: str = "") -> ChannelList:
+    """Ask the host of the channel wallet `name` for its channels, books and members."""
+    wallet = require_complete(channel_wallet(client.book, client.party.config.network, name).wallet)
+    with host_link(client, wallet) as link:
+        return link.listing(link.demand(_QUERY, "the host does not show the channels"))

@@ -1,0 +1,236 @@
+"""The typed results that describe a channel wallet and its channels.
+
+Amounts, the peer, the funding coin and the exit come from the state that the members certified. The rest is the
+host's unverified account, and its text is escaped.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from cluster.channels.group import group_of
+from cluster.channels.requests import HostedChannel, Phase, Status
+from cluster.errors import Misbehaviour, UsageError, one_line
+from cluster.roster.roster import Roster
+from cluster.wallets.wallet import Wallet
+from lightning.book import BookHeader
+from lightning.log.certificates import check_certified
+from lightning.log.state import Channel, Stage
+from lightning.values import Refusal, decode
+from lightning.views import ChannelView, Ending
+
+__all__ = [
+    "BookInfo",
+    "ChannelInfo",
+    "ChannelList",
+    "MemberInfo",
+    "channel_list",
+    "dealing_key",
+    "find_channel",
+    "read_status",
+]
+
+_PHASES = {
+    Stage.PROPOSED: Phase.NEGOTIATING,
+    Stage.FUNDING: Phase.PENDING,
+    Stage.FUNDED: Phase.OPEN,
+    Stage.CLOSED: Phase.CLOSED,
+    Stage.ABANDONED: Phase.FAILED,
+}
+_MIN_PREFIX = 4
+
+
+class ChannelInfo(Struct, frozen=True, kw_only=True):
+    """One channel. `is_certified` is False if only the host tells of it, as before its start and after its end.
+
+    Attributes:
+        ours_sats: our balance, before a commitment's fee and anchors; None until the first commitment.
+        has_exit: the members hold a pre-signed commitment, so that they can close without the peer.
+        exit_delay_blocks: how long our coins wait after our forced close.
+        waiting_sats: what is ours in a closed channel, and can be swept from block `sweep_height`.
+        trouble: why the channel failed, or why its close does not proceed; or "".
+    """
+
+    id: str
+    peer: str
+    address: str
+    sats: int
+    we_fund: bool
+    phase: Phase
+    is_connected: bool
+    is_certified: bool
+    ours_sats: int | None = None
+    theirs_sats: int | None = None
+    has_exit: bool = False
+    exit_delay_blocks: int | None = None
+    funding_txid: str | None = None
+    funding_vout: int | None = None
+    confirmations: int = 0
+    ending: Ending | None = None
+    closing_txid: str | None = None
+    closing_confirmations: int = 0
+    waiting_sats: int = 0
+    sweep_height: int | None = None
+    returned_sats: int = 0
+    trouble: str = ""
+    trouble_code: str = ""
+
+    @property
+    def short_id(self) -> str:
+        """The first digits of the id, as messages show it and as commands accept it."""
+        return self.id[:12]
+
+
+class MemberInfo(Struct, frozen=True):
+    """A member of the channel wallet, as the host sees it."""
+
+    name: str
+    is_awake: bool
+    trouble: str
+
+
+class BookInfo(Struct, frozen=True):
+    """An unused book, with 2**bits locks of each kind. `dealer` is a name in the roster, or else a key."""
+
+    id: str
+    bits: int
+    dealer: str
+
+
+class ChannelList(Struct, frozen=True, kw_only=True):
+    """A channel wallet with its channels. Peers reach it as `node_id` at `listens`, unless that is "".
+
+    `height` is the host's view of the chain's tip, and `log_height` the length of the certified log.
+    """
+
+    wallet: str
+    node_id: str
+    listens: str
+    dealing_key: str
+    threshold: int
+    must_stay_on: int
+    may_be_hostile: int
+    height: int
+    log_height: int
+    members: tuple[MemberInfo, ...]
+    books: tuple[BookInfo, ...]
+    channels: tuple[ChannelInfo, ...]
+
+
+def read_status(wallet: Wallet, payload: bytes) -> Status:
+    """Parse a host's reply, and verify the certificate of its state. Raise Misbehaviour if either fails."""
+    try:
+        status = decode(payload, Status)
+        check_certified(group_of(wallet), status.state, status.certificate)
+    except (ValueError, Refusal) as fault:
+        raise Misbehaviour(
+            f"the host's account of the channels is invalid ({one_line(str(fault))}); check that machine",
+            code="channel-host-invalid",
+        ) from None
+    return status
+
+
+def dealing_key(wallet: Wallet) -> str:
+    """Return the public text from which a dealer that does not know the wallet can deal a book."""
+    return f"{wallet.charter.network}:{group_of(wallet).key.hex()}"
+
+
+def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
+    """Describe a status from `read_status`. A certified channel is listed even if the host leaves it out."""
+    group, troubles = group_of(wallet), dict(status.troubles)
+    hosted = {channel.channel: channel for channel in status.channels}
+    hidden = [_unhosted(channel) for channel in status.state.channels if channel.id not in hosted]
+    return ChannelList(
+        wallet=wallet.charter.name,
+        node_id=status.node_id.hex(),
+        listens=one_line(status.listens),
+        dealing_key=dealing_key(wallet),
+        threshold=group.t,
+        must_stay_on=group.w,
+        may_be_hostile=group.f,
+        height=status.tip,
+        log_height=status.state.height,
+        members=tuple(
+            MemberInfo(roster.name_of(identity), index in status.awake, one_line(troubles.get(index, "")))
+            for index, identity in enumerate(group.members)
+        ),
+        books=tuple(book_info(header, roster) for header in status.books),
+        channels=tuple(_channel_info(channel, status) for channel in (*hosted.values(), *hidden)),
+    )
+
+
+def book_info(header: BookHeader, roster: Roster | None) -> BookInfo:
+    """Describe a book."""
+    is_known = roster is not None and roster.role_of(header.dealer)
+    dealer = roster.name_of(header.dealer) if roster is not None and is_known else header.dealer.hex()
+    return BookInfo(header.id.hex(), header.bits, dealer)
+
+
+def find_channel(channels: Sequence[ChannelInfo], prefix: str) -> ChannelInfo:
+    """Return the channel whose id starts with `prefix`. Raise UsageError unless there is exactly one."""
+    matches = [channel for channel in channels if channel.id.startswith(prefix.lower())]
+    if len(prefix) < _MIN_PREFIX or len(matches) > 1:
+        raise UsageError(
+            f"give more digits of the channel's id, at least {_MIN_PREFIX}; see `assent channel list`",
+            code="ambiguous-id",
+        )
+    if not matches:
+        raise UsageError(
+            f"no channel's id starts with {one_line(prefix[:64])}; see `assent channel list`",
+            code="unknown-channel",
+        )
+    return matches[0]
+
+
+def _unhosted(channel: Channel) -> HostedChannel:
+    proposal = channel.proposal
+    return HostedChannel(channel.id, proposal.peer, proposal.sats, proposal.we_fund, _PHASES[channel.stage])
+
+
+def _channel_info(hosted: HostedChannel, status: Status) -> ChannelInfo:
+    view, certified = hosted.view or ChannelView(hosted.channel), status.state.channel(hosted.channel)
+    info = ChannelInfo(
+        id=hosted.channel.hex(),
+        peer=hosted.peer.hex(),
+        address=one_line(hosted.address),
+        sats=hosted.sats,
+        we_fund=hosted.we_fund,
+        phase=hosted.phase,
+        is_connected=hosted.is_connected,
+        is_certified=certified is not None,
+        funding_txid=hosted.funding and hosted.funding[0][::-1].hex(),
+        funding_vout=hosted.funding and hosted.funding[1],
+        confirmations=_depth(view.funding_height, status.tip),
+        ending=view.ending,
+        closing_txid=None if view.closing_txid is None else view.closing_txid[::-1].hex(),
+        closing_confirmations=_depth(view.closing_height, status.tip),
+        waiting_sats=view.waiting_sats,
+        sweep_height=view.sweep_height or None,
+        returned_sats=view.returned_sats,
+        trouble="" if hosted.trouble is None else one_line(hosted.trouble.reason),
+        trouble_code="" if hosted.trouble is None else hosted.trouble.tag,
+    )
+    return info if certified is None else _as_certified(info, certified)
+
+
+def _as_certified(info: ChannelInfo, channel: Channel) -> ChannelInfo:
+    proposal, terms = channel.proposal, channel.terms
+    info = replace(info, peer=proposal.peer.hex(), sats=proposal.sats, we_fund=proposal.we_fund)
+    if info.phase is Phase.OPEN:  # the host alone must not make a channel look funded
+        info = replace(info, phase=_PHASES[channel.stage])
+    if terms is not None:
+        txid, delay = terms.txid[::-1].hex(), terms.theirs.limits.delay
+        info = replace(info, funding_txid=txid, funding_vout=terms.vout, exit_delay_blocks=delay)
+    if not channel.ours:
+        return info
+    balances = channel.ours[-1].balances
+    return replace(
+        info, has_exit=True, ours_sats=balances.ours_msat // 1000, theirs_sats=balances.theirs_msat // 1000
+    )
+
+
+def _depth(height: int, tip: int) -> int:
+    return max(1, tip - height + 1) if height else 0

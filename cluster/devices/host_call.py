@@ -1,0 +1,61 @@
+"""A client's request about a channel wallet. The payloads are opaque here, so that no channel code is loaded."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from cluster.machine.turn import MESSAGE_LIFE_MS, Topic, Turn
+from cluster.messages.channels import ChannelPayload
+from cluster.messages.codec import Message
+from cluster.messages.hello import reads_channels
+from cluster.messages.kinds import Kind
+
+
+@dataclass(eq=False, slots=True)
+class HostCall:
+    """One request that is safe to repeat, and the unverified reply of each of the `coordinators`.
+
+    Without a `payload`, it only finds out which of them know channels. `older` has those that do not.
+    """
+
+    topic: Topic
+    session_id: bytes
+    coordinators: tuple[bytes, ...]
+    payload: bytes = b""
+    life_ms: int = MESSAGE_LIFE_MS
+    replies: dict[bytes, bytes] = field(default_factory=dict)
+    older: set[bytes] = field(default_factory=set)
+    _sent: set[bytes] = field(default_factory=set)
+
+    @property
+    def awaited(self) -> list[bytes]:
+        """The coordinators that have not answered, and are not known to run an older release."""
+        return [key for key in self.coordinators if key not in self.replies and key not in self.older]
+
+    def offer(self, coordinator: bytes, revision: bytes, turn: Turn, *, again: bool) -> None:
+        """Send the request to a coordinator that has greeted with this revision. With `again`, also a second time."""
+        if not reads_channels(revision):
+            self.older.add(coordinator)
+        elif not self.payload:
+            self.replies[coordinator] = b""
+        elif again or coordinator not in self._sent:
+            self._sent.add(coordinator)
+            turn.send_about(
+                self.topic,
+                Kind.CHANNEL_REQUEST,
+                coordinator,
+                ChannelPayload(self.payload),
+                session_id=self.session_id,
+                life_ms=self.life_ms,
+            )
+
+    def receive(self, message: Message) -> None:
+        """Note a reply to this request, and ignore any other message."""
+        header = message.header
+        is_reply = header.session_id == self.session_id and header.sender in self._sent
+        if is_reply and isinstance(message.body, ChannelPayload):
+            self.replies[header.sender] = message.body.payload
+
+    def end(self) -> None:
+        """Stop repeating the request."""
+        self.coordinators = ()
