@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Collection
+from functools import cache
 
 from btclib.block.genesis import genesis_block
 
@@ -22,10 +23,12 @@ OUR_FEATURES: Features = frozenset(
 )
 
 
-def feature_vector(bits: Iterable[int]) -> bytes:
+def feature_vector(bits: Collection[int]) -> bytes:
     """Return the shortest vector that sets `bits`."""
-    value = sum(1 << bit for bit in set(bits))
-    return value.to_bytes((value.bit_length() + 7) // 8)
+    vector = bytearray(max(bits, default=-1) // 8 + 1)
+    for bit in bits:
+        vector[-1 - bit // 8] |= 1 << bit % 8
+    return bytes(vector)
 
 
 def feature_bits(vector: bytes) -> Features:
@@ -48,6 +51,7 @@ def unknown_required(features: Features) -> list[int]:
     return sorted(bit for bit in features if bit % 2 == 0 and not offers(OUR_FEATURES, bit))
 
 
+@cache
 def chain_hash(network: str) -> bytes:
     """Return the hash of a network's genesis block, in internal byte order."""
     return bytes(genesis_block(network).header.hash[::-1])
