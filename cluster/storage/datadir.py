@@ -111,6 +111,11 @@ class DataDir:
         """The settings of a standalone oracle, whose directory has no config.yaml."""
         return self.path / "oracle.yaml"
 
+    @property
+    def books_dir(self) -> Path:
+        """The directory in which the host of channel wallets keeps their books, which are public."""
+        return self.path / "books"
+
     def coins_file(self, wallet_id: bytes) -> Path:
         """Return the path of a wallet's database of UTXOs, labels and pending payments."""
         return self.path / f"coins-{wallet_id.hex()[:16]}.sqlite3"
