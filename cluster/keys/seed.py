@@ -213,6 +213,10 @@ class Keys:
         """Return the BIP 340 key with which this machine signs as a UTXO oracle, and nothing else."""
         return SecretScalar.from_bytes(self._seed._derive("oracle key", self._network, 0))
 
+    def lightning_key(self) -> SecretScalar:
+        """Return the key behind a coordinator's Lightning node id. It authenticates connections, and holds no money."""
+        return SecretScalar.from_bytes(self._seed._derive("lightning node key", self._network, 0))
+
     def anchor_key(self) -> bytes:
         """Return the 32-byte key that authenticates the anchor file (which detects a restored old database)."""
         return self._seed._derive("anchor key", self._network, 0)

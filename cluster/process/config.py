@@ -40,12 +40,12 @@ CONFIG_VERSION = 1
 _KEYS = (
     *("version", "role", "name", "network", "allow_mainnet", "bind"),
     *("state_store", "anchor", "chain", "coordinators", "open_requests", "door", "tell", "socks"),
-    *("oracle", "oracle_from", "oracles"),
+    *("oracle", "oracle_from", "oracles", "lightning_listen"),
 )
 
 _OWNERS = {
     **dict.fromkeys(("state_store", "oracle", "oracle_from"), "node"),
-    **dict.fromkeys(("door", "tell", "oracles"), "coordinator"),
+    **dict.fromkeys(("door", "tell", "oracles", "lightning_listen"), "coordinator"),
 }
 """The keys that only one role may have."""
 
@@ -54,6 +54,8 @@ _MAX_OPEN_REQUESTS = 10_000
 _MOVED = "write a coordinator's name and current endpoint, like `{home-coordinator: tcp://192.168.1.30:7711}`"
 
 _TELL = "write a command and its arguments, like [/usr/bin/ntfy, publish, our-wallet, approval needed]"
+
+_LISTEN = "write an IP address of this machine and a port, like 0.0.0.0:9735"
 
 _ANCHOR = "write the full path of a file, like /media/key/assent.anchor"
 
@@ -76,6 +78,7 @@ class Config:
         oracle: whether a node is a UTXO oracle.
         oracle_from: the height of that oracle's first block, or None to let it choose.
         oracles: the endpoints of the standalone oracles that a coordinator asks.
+        lightning_listen: the address (`ADDRESS:PORT`) at which the host of a channel wallet accepts peers, or "".
     """
 
     role: str
@@ -94,6 +97,7 @@ class Config:
     oracle: bool = False
     oracle_from: int | None = None
     oracles: tuple[str, ...] = ()
+    lightning_listen: str = ""
 
     @property
     def is_client_or_viewer(self) -> bool:
@@ -143,6 +147,11 @@ def write_config(config: Config) -> bytes:
         lines += [
             "# The SOCKS5 proxy for onion services, and for chain backends outside the local network.",
             f'socks: "{config.socks}"',
+        ]
+    if config.lightning_listen:
+        lines += [
+            "# The address at which Lightning peers can connect.",
+            f'lightning_listen: "{config.lightning_listen}"',
         ]
     if config.state_store is not None:
         lines += [
@@ -226,6 +235,7 @@ def _config(tree: Node) -> Config:
         door=None if gateway is None else _gateway(gateway),
         tell=() if tell is None else tuple(need_text(item, _TELL) for item in need_items(tell, _TELL)),
         socks=read_socks(fields.get("socks")),
+        lightning_listen=_address(fields.get("lightning_listen"), _LISTEN, listen=True),
     )
     if all(fields.get(key) is None for key in ("oracle", "oracle_from", "oracles")):
         return config
@@ -283,14 +293,18 @@ def _count(tree: Node | None) -> int:
 
 def read_socks(tree: Node | None) -> str:
     """Parse the value of `socks`, if there is one. Raise ProfileError if it is no HOST:PORT."""
+    return _address(tree, "write the proxy's address, like 127.0.0.1:9050")
+
+
+def _address(tree: Node | None, hint: str, *, listen: bool = False) -> str:
     if tree is None:
         return ""
-    hint = "write the proxy's address, like 127.0.0.1:9050"
     where = need_text(tree, hint)
     from cluster.transport import check_endpoint
 
     try:
-        check_endpoint(f"tcp://{where}")
+        check_endpoint(f"tcp://{where}")  # unlike an address to listen at, it must have a fixed port
+        check_endpoint(f"tcp://{where}", listen=listen)
     except ConfigError:
         raise ProfileError(tree.line, tree.path, hint) from None
     return where
