@@ -19,7 +19,6 @@ from lightning.wire.fields import (
     Blob,
     Hash,
     Key,
-    Message,
     Msat,
     Onion,
     Sats,
@@ -36,6 +35,7 @@ from lightning.wire.fields import (
     read_fields,
     write_fields,
 )
+from lightning.wire.fields import Message as Message  # noqa: PLC0414
 
 NO_SIGNATURE = bytes(64)
 """What Taproot channels put in the fields for ECDSA signatures."""
