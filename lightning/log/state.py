@@ -29,6 +29,8 @@ from lightning.values import (
 MAX_INDEXES = 1_000
 """Each channel takes one key index below this, for good."""
 
+MAX_FUNDING_INPUTS = 100
+
 
 class Add(Value, frozen=True, tag="add"):
     """`update_add_htlc`."""
@@ -155,6 +157,8 @@ class Channel(Value, frozen=True):
     """True if our last `take` came after our last `sign`. A reconnection resends in that order."""
     must_close: bool = False
     """True, for good, once a revocation lacked w vouches. The channel then takes no further commitment."""
+    funding_inputs: Annotated[tuple[tuple[Bytes32, U32], ...], Meta(max_length=MAX_FUNDING_INPUTS)] = ()
+    """The coins that our funding transaction spends, until the channel is funded or closed."""
 
     @property
     def id(self) -> bytes:

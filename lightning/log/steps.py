@@ -72,7 +72,7 @@ class Open(Value, frozen=True, tag="open"):
 
 
 class Drop(Value, frozen=True, tag="drop"):
-    """Removes a channel that has no funding coin. Its book and index stay used."""
+    """Removes a channel without a commitment of ours, which nobody can have funded. Its book and index stay used."""
 
     channel: Bytes32
 
