@@ -25,12 +25,14 @@ def request_shown(
     """Describe a signing request. With `now`, also say who has answered it and why this node asks."""
     subject = ticket.subject
     unusual = Unusual.of(subject.spend, replaced_here(judge, subject))
+    gate = judge.channel_gates.get(ticket.wallet_id)
+    funding = "" if gate is None else gate.check(subject).funding
     shown = RequestShown(
         id=subject.request_id.hex(),
         wallet=subject.wallet.charter.name,
         state=ticket.state,
         expires_at_ms=ticket.expires_at_ms,
-        lines=list(describe(subject.spend, unusual.replaces)),
+        lines=[*([funding] if funding else []), *describe(subject.spend, unusual.replaces)],
         warnings=list(unusual.lines()),
         why=list(lines),
         reasons=list(ticket.judgement.reasons),

@@ -18,6 +18,7 @@ from cluster.judge.shadow import ShadowVerdict
 from cluster.judge.suspensions import Suspensions
 from cluster.judge.swaps import NodeSwaps
 from cluster.machine.step import Now
+from cluster.machine.turn import Turn
 from cluster.messages.kinds import NO_ID, Decision
 from cluster.records.clocks import RecoveredRecord
 from cluster.records.journal import SignedRecord
@@ -31,6 +32,7 @@ from policy.judging.facts import ChainFacts, ChainUnknown, Facts, WalletFacts
 from policy.judging.granting import GrantLeft
 from policy.judging.grants import Grant
 from policy.quorum import NO_DEMANDS, Conditions, RoleWait, Seat
+from policy.verdict import Reason
 
 
 class Judgement(Struct, frozen=True):
@@ -161,6 +163,24 @@ OracleLookup = Callable[[Subject, Now], ChainFacts | ChainUnknown]
 """Returns the blockchain facts about a spend from a wallet whose profile names oracles, or why there are none."""
 
 
+class Gated(Struct, frozen=True):
+    """What a wallet's channels demand of a spend. If it funds a channel, `funding` says so for the owner."""
+
+    reasons: tuple[Reason, ...] = ()
+    need_nodes: int = 0
+    funding: str = ""
+
+
+class ChannelGate(Protocol):
+    """The rules that a channel wallet adds to every spend (`cluster.node.channels.funding_gate`)."""
+
+    def check(self, subject: Subject) -> Gated:
+        """Return what the wallet's channels demand of a spend."""
+
+    def note_signed(self, subject: Subject, turn: Turn) -> None:
+        """Store that a spend is signed."""
+
+
 class Judge(Protocol):
     """Judges one node's requests, and tracks the state that its judgements depend on."""
 
@@ -203,6 +223,14 @@ class Judge(Protocol):
 
     def see_chain(self, news: ChainReport | None) -> None:
         """Use this blockchain report from now on. None means that there is no trusted report."""
+
+    @property
+    def chain_report(self) -> ChainReport | None:
+        """The trusted report of this node's own chain backend, or None."""
+
+    @property
+    def channel_gates(self) -> dict[bytes, ChannelGate]:
+        """The gate of each channel wallet, by wallet id."""
 
     def use_oracles(self, lookup: OracleLookup) -> None:
         """Get the blockchain facts from `lookup` for wallets whose profile names oracles."""

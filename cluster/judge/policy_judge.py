@@ -15,7 +15,16 @@ from cluster.judge.books import Books
 from cluster.judge.chain_report import MEMPOOL_EXPIRY_MS, ChainReport, facts_for
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
-from cluster.judge.judgement import NO_REPLIES, Judgement, OracleLookup, OwnerReply, Replies, WaitStart
+from cluster.judge.judgement import (
+    NO_REPLIES,
+    ChannelGate,
+    Gated,
+    Judgement,
+    OracleLookup,
+    OwnerReply,
+    Replies,
+    WaitStart,
+)
 from cluster.judge.listed import ShiftedDates
 from cluster.judge.profiles import Profiles, ReadPolicy, Texts
 from cluster.judge.shadow import Shadow
@@ -84,7 +93,8 @@ class PolicyJudge(Timekeeper):
         self.shadow = Shadow(lambda *texts: self.profiles.read_whole(Texts(*texts)))
         self.holds = Holds(roster)
         self.suspensions = Suspensions(roster)
-        self._chain_report: ChainReport | None = None
+        self.chain_report: ChainReport | None = None
+        self.channel_gates: dict[bytes, ChannelGate] = {}
         self._oracles: OracleLookup | None = None
 
     # Records.
@@ -137,14 +147,14 @@ class PolicyJudge(Timekeeper):
 
     def see_chain(self, news: ChainReport | None) -> None:
         """Use this blockchain report from now on. None means that there is no trusted report."""
-        self._chain_report = news
+        self.chain_report = news
 
     def use_oracles(self, lookup: OracleLookup) -> None:
         """Get the blockchain facts from `lookup` for wallets whose profile names oracles."""
         self._oracles = lookup
 
     def _chain(self, subject: Subject, book: Book, now: Now) -> ChainFacts | ChainUnknown | None:
-        wallet_id, news = subject.wallet.wallet_id, self._chain_report
+        wallet_id, news = subject.wallet.wallet_id, self.chain_report
         profile = self.profiles.profile_for(wallet_id)
         if profile is None or profile.oracles is None:
             return None if news is None else facts_for(news, wallet_id, subject.spend, subject.spend_id, book)
@@ -182,6 +192,10 @@ class PolicyJudge(Timekeeper):
             return Judgement(Decision.REFUSE, (NO_RESCUE,), profile.digest, (text,))
         facts = self.facts(subject, replies, now)
         result = judge(profile, facts)
+        if subject.wallet.wallet_id in self.channel_gates:
+            from cluster.judge.gated import with_gate  # imported late: most wallets have no channels
+
+            result = with_gate(result, self._gated(subject))
         booking, decision = result.booking, Decision(int(result.outcome))
         return Judgement(
             decision,
@@ -203,6 +217,10 @@ class PolicyJudge(Timekeeper):
             chain=facts.chain,
             role_wait=result.role_wait,
         )
+
+    def _gated(self, subject: Subject) -> Gated:
+        gate = self.channel_gates.get(subject.wallet.wallet_id)
+        return Gated() if gate is None else gate.check(subject)
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
         """Return True if a second payment like this one, from other UTXOs, would get no stricter a verdict."""
@@ -248,6 +266,7 @@ class PolicyJudge(Timekeeper):
             listed_since_ms=self._listed_since(wallet.wallet_id),
             lockups=self.swaps.lockups_for(subject.spend),
             open_swaps=self.swaps.open_of(wallet.wallet_id),
+            funds_channel=bool(self._gated(subject).funding),
         )
 
     def _listed_since(self, wallet_id: bytes) -> Mapping[bytes, int]:

@@ -253,10 +253,15 @@ class Orders:
             next_receive=next_receive,
             next_change=next_change,
         )
-        store_swaps(self._judge, subject, turn, is_signed=True)
+        self._note_signed(subject, turn)
         store_chain_facts(ticket, turn)
         turn.store(record, subject.wallet.wallet_id)
         return record
+
+    def _note_signed(self, subject: Subject, turn: Turn) -> None:
+        store_swaps(self._judge, subject, turn, is_signed=True)
+        if gate := self._judge.channel_gates.get(subject.wallet.wallet_id):
+            gate.note_signed(subject, turn)
 
     def _store_session(
         self, ticket: Ticket, signers: tuple[Signer, ...], record: SignedRecord, turn: Turn
@@ -305,7 +310,7 @@ class Orders:
             *subject.next_indexes,
         )
         self._verdicts.drop_nonces(ticket)
-        store_swaps(self._judge, subject, turn, is_signed=True)
+        self._note_signed(subject, turn)
         turn.store(record, subject.wallet.wallet_id)
         for other in self._roster.coordinators:
             if other.identity != message.header.sender:

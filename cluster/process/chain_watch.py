@@ -25,6 +25,7 @@ from cluster.storage.datadir import DataDir
 from cluster.walletdb.backends import connect_backends
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.sync import follow
+from cluster.wallets.channel_wallet import channel_spec
 from cluster.wallets.wallet import Wallet
 from policy.judging.facts import CoinFacts
 from taproot import OutPoint
@@ -151,7 +152,7 @@ class ChainWatch:
             coins = {utxo.coin.outpoint: CoinFacts(utxo.height, times[utxo.height]) for utxo in confirmed}
             outputs = {
                 utxo.coin.outpoint: (wallet_db.wallet.script(utxo.coin.path), utxo.coin.amount_sats)
-                for utxo in (confirmed if self._config.oracle else ())
+                for utxo in (confirmed if self._config.oracle or channel_spec(wallet.charter) else ())
             }
             return tip, WalletOnChain(
                 sum(utxo.coin.amount_sats for utxo in confirmed), coins, spends, outputs, spent

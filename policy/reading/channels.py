@@ -21,7 +21,7 @@ _KEYS = (
 )  # fmt: skip
 _NODE_ID = re.compile(r"node:(0[23][0-9a-fA-F]{64})")
 _LEAST_RATE, _MOST_RATE = 1_012, 100_000
-"""The fee rates of a commitment that BOLT 3's floor of 253 sat/kw and the validator allow."""
+"""The fee rates of a commitment that BOLT 3's minimum of 253 sat/kw and the validator allow."""
 
 
 def read_channels(node: Node, base: Profile | None) -> ChannelRule:

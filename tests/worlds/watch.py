@@ -52,6 +52,14 @@ class WatchedJudge:
         return self.inner.facts(subject, words, now)
 
     @property
+    def channel_gates(self):
+        return self.inner.channel_gates
+
+    @property
+    def chain_report(self):
+        return self.inner.chain_report
+
+    @property
     def swaps(self):
         return self.inner.swaps
 

@@ -138,6 +138,8 @@ class ScriptedJudge:
     booked: dict[bytes, list[bytes]] = field(default_factory=dict)
     profiles: Profiles = field(default_factory=lambda: Profiles(profile_of_texts, "regtest"))
     swaps: NodeSwaps = field(default_factory=lambda: NodeSwaps(MemoryLog()))
+    channel_gates: dict = field(default_factory=dict)
+    chain_report: object = None
 
     def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
         decision = self.decide(subject, None if words.owner is None else words.owner.yes)

@@ -1,0 +1,243 @@
+"""The rules that channels add to every spend from a channel wallet. The policy judges the spend as well.
+
+The judge asks the gate with each verdict, and again right before each signature. A rescue is no exception.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+
+from cluster.channels.orders import NOT_READY
+from cluster.judge.chain_report import WalletOnChain
+from cluster.judge.judgement import Gated, Judge
+from cluster.machine.turn import Turn
+from cluster.node.channels.decisions import Decisions, SignedSpend
+from cluster.node.channels.membership import Membership
+from cluster.requests.subject import Subject
+from lightning.bolt3.commitment import funding_output
+from lightning.log.state import Channel, Stage
+from lightning.views import ChannelView
+from policy.judging import channel_tags as tags
+from policy.judging.exit_coins import exit_violations
+from policy.judging.tags import CHAIN_FRESH
+from policy.profile.wording import sats
+from policy.verdict import Outcome, Reason
+from taproot import OutPoint, Spend
+
+OVERDUE_BLOCKS = 2_016
+"""After this long, a funding transaction that is not mined no longer binds the wallet's coins.
+
+Otherwise a member that is lost while a funding is half signed would lock the wallet for good.
+"""
+
+FINAL_BLOCKS = 6
+
+Views = Callable[[bytes], ChannelView | None]
+"""Returns what this member sees on the chain of the channel with an id."""
+
+_NO_VIEW = Reason(
+    CHAIN_FRESH, 0, "this member's chain backend has not reported the wallet's coins", Outcome.WAIT
+)
+
+
+class FundingGate:
+    """Lets a funding transaction through only once its channel has an exit, and keeps the coins that exits need."""
+
+    def __init__(self, membership: Membership, judge: Judge, decisions: Decisions, views: Views) -> None:
+        self._membership = membership
+        self._judge = judge
+        self._decisions = decisions
+        self._views = views
+
+    # What the judge calls.
+
+    def check(self, subject: Subject) -> Gated:
+        """Return what the wallet's channels demand of a spend."""
+        spend, channel = subject.spend, self._funded_by(subject.spend)
+        reasons = [*self._other_fundings(spend)]
+        if channel is not None:
+            reasons += [*self._exit_is_signed(channel), *self._is_approved(channel, subject)]
+            reasons += self._shape(channel, spend)
+        exits = [other for other in self._membership.channels if other is channel or self.needs_exit(other)]
+        if exits:
+            reasons += self._exit_coins(exits, spend, is_funding=channel is not None)
+        line = ""
+        if channel is not None:
+            proposal = channel.proposal
+            line = f"FUNDS A LIGHTNING CHANNEL of {sats(proposal.sats)} with node:{proposal.peer.hex()}"
+        return Gated(tuple(reasons), self._signers(spend) if exits else 0, line)
+
+    def note_signed(self, subject: Subject, turn: Turn) -> None:
+        """Store that a spend is signed, in the same commit as this member's signature."""
+        spend, channel = subject.spend, self._funded_by(subject.spend)
+        if spend.txid in self._decisions.signed:
+            return
+        change = spend.change_outputs[0] if channel is not None and spend.change_outputs else None
+        signed = SignedSpend(
+            spend.txid,
+            tuple((coin.outpoint.txid, coin.outpoint.vout) for coin in spend.inputs),
+            tuple(output.script_pubkey for output in spend.outputs_to_others),
+            None if channel is None else channel.id,
+            None if change is None else (change.index, change.amount_sats),
+        )
+        self._decisions.store(signed, turn)
+
+    # This member's view.
+
+    @property
+    def tip(self) -> int:
+        """The height of this member's chain tip, or 0."""
+        report = self._judge.chain_report
+        return 0 if report is None else report.height
+
+    @property
+    def on_chain(self) -> WalletOnChain | None:
+        """The wallet's confirmed coins by this member's own chain backend, or None."""
+        report = self._judge.chain_report
+        return None if report is None else report.wallets.get(self._membership.wallet_id)
+
+    def is_mined(self, channel: Channel) -> bool:
+        """Return True if this member sees the channel's funding coin in a block."""
+        view = self._views(channel.id)
+        return view is not None and view.funding_height > 0
+
+    def needs_exit(self, channel: Channel) -> bool:
+        """Return True if the channel holds coins, or soon may. The log can be blocked, so the own view counts too."""
+        view = self._views(channel.id)
+        is_spent = view is not None and 0 < view.closing_height <= self.tip - FINAL_BLOCKS + 1
+        if channel.terms is None or channel.stage is Stage.CLOSED or is_spent:
+            return False
+        if channel.stage is Stage.FUNDED or self.is_mined(channel):
+            return True
+        if channel.stage is Stage.ABANDONED or self._is_overdue(channel):
+            return False
+        # Any t members include an honest one of the w that signed our funding.
+        return not channel.terms.we_fund or channel.terms.txid in self._decisions.signed
+
+    def free_coins_sats(self, wallet: WalletOnChain, without: frozenset[OutPoint] = frozenset()) -> list[int]:
+        """Return the amounts of the confirmed coins, and of the change of fundings, that no signed spend uses."""
+        unconfirmed = self._unconfirmed(wallet)
+        used = without.union(*map(_coins, self._possible(wallet)))
+        coins = {point: amount_sats for point, (_, amount_sats) in wallet.outputs.items()}
+        for spend in unconfirmed:
+            # Of rival spends only one is mined, and it may be the one without change.
+            rivals = without.union(*(_coins(other) for other in unconfirmed if other is not spend))
+            if spend.change is not None and rivals.isdisjoint(_coins(spend)):
+                coins[OutPoint(spend.txid, spend.change[0])] = spend.change[1]
+        return [amount_sats for point, amount_sats in coins.items() if point not in used]
+
+    def _possible(self, wallet: WalletOnChain) -> list[SignedSpend]:
+        """Return the signed spends that neither are mined nor conflict with a recent block."""
+        spent = wallet.spent or frozenset()
+        return [spend for spend in self._decisions.signed.values() if spent.isdisjoint(_coins(spend))]
+
+    def _unconfirmed(self, wallet: WalletOnChain) -> list[SignedSpend]:
+        return [
+            spend for spend in self._possible(wallet) if not wallet.coins.keys().isdisjoint(_coins(spend))
+        ]
+
+    def _is_overdue(self, channel: Channel) -> bool:
+        return self.tip >= channel.proposal.birth_height + OVERDUE_BLOCKS
+
+    def _funded_by(self, spend: Spend) -> Channel | None:
+        ours = (channel for channel in self._membership.channels if channel.proposal.we_fund)
+        return next((each for each in ours if each.terms is not None and each.terms.txid == spend.txid), None)
+
+    # Rules.
+
+    def _exit_is_signed(self, channel: Channel) -> Iterator[Reason]:
+        """Wait for a certified, pre-signed commitment. Without it, the peer could keep the coins locked for ever."""
+        certified = self._membership.state.channel(channel.id)
+        if certified is None or certified.terms != channel.terms or not certified.ours:
+            text = "the channel has no certified commitment with which we could close it"
+            yield Reason(tags.COUNTERSIGNED, 0, text, Outcome.WAIT)
+
+    def _is_approved(self, channel: Channel, subject: Subject) -> Iterator[Reason]:
+        membership, approved = self._membership, self._decisions.approved.get(channel.proposal)
+        if (fault := membership.fault()) is not None:
+            outcome = Outcome.WAIT if fault.tag == NOT_READY else Outcome.REFUSE
+            yield Reason(tags.COUNTERSIGNED, 0, fault.reason, outcome)
+        if approved is None:
+            yield _refusal(tags.REQUEST, "this member has no record that it approved the channel")
+        elif approved.client != subject.client:
+            yield _refusal(tags.REQUEST, "another client asked for the channel; fund it from that one")
+        if self._is_given_up(channel):
+            yield _refusal(
+                tags.ABANDONED, "the channel was given up, so its funding is never signed; open another"
+            )
+
+    def _is_given_up(self, channel: Channel) -> bool:
+        return (
+            channel.id in self._decisions.abandoned
+            or channel.id in self._membership.exits_approved
+            or channel.stage in {Stage.ABANDONED, Stage.CLOSED}
+            or self._is_overdue(channel)
+        )
+
+    def _shape(self, channel: Channel, spend: Spend) -> Iterator[Reason]:
+        assert channel.terms is not None  # `_funded_by` has compared its txid
+        wanted = funding_output(channel.terms)
+        paid = [(out.index, out.amount_sats, out.payee) for out in spend.outputs_to_others]
+        if paid != [(channel.terms.vout, wanted.sats, wanted.script)] or len(spend.change_outputs) > 1:
+            text = "a funding transaction may pay only its channel, and change in one output"
+            yield _refusal(tags.FUNDING_OUTPUT, text)
+        wallet = self.on_chain
+        if wallet is not None and any(coin.outpoint not in wallet.coins for coin in spend.inputs):
+            text = "a funding transaction needs confirmed inputs, and this member does not see them all in a block"
+            yield Reason(CHAIN_FRESH, 0, text, Outcome.WAIT)
+
+    def _other_fundings(self, spend: Spend) -> Iterator[Reason]:
+        """Refuse a second version of a funding. No commitment is signed for its txid, so its coins could be lost."""
+        scripts = {output.script_pubkey for output in spend.outputs_to_others}
+        for channel in self._membership.channels:
+            terms = channel.terms
+            if terms is None or (terms.we_fund and terms.txid == spend.txid):
+                continue
+            if funding_output(terms).script in scripts:
+                text = "it pays a channel's funding address, but is not that channel's funding transaction"
+                yield _refusal(tags.FUNDING_OUTPUT, text)
+            signed = self._decisions.signed.get(terms.txid)
+            if (
+                signed is not None
+                and not _coins(signed).isdisjoint(_inputs(spend))
+                and self.needs_exit(channel)
+            ):
+                text = "it spends a coin of a signed funding transaction, which is never replaced; use other coins"
+                yield _refusal(tags.FUNDING_KEPT, text)
+
+    def _exit_coins(self, exits: list[Channel], spend: Spend, *, is_funding: bool) -> Iterator[Reason]:
+        wallet = self.on_chain
+        if wallet is None:
+            yield _NO_VIEW
+            return
+        coins = self.free_coins_sats(wallet, _inputs(spend))
+        if is_funding and not self._has_rival(wallet, spend):
+            coins.append(spend.change_sats)
+        profile = self._judge.profiles.profile_for(self._membership.wallet_id)
+        for tag, text in exit_violations(profile, [each.proposal.limits.max_htlcs for each in exits], coins):
+            yield _refusal(tag, text)
+
+    def _has_rival(self, wallet: WalletOnChain, spend: Spend) -> bool:
+        others = (other for other in self._possible(wallet) if other.txid != spend.txid)
+        return any(not _coins(other).isdisjoint(_inputs(spend)) for other in others)
+
+    def _signers(self, spend: Spend) -> int:
+        """Return how many members must sign, so that an honest one knows of every spend that is not yet mined.
+
+        Two quorums of w have an honest member in common, but three need not. So a spend beside another needs all.
+        """
+        group, wallet = self._membership.group, self.on_chain
+        others = () if wallet is None else self._unconfirmed(wallet)
+        return group.w if all(_coins(other) <= _inputs(spend) for other in others) else group.n
+
+
+def _refusal(tag: str, text: str) -> Reason:
+    return Reason(tag, 0, text, Outcome.REFUSE)
+
+
+def _coins(spend: SignedSpend) -> frozenset[OutPoint]:
+    return frozenset(OutPoint(txid, vout) for txid, vout in spend.coins)
+
+
+def _inputs(spend: Spend) -> frozenset[OutPoint]:
+    return frozenset(coin.outpoint for coin in spend.inputs)

@@ -1,0 +1,46 @@
+"""The rule that a channel wallet keeps coins with which it can pay for the forced close of every channel."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from heapq import nlargest
+
+from policy.judging import channel_tags as tags
+from policy.judging.channels import Violation, Violations, limits_of
+from policy.profile.profile import Profile
+from policy.profile.wording import rate, sats
+
+FEE_COINS = 3
+"""The most wallet coins that pay for one commitment."""
+
+_COMMITMENT_WEIGHT, _HTLC_WEIGHT = 968, 172
+_CHILD_WEIGHT, _COIN_WEIGHT = 444, 230
+"""The weight of a child with the anchor input and one output, and of each wallet input that it adds."""
+
+_CHANGE_SATS = 330
+
+
+def exit_rate(profile: Profile | None) -> int:
+    """Return the fee rate, in sat per 1,000 vB, at which exits must be affordable."""
+    return max(rule.exit_rate for rule in limits_of(profile))
+
+
+def exit_cost_sats(max_htlcs: int, fee_rate: int) -> int:
+    """Return the cost of a commitment with every HTLC that the peer may add, and of its child. Its own fee is extra."""
+    weight = _COMMITMENT_WEIGHT + max_htlcs * _HTLC_WEIGHT + _CHILD_WEIGHT + FEE_COINS * _COIN_WEIGHT
+    return -(-weight * fee_rate // 4_000) + _CHANGE_SATS
+
+
+def exit_violations(
+    profile: Profile | None, max_htlcs: Sequence[int], coins_sats: Iterable[int]
+) -> Violations:
+    """Yield a violation unless the coins can pay for the exits. `max_htlcs` has one entry for each channel."""
+    fee_rate = exit_rate(profile)
+    needed = sum(exit_cost_sats(count, fee_rate) for count in max_htlcs)
+    kept = sum(nlargest(FEE_COINS, coins_sats))
+    if kept < needed:
+        text = (
+            f"the wallet would keep {sats(kept)} in confirmed, unused coins, and closing its channels by force at "
+            f"{rate(fee_rate)} takes {sats(needed)}; send it another coin and wait for a block, or close a channel"
+        )
+        yield Violation(tags.EXIT_COIN, text)
