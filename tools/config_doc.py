@@ -58,7 +58,7 @@ SECTIONS = {
             "socks": (
                 "Tor's local proxy, for onion services only",
                 "`HOST:PORT` of a SOCKS5 proxy, for onion services, and for chain backends, swap providers, "
-                "webhooks and ntfy servers outside the local network.",
+                "Lightning peers, webhooks and ntfy servers outside the local network.",
             ),
             "open_requests": (
                 f"`{Quota().open}`",
@@ -75,6 +75,11 @@ SECTIONS = {
             "oracles": (
                 "none",
                 "Coordinator: up to 16 standalone oracles, each as `tcp://HOST:PORT`, to ask on the nodes' behalf.",
+            ),
+            "lightning_listen": (
+                "none",
+                "Coordinator: `ADDRESS:PORT` at which the host of a channel wallet accepts Lightning peers. "
+                "Without it, the host only makes connections.",
             ),
             "anchor": (
                 "none",

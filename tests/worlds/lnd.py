@@ -12,7 +12,7 @@ import os
 import re
 import subprocess
 import time
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from contextlib import closing
 from pathlib import Path
 from typing import Any, Self, TypeVar
@@ -22,6 +22,8 @@ from worlds.btcd import Btcd, free_port, peers, trusting
 PATIENCE_S = 200
 """Long enough for a busy machine, and shorter than the timeout for hung tests."""
 
+TAPROOT = "--protocol.simple-taproot-chans"
+
 _FLAGS = (
     "--bitcoin.regtest",
     "--bitcoin.node=btcd",
@@ -29,7 +31,6 @@ _FLAGS = (
     "--nobootstrap",
     "--noseedbackup",
     "--tlsdisableautofill",
-    "--protocol.simple-taproot-chans",
     "--logging.file.disable",
     # lnd batches its work, and tests would wait for each batch.
     "--channel-commit-interval=5ms",
@@ -47,11 +48,16 @@ class LndError(Exception):
     """lnd refused a call, or a payment failed."""
 
 
+def version() -> str:
+    """Return the version of lnd that `make peers` builds."""
+    module = (Path(__file__).parents[1] / "peers" / "lnd" / "go.mod").read_text()
+    [pinned] = re.findall(r"lightningnetwork/lnd (v\S+)", module)
+    return str(pinned)
+
+
 def program() -> Path:
     """Return the path of lnd: `ASSENT_LND`, or the binary from `make peers`."""
-    module = (Path(__file__).parents[1] / "peers" / "lnd" / "go.mod").read_text()
-    [version] = re.findall(r"lightningnetwork/lnd (v\S+)", module)
-    return Path(os.environ.get("ASSENT_LND") or peers() / version / "lnd")
+    return Path(os.environ.get("ASSENT_LND") or peers() / version() / "lnd")
 
 
 def until(what: str, look: Callable[[], Found]) -> Found:
@@ -83,10 +89,11 @@ class Lnd:
 
     key: str
 
-    def __init__(self, root: Path, btcd: Btcd) -> None:
+    def __init__(self, root: Path, btcd: Btcd, flags: Sequence[str] = (TAPROOT,)) -> None:
         assert btcd.certificate, "lnd needs Btcd(..., tls=True)"
         root.mkdir(parents=True, exist_ok=True)
         self.root, self.btcd, self.log = root, btcd, root / "lnd.log"
+        self._flags = (*_FLAGS, *flags)
 
     # REST.
 
@@ -198,7 +205,7 @@ class Lnd:
             "btcd.rpcuser": "u",
             "btcd.rpcpass": "p",
         }
-        typed = [str(program()), *_FLAGS, *(f"--{name}={value}" for name, value in options.items())]
+        typed = [str(program()), *self._flags, *(f"--{name}={value}" for name, value in options.items())]
         with self.log.open("wb") as sink:
             self.process = subprocess.Popen(typed, stdin=subprocess.DEVNULL, stdout=sink, stderr=sink)
 

@@ -14,6 +14,7 @@ INPUTS = {
     "BOLT 11 examples": r"ASSENT_BOLT11",
     "btcd or ElectrumX": r"needs (btcd|ElectrumX)",
     "lnd": r"needs lnd",
+    "channel transcripts": r"needs the transcripts",
     "txoo": r"needs txoo",
     "Prometheus": r"needs Prometheus",
     "QR libraries": r"peers/qr",
