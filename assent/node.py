@@ -17,6 +17,8 @@ from msgspec import Struct
 
 from assent._control import Process, Signer
 from cluster.admin import member_requests, replies, reports, requests
+from cluster.admin.channel_replies import MemberChannel
+from cluster.admin.channel_requests import ApproveExit
 from cluster.admin.member_replies import MembersProposal, MembersShown
 from cluster.admin.pending import ChangeShown, DecisionResult, Matter, PolicySet, PolicyWeighed, RequestShown
 from cluster.admin.request_fields import id_of
@@ -106,6 +108,10 @@ class Node(Process):
         A freeze that another node or an approver requested is not lifted, and lasts until it expires.
         """
         return self._call_as_owner(requests.ThawWallet(wallet), signer)
+
+    def approve_exit(self, wallet: str, channel_id: bytes, signer: Signer) -> MemberChannel:
+        """Approve the forced close of a channel for this node, for good. It closes once t members have approved."""
+        return self._call_as_owner(ApproveExit(wallet, channel_id), signer)
 
     def confirm_clock(self, signer: Signer) -> replies.ClockConfirmation:
         """Tell the node that the system clock is correct, after the node has stopped trusting it.

@@ -34,7 +34,7 @@ __all__ = ["status"]
 
 _ALARM = re.compile(
     r"\b(?:FROZEN|QUARANTINE|NO POLICY|DOUBTED|FAILED|NOT FOLLOWED|NOT BELIEVED|CANNOT BE ASKED|STUCK"
-    r"|NOT FRESH|CONFLICT)\b"
+    r"|NOT FRESH|CONFLICT|TAKES NO PART)\b"
 )
 _WARNING = re.compile(
     r"\b(?:HIDDEN|UNREACHABLE|SILENT|records unproven|not running|drill is due|clock is|waiting for you: [1-9]"
@@ -171,6 +171,14 @@ def _coordinator_lines(facts: CoordinatorStatus) -> list[str]:
     return rows + _routed_lines(facts) + _message_lines(facts)
 
 
+def _channel_lines(facts: NodeStatus, wallet: str) -> list[str]:
+    if not facts.channels:
+        return []
+    from assent.cli.member_status import channel_lines
+
+    return [row for member in facts.channels if member.wallet == wallet for row in channel_lines(member)]
+
+
 def _lines(facts: NodeStatus) -> list[str]:
     rows, store = _head_lines(facts), facts.state_store
     rows += [] if store is None else [f"  state store {store.where}: {_store_state(store)}"]
@@ -183,6 +191,7 @@ def _lines(facts: NodeStatus) -> list[str]:
     for wallet in facts.wallets:
         rows.append(f"  wallet {wallet.name}: {wallet.stage}")
         rows += _drill_lines(wallet.drill_passed_ms) if wallet.stage == Stage.COMPLETE else []
+        rows += _channel_lines(facts, wallet.name)
         rows += [f"    FROZEN: {wallet.frozen}"] if wallet.frozen else []
         everywhere = wallet.frozen_everywhere
         if everywhere is not None and everywhere.not_heard_of:

@@ -9,6 +9,7 @@ from cluster.admin.replies import AddressWindow, Complaint, GrantLeftHere, Grant
 from cluster.errors import StateError, UsageError
 from cluster.requests.drills import DRILL_DUE_MS
 from cluster.roster.roster import Roster
+from cluster.wallets.channel_wallet import meant
 from cluster.wallets.charter import Charter
 from cluster.wallets.wallet import Wallet
 from policy.judging.grants import Grant
@@ -38,11 +39,11 @@ C = TypeVar("C", bound=Chartered)
 
 
 def called(name: str, wallets: Iterable[C]) -> C:
-    """Return the wallet called `name`, or the only wallet if `name` is empty.
+    """Return the wallet called `name`, or the only wallet if `name` is empty. Then channel wallets come last.
 
     Raises StateError if none matches, and UsageError if several do.
     """
-    matches = [wallet for wallet in wallets if name in {"", wallet.charter.name}]
+    matches = meant(name, wallets, lambda wallet: (wallet.charter.name, wallet.charter.spec))
     if not matches:
         raise no_wallet(name)
     if len(matches) > 1:

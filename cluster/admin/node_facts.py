@@ -6,6 +6,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import asdict, replace
 
+from cluster.admin.channel_replies import MemberOfChannels
 from cluster.admin.facts import grant_facts, is_drill_due
 from cluster.admin.oracle_replies import OracleView
 from cluster.admin.replies import (
@@ -41,7 +42,15 @@ from cluster.wallets.backup import backup_of, write_backup
 from policy.profile.spend_words import Earlier
 from taproot import script_to_address
 
-__all__ = ["chain_shown", "grants_facts", "heads_facts", "replaced_here", "views_shown", "wallet_of_node"]
+__all__ = [
+    "chain_shown",
+    "channels_shown",
+    "grants_facts",
+    "heads_facts",
+    "replaced_here",
+    "views_shown",
+    "wallet_of_node",
+]
 
 
 def wallet_of_node(node: Node, judge: Judge, plan: WalletProposal, now: Now) -> NodeWallet:
@@ -150,6 +159,15 @@ def views_shown(node: Node, now: Now) -> tuple[OracleView, ...]:
     return oracle_views(node, now)
 
 
+def channels_shown(node: Node) -> tuple[MemberOfChannels, ...]:
+    """Return the state of each of the node's channel wallets."""
+    if node.channels is None:
+        return ()
+    from cluster.admin.channel_facts import channel_wallets
+
+    return channel_wallets(node)
+
+
 def _quarantine(node: Node) -> Quarantined | None:
     record = node.heads.quarantine
     if record is None:
@@ -194,6 +212,10 @@ def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
         from cluster.admin.oracle_facts import oracle_alarms
 
         yield from oracle_alarms(node, now)
+    if node.channels is not None:
+        from cluster.admin.channel_facts import channel_alarms
+
+        yield from channel_alarms(node)
 
 
 def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletProposal) -> BackupFile:

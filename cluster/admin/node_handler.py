@@ -15,6 +15,7 @@ from typing import Any, Protocol
 from msgspec import Struct
 
 from cluster.admin import bundles, replies, requests
+from cluster.admin.channel_requests import ApproveExit
 from cluster.admin.facts import address_window, called
 from cluster.admin.member_requests import MEMBER_REQUESTS, AnswerMembers
 from cluster.admin.node_facts import grants_facts, wallet_of_node
@@ -95,6 +96,7 @@ class NodeHandler:
             requests.EndQuarantine: self._end_quarantine,
             requests.UseAddresses: self._use_addresses,
             requests.StartBundleJob: lambda *args: bundles.start_job(node, *args),
+            ApproveExit: self._approve_exit,
             **dict.fromkeys(MEMBER_REQUESTS, self._members),
         }
         self.verbs = requests.by_verb(
@@ -161,6 +163,13 @@ class NodeHandler:
 
         run = partial(self._run, now=now, entropy=entropy)
         return answer_request(self._node, self._judge, request, now, run)
+
+    def _approve_exit(self, request: ApproveExit, now: Now, entropy: bytes) -> Result:
+        if self._node.channels is None:
+            raise UsageError("this node has no channel wallet", code="unknown-id")
+        from cluster.admin.channel_facts import approve_exit
+
+        return approve_exit(self._node, request, now, entropy)
 
     def _challenge(self, request: requests.GetChallenge, now: Now, entropy: bytes) -> Result:
         return replies.Challenge(self._challenges.fresh(now, entropy)), None

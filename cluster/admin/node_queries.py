@@ -13,6 +13,7 @@ from cluster.admin.facts import called, complaints_shown
 from cluster.admin.node_facts import (
     backup_file_of,
     chain_shown,
+    channels_shown,
     grants_facts,
     heads_facts,
     views_shown,
@@ -157,6 +158,7 @@ class NodeQueries:
             clock_missing=tuple(map(roster.name_of, node.clocks.missing(now))),
             date_to_confirm_ms=now.wall_ms if node.clocks.lacks_one_voucher(now) else None,
             oracle_views=views_shown(node, now) or UNSET,
+            channels=channels_shown(node) or UNSET,
         )
 
     def _wallets(self, now: Now) -> list[replies.NodeWallet]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from msgspec import UNSET, Struct, UnsetType
 
+from cluster.admin.channel_replies import MemberOfChannels
 from cluster.admin.oracle_replies import OracleLink, OracleView, OwnOracle
 from cluster.admin.pending import (
     ChangeShown,
@@ -265,6 +266,7 @@ class NodeStatus(Struct, frozen=True):
     date_to_confirm_ms: int | None = None  # the wall time, if it lacks only the owner's confirmation
     oracle_views: tuple[OracleView, ...] | UnsetType = UNSET  # UNSET is false, and absent from the JSON
     oracle: OwnOracle | UnsetType = UNSET
+    channels: tuple[MemberOfChannels, ...] | UnsetType = UNSET
 
     @property
     def awaits_backend(self) -> bool:

@@ -70,6 +70,7 @@ class ChainHandler:
         self.counted_to: int | None = None
         self.news: ChainReport | None = None
         self.fault = ""
+        self.has_backend = False
         self.conflicts: dict[bytes, OracleConflict] = {}
         """The stored proof against each oracle that has lied, by its key."""
         self.followed_from: dict[bytes, int] = {}
@@ -91,6 +92,7 @@ class ChainHandler:
 
     def expect(self, now: Now) -> None:
         """Note that a backend is configured and its first report is due."""
+        self.has_backend = True
         self._waits_until_ms = now.monotonic_ms + _STARTUP_WAIT_MS
 
     def defers(self, message: Message, turn: Turn) -> bool:
@@ -113,7 +115,7 @@ class ChainHandler:
     def receive(self, news: ChainReport, turn: Turn) -> None:
         """Accept a chain backend's report if plausible. Spends made without asking this node then count in budgets."""
         self._waits_until_ms = None
-        self.news, self._is_counted = news, False
+        self.news, self._is_counted, self.has_backend = news, False, True
         self._evaluate(turn)
 
     def tick(self, turn: Turn) -> bool:

@@ -36,9 +36,10 @@ from cluster.peers.clocks import ClockHandler
 from cluster.peers.heads import HeadHandler
 from cluster.peers.heartbeats import BeatHandler
 from cluster.records.changes import ChangeListsProposed
+from cluster.records.channels import ChannelRecord
 from cluster.records.clocks import ClockRecord
 from cluster.records.heads import PeerHeads
-from cluster.records.journal import ComplaintRecord, PolicyListsRecord, SignedRecord, read
+from cluster.records.journal import ComplaintRecord, PolicyListsRecord, SignedRecord, WalletRecord, read
 from cluster.records.log import NO_ANCHOR, Anchored, Head
 from cluster.records.log import Body as Entry
 from cluster.records.past import RecordLog
@@ -46,8 +47,10 @@ from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
 from cluster.records.swaps import SwapLocked, SwapRecord
 from cluster.roster.roster import Roster
+from cluster.wallets.channel_wallet import Fitness, channel_spec
 
 if TYPE_CHECKING:
+    from cluster.node.channels.handler import ChannelHandler
     from cluster.node.oracles.handler import OracleHandler
 
 
@@ -79,17 +82,15 @@ class Handlers:
         `rescuers` are roster members that may act as coordinator only for a rescue (a sweep to the rescue
         address).
         """
-        self.roster = roster
+        self.roster, self._roster_digest = roster, roster_digest
         self.me, self.identity = identity.public, identity
-        self._roster_digest = roster_digest
         coordinators = [entry.identity for entry in roster.coordinators]
         self._rescuers = frozenset(rescuers) - frozenset(coordinators)
         self._coordinators = (*coordinators, *sorted(self._rescuers))
         self._message_signer = MessageSigner(identity, roster.cluster_id, boot_id)
         # Heartbeats prove their freshness by their echoes, so their expiry is not checked.
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, late=(Kind.BEATS,))
-        self._vault = vault
-        self._judge = judge
+        self._vault, self._judge = vault, judge
         self.keygen = KeygenHandler(roster, self.me, boot_id, vault, judge.suspensions)
         self.beats = BeatHandler(roster, self.me, judge, self.keygen.wallets)
         wallets, self._log = self.keygen.wallets, records
@@ -117,7 +118,6 @@ class Handlers:
         self._reserving = ReserveHandler(self.signing, self.beats, self.policies.heard)
         self.members = MemberHandler(roster, identity, judge, self.beats, wallets, self._wallet_proofs)
         self.dealing = DealingHandler(roster, identity, vault, judge, self.members, self.keygen, self.heads)
-        self.members.check = self.dealing.check
         self._lies = LieWatch(self.members.board)
         self.courier = Courier()
         self.wallet_calls: dict[bytes, WalletRelayReply | None] = {}
@@ -127,17 +127,29 @@ class Handlers:
         self.routers: list[bytes] = []
         """The coordinators that have greeted this node and carry messages for oracles."""
         self.listeners: dict[Kind, Callable[[Message, Turn], None]] = {}
-        """Who takes the messages for oracles, by kind. Those that nobody takes are ignored."""
+        """Who takes the messages for oracles and channels, by kind. Those that nobody takes are ignored."""
         self.timers: list[Callable[[Turn], None]] = []
         """What optional features do periodically, at least at each greeting."""
         self.oracles: OracleHandler | None = None
+        self.channel_readers: list[bytes] = []
+        """The coordinators that have greeted this node and read messages about channels."""
+        self.channels: ChannelHandler | None = None
         self._handlers = self._by_kind()
         self.complaints = Complaints(roster)
         self.head = Head()
         self._hello_at_ms: int | None = None
         self._last: Now | None = None
         self._rest = HandlerScheduler()
+        self._connect()
         self._replay()
+
+    def _connect(self) -> None:
+        """Give handlers what they need of those that are built after them."""
+        self.members.check = self.dealing.check
+        self.keygen.profiles = self._judge.profiles
+        self.keygen.fitness = lambda: Fitness(
+            self.members.counts_delays, not self.heads.anchor_fault, self.chain.has_backend
+        )
 
     @property
     def next_roster(self) -> Roster | None:
@@ -180,6 +192,27 @@ class Handlers:
             self.listeners[Kind.COINS_ANSWER] = self.oracles.receive
             judge.use_oracles(self.oracles.facts)
 
+    def _join_channels(self, wallet_id: bytes) -> None:
+        """Create `channels` for the first channel wallet, and make this node a member of each."""
+        charter = self.keygen.wallets[wallet_id].charter
+        if channel_spec(charter) is None or charter.participant(self.me) is None:
+            return
+        from cluster.node.channels.handler import ChannelHandler
+
+        if self.channels is None:
+            self.channels = ChannelHandler(
+                self.roster,
+                self.identity,
+                self._vault,
+                self._judge,
+                self.keygen,
+                self.heads,
+                self.channel_readers,
+            )
+            self.listeners[Kind.CHANNEL_ORDERS] = self.channels.receive
+            self.dealing.has_channels = self.channels.has_channels
+        self.channels.join(wallet_id, is_new=self._last is not None)
+
     def _wallet_proofs(self) -> Iterator[WalletProof]:
         for plan in self.keygen.plans.values():
             if plan.acks:
@@ -214,6 +247,8 @@ class Handlers:
                 return self.chain.needs(entry)
             case SwapRecord() | SwapLocked():
                 return self._judge.swaps.needs(entry, wallet_id)
+            case ChannelRecord():
+                return self.channels is None or self.channels.needs(entry, wallet_id)
             case PeerHeads():
                 return self.beats.needs(entry)
             case PolicyListsRecord(version=version):
@@ -255,3 +290,7 @@ class Handlers:
         self.members.apply(entry)
         self.dealing.book.apply(entry)
         self._lies.apply(entry)
+        if isinstance(entry, WalletRecord):
+            self._join_channels(wallet_id)
+        if self.channels is not None:
+            self.channels.apply(entry, wallet_id)

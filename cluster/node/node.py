@@ -19,7 +19,7 @@ from cluster.machine.step import ApprovalPrompt, Now, Step
 from cluster.machine.turn import Turn
 from cluster.members.exchange import accept
 from cluster.messages.codec import BadMessage, Message, open_message
-from cluster.messages.hello import REVISION, is_revised, reads_oracles
+from cluster.messages.hello import REVISION, is_revised, reads_channels, reads_oracles
 from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
 from cluster.messages.offline import BundleAsk, BundleReply, Reserve
 from cluster.messages.wallet_relay import WalletRelayReply
@@ -128,6 +128,7 @@ class Node(Handlers):
         turn = self._turn(now, entropy)
         self.signing.copied(turn)
         self.drills.forget_nonces()
+        self._vault.forget_channels()
         return self._end(turn)
 
     def on_vault_locked(self, now: Now, entropy: bytes) -> Step:
@@ -135,6 +136,7 @@ class Node(Handlers):
         turn = self._turn(now, entropy)
         self.signing.forget_nonces()
         self.drills.forget_nonces()
+        self._vault.forget_channels()
         self.signing.verdicts.judge_all(turn)
         return self._end(turn)
 
@@ -250,6 +252,7 @@ class Node(Handlers):
         if max(abs(jumped_ms), now.asleep_ms - last.asleep_ms) > MAX_CLOCK_JUMP_MS:
             self.signing.forget_nonces()
             self.drills.forget_nonces()
+            self._vault.forget_channels()
             self._rest.disturb()
         self._judge.see_clock(now)
 
@@ -299,6 +302,8 @@ class Node(Handlers):
         self.members.sync.send(turn)
         if self.policies.tick(turn):
             self.signing.verdicts.judge_all(turn)
+        if self.channels is not None and self.channels.tick(turn):
+            self.signing.verdicts.judge_all(turn, quietly=True)
         self._load_oracles()
         for timer in self.timers:
             timer(turn)
@@ -308,6 +313,7 @@ class Node(Handlers):
             self.freezes.due(turn),
             self.heads.due(),
             members_due,
+            None if self.channels is None else self.channels.due(),
         )
 
     def _hello(self, turn: Turn) -> Hello:
@@ -349,6 +355,11 @@ class Node(Handlers):
         self.routers[:] = [other for other in self.routers if other != coordinator]
         if reads_oracles(revision) and not self._is_rescue_only(coordinator):
             self.routers.append(coordinator)
+        self.channel_readers[:] = [other for other in self.channel_readers if other != coordinator]
+        if reads_channels(revision) and not self._is_rescue_only(coordinator):
+            self.channel_readers.append(coordinator)
+        if self.channels is not None:
+            self.channels.greeted(coordinator)
         self.policies.greeted(message, turn)
 
     def _handle(self, message: Message, turn: Turn) -> None:
@@ -386,4 +397,4 @@ class Node(Handlers):
 
 
 def _ignore(message: Message, turn: Turn) -> None:
-    """Drop a message for oracles that nothing here awaits, as after a restart or a change of policy."""
+    """Drop a message for oracles or channels that nothing here awaits, as after a restart or a change of policy."""

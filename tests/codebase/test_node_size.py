@@ -31,12 +31,21 @@ BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"
 CHAIN_AGE_S = 36 * 3_600
 OPTIONAL = (
+    "cluster.admin.channel_facts",
+    "cluster.channels",
     "cluster.evidence",
+    "cluster.host",
+    "cluster.node.channels",
     "cluster.node.coin_oracle",
     "cluster.node.oracles",
     "cluster.oracles",
+    "cluster.process.channel_watch",
+    "cluster.records.channel_payloads",
     "cluster.records.payments",
     "cluster.state_store",
+    "frost.locks",
+    "frost.nested",
+    "lightning",
     "policy.explaining",
     "policy.exposure",
     "policy.judging.uncertain",

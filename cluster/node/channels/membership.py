@@ -8,23 +8,18 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from cluster.channels.group import group_of
+from cluster.machine.turn import Turn
 from cluster.messages.codec import Identity
 from cluster.node.channels.continuity import Continuity
-from cluster.node.channels.stored import (
-    Acknowledged,
-    CertifiedState,
-    CloseSigned,
-    ExitApproved,
-    LockOpened,
-    Promise,
-)
-from cluster.records.channels import ChannelEntryRecord, ChannelOpenedRecord, ChannelStateRecord
+from cluster.records.channel_payloads import ExitApproved, event_in, record_of
 from cluster.records.log import Body
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
+from lightning.log.events import Acknowledged, Certified, Event
+from lightning.log.promises import Promises
 from lightning.log.state import Channel, State
 from lightning.log.steps import Certificate
-from lightning.values import Refusal, decode
+from lightning.values import Refusal
 
 MAINNET = "channel-mainnet"
 
@@ -32,11 +27,7 @@ _T = TypeVar("_T")
 
 
 class Membership:
-    """A member's identity, its part of the log, and its promises.
-
-    `state` is the newest certified state, and `pending` the entry on top of it that this member has acknowledged.
-    `index` is its participant index.
-    """
+    """A member's identity, its part of the log, and its promises. `index` is its participant index."""
 
     def __init__(
         self,
@@ -53,16 +44,9 @@ class Membership:
         self.continuity = continuity
         self._identity = identity
         self._wallets = wallets
-        self.state = State()
-        self.certificate: Certificate | None = None
-        self.pending: Acknowledged | None = None
-        self.acknowledged: Acknowledged | None = None
-        """The last entry that this member acknowledged, even if it is certified by now."""
+        self.promises = Promises()
         self.exits_approved: set[bytes] = set()
-        self.closes_signed: set[bytes] = set()
-        self.opened: dict[bytes, list[Channel]] = {}
-        """By channel id, each version of the channel whose newest commitment's exit lock this member has opened."""
-        self._newest: dict[type[Body], Body] = {}
+        self._newest: dict[type, Body] = {}
         self._channels: tuple[Channel, ...] | None = ()
 
     @property
@@ -82,6 +66,11 @@ class Membership:
             return Refusal(MAINNET, "channels are not available on mainnet")
         return self.continuity.fault()
 
+    def check_network(self) -> None:
+        """Raise Refusal on mainnet, where this member carries out no order at all."""
+        if self.group.network == "mainnet":
+            self.check_ready()
+
     @property
     def is_ready(self) -> bool:
         """True if this member may give acknowledgements, verdicts and openings."""
@@ -95,9 +84,28 @@ class Membership:
     # Channels.
 
     @property
+    def state(self) -> State:
+        """The newest certified state."""
+        return self.promises.state
+
+    @property
+    def certificate(self) -> Certificate | None:
+        """The certificate of `state`. Only the first state has none."""
+        return self.promises.certificate
+
+    @property
+    def pending(self) -> Acknowledged | None:
+        """The entry on top of `state` that this member has acknowledged."""
+        return self.promises.pending
+
+    @property
     def newest(self) -> State:
         """The state after the newest entry that this member has acknowledged or seen certified."""
         return self.state if self.pending is None else self.pending.state
+
+    def opened(self, channel_id: bytes) -> tuple[Channel, ...]:
+        """Return each version of a channel whose newest commitment's exit lock this member has opened."""
+        return tuple(opened.channel for opened in self.promises.opened if opened.channel.id == channel_id)
 
     @property
     def channels(self) -> tuple[Channel, ...]:
@@ -111,9 +119,7 @@ class Membership:
             versions: dict[bytes, list[Channel]] = {}
             for channel in (*self.state.channels, *self.newest.channels):
                 versions.setdefault(channel.id, []).append(channel)
-            self._channels = tuple(
-                _merged(known, self.opened.get(key, ())) for key, known in versions.items()
-            )
+            self._channels = tuple(_merged(known, self.opened(key)) for key, known in versions.items())
         return self._channels
 
     def channel(self, channel_id: bytes) -> Channel | None:
@@ -122,37 +128,26 @@ class Membership:
 
     # Records.
 
+    def store(self, event: Event | ExitApproved, turn: Turn) -> None:
+        """Queue the record of an event, which takes effect at once and is committed before any reply."""
+        turn.store(record_of(event, turn.now.wall_ms), self.wallet_id)
+
     def apply(self, entry: Body) -> None:
         """Update the membership from a new or replayed record of this wallet."""
         self.continuity.apply(entry)
-        match entry:
-            case ChannelEntryRecord(payload=payload):
-                self.pending = self.acknowledged = decode(payload, Acknowledged)
-            case ChannelStateRecord(payload=payload):
-                certified = decode(payload, CertifiedState)
-                self.state, self.certificate = certified.state, certified.certificate
-            case ChannelOpenedRecord(payload=payload):
-                self._keep(decode(payload, Promise))
-            case _:
-                return
-        if self.pending is not None and self.pending.entry.height <= self.state.height:
-            self.pending = None
-        self._newest[type(entry)], self._channels = entry, None
-
-    def _keep(self, promise: Promise) -> None:
-        match promise.made:
-            case ExitApproved(channel=channel_id):
-                self.exits_approved.add(channel_id)
-            case CloseSigned(channel=channel_id):
-                self.closes_signed.add(channel_id)
-            case LockOpened(channel=channel_id, version=version):
-                self.opened.setdefault(channel_id, []).append(version)
+        event = event_in(entry)
+        if isinstance(event, ExitApproved):
+            self.exits_approved.add(event.channel)
+        elif event is not None:
+            self.promises = self.promises.after(event)
+            self._newest[type(event)], self._channels = entry, None
 
     def needs(self, entry: Body) -> bool:
-        """Return False for an entry or a state that a newer one has replaced, so that a snapshot can archive it."""
-        if isinstance(entry, ChannelEntryRecord | ChannelStateRecord):
-            return entry == self._newest.get(type(entry))
-        return True
+        """Return False for a state or an entry that a snapshot can archive, because it holds no current promise."""
+        event = event_in(entry)
+        if not isinstance(event, Acknowledged | Certified) or entry == self._newest[type(event)]:
+            return True
+        return isinstance(event, Acknowledged) and any(made in self.promises.nonces for made in event.nonces)
 
 
 def _merged(known: Sequence[Channel], opened: Sequence[Channel]) -> Channel:

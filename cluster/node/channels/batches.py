@@ -1,0 +1,89 @@
+"""Turns a message of orders into a message with one reply for each, whatever the orders contain."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable
+from typing import Annotated
+
+import msgspec
+
+from cluster.channels import orders
+from cluster.channels.orders import MAX_ORDERS, NONCES_GONE, Order, Refused, Replies, Reply
+from cluster.messages.codec import BadMessage
+from cluster.messages.kinds import KINDS, Kind
+from cluster.node.vault import NoncesGone
+from lightning.values import Refusal, Value, decode, encode
+
+INVALID = "channel-order-invalid"
+TOO_MANY = "channel-orders-too-many"
+NOT_A_MEMBER = "channel-wallet-unknown"
+
+MAX_ALIKE = 8
+"""The most orders of one kind about one channel in a message. It bounds the work that a short message causes."""
+
+MAX_REPLY_BYTES = KINDS[Kind.CHANNEL_REPLIES].cap - 32 * 1024
+"""The room for replies. The rest holds the header, and `_NO_ROOM` for each further order."""
+
+_MAX_REASON = 500
+_NO_ROOM = Refused(TOO_MANY, "the replies do not fit into one message; send fewer orders at once")
+_ORDERS: msgspec.msgpack.Decoder[Order] = msgspec.msgpack.Decoder(Order)
+
+
+class _Unparsed(Value, frozen=True):
+    """`Orders`, read so that a malformed or unknown order spoils no other."""
+
+    orders: Annotated[tuple[msgspec.Raw, ...], msgspec.Meta(max_length=MAX_ORDERS)]
+
+
+def answer_batch(payload: bytes, obey: Callable[[Order], Reply]) -> bytes:
+    """Return the encoded `Replies` to encoded `Orders`. Raise BadMessage if the payload is no list of orders."""
+    try:
+        unparsed = decode(payload, _Unparsed).orders
+    except ValueError:
+        raise BadMessage("letter-form", "malformed orders about channels") from None
+    counts: Counter[tuple[type, bytes]] = Counter()
+    replies, room = [], MAX_REPLY_BYTES
+    for raw in unparsed:
+        reply = _answer(raw, obey, counts) if room > 0 else _NO_ROOM
+        room -= len(encode(reply))
+        replies.append(reply if room >= 0 else _NO_ROOM)
+    return encode(Replies(tuple(replies)))
+
+
+def refuse_stranger(order: Order) -> Reply:
+    """Refuse an order about a wallet that is none of this node's channel wallets."""
+    return Refused(NOT_A_MEMBER, "this node is not a member of a channel wallet with this id")
+
+
+def _answer(raw: msgspec.Raw, obey: Callable[[Order], Reply], counts: Counter[tuple[type, bytes]]) -> Reply:
+    try:
+        order = _ORDERS.decode(raw)
+    except (msgspec.DecodeError, ValueError, RecursionError):
+        return Refused(INVALID, "the order is malformed, or this release does not know it")
+    alike = type(order), _channel_of(order)
+    counts[alike] += 1
+    if counts[alike] > MAX_ALIKE:
+        return Refused(TOO_MANY, f"a message holds at most {MAX_ALIKE} orders of one kind about one channel")
+    try:
+        return obey(order)
+    except Refusal as refusal:
+        return Refused(str(refusal.tag), refusal.reason[:_MAX_REASON])
+    except NoncesGone:
+        return Refused(NONCES_GONE, "this member holds no nonce for that, or the nonces do not fit it")
+    except (BadMessage, ValueError) as error:
+        return Refused(INVALID, f"the order is invalid: {error}"[:_MAX_REASON])
+
+
+def _channel_of(order: Order) -> bytes:
+    match order:
+        case orders.AskLog() | orders.CatchUp() | orders.Propose() | orders.Certified():
+            return b""
+        case orders.AskVerdict():
+            return order.proposal.channel
+        case orders.Draft():
+            return order.offered.channel
+        case orders.AskClaimNonces() | orders.SignClaim():
+            return order.claim.channel
+        case _:
+            return order.channel

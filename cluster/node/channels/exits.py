@@ -1,0 +1,54 @@
+"""A member's part in a forced close: its stored approval, and its opening of the exit lock."""
+
+from __future__ import annotations
+
+from cluster.channels.orders import AskExit, ExitOpening
+from cluster.machine.step import Notice
+from cluster.machine.turn import Turn
+from cluster.node.channels.membership import Membership
+from cluster.node.channels.secrets import ChannelSecrets
+from cluster.records.channel_payloads import ExitApproved
+from lightning.book import Purpose
+from lightning.log import promises
+from lightning.log.validator import known_channel
+from lightning.values import Refusal
+
+EXIT = "channel-exit"
+"""The code of the owner's notice."""
+
+NOT_APPROVED = "channel-exit-not-approved"
+
+
+class Exits:
+    """Opens the exit locks of one wallet's channels, once a client or this node's owner has asked for that."""
+
+    def __init__(self, membership: Membership, secrets: ChannelSecrets) -> None:
+        self._membership = membership
+        self._secrets = secrets
+
+    def check_possible(self, channel_id: bytes) -> None:
+        """Raise Refusal unless this member could open an exit lock of the channel now."""
+        self._membership.check_ready()
+        promises.check_first_certified(known_channel(self._membership.state, channel_id))
+
+    def approve(self, channel_id: bytes, turn: Turn) -> None:
+        """Store the approval of a forced close, unless it is stored. Raise Refusal if there can be none."""
+        membership = self._membership
+        self.check_possible(channel_id)
+        if channel_id not in membership.exits_approved:
+            membership.store(ExitApproved(channel_id), turn)
+            text = f"this node has approved the forced close of channel {channel_id.hex()[:16]}"
+            turn.notify(Notice(channel_id, membership.wallet.charter.name, text, EXIT))
+
+    def open(self, order: AskExit, turn: Turn) -> ExitOpening:
+        """Store and return the opening of the current exit lock, or of the later one that the order shows."""
+        membership, group = self._membership, self._membership.group
+        self.check_possible(order.channel)
+        if order.channel not in membership.exits_approved:
+            raise Refusal(NOT_APPROVED, "neither a client nor this node's owner has asked to close by force")
+        opened = promises.exit_to_open(group, membership.promises, order.channel, order.entry)
+        book_id, lock = opened.channel.proposal.book.id, opened.commitment.signers.exit_lock
+        point = self._secrets.opening(group, Purpose.EXIT, book_id, lock)
+        if opened not in membership.promises.opened:
+            membership.store(opened, turn)
+        return ExitOpening(opened.commitment, point)

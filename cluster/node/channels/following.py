@@ -1,0 +1,117 @@
+"""A member's answers to the orders that move it along the log."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.channels.orders import NOT_READY, Acked, CatchUp, Certified, Done, Log, Place, Propose
+from cluster.machine.step import Notice
+from cluster.machine.turn import Turn
+from cluster.node.channels.membership import Membership
+from cluster.node.channels.secrets import ChannelSecrets
+from lightning.log import events, promises
+from lightning.log.state import Stage, State
+from lightning.values import Refusal, encode
+
+OPENED, CLOSED = "channel-opened", "channel-closed"
+"""The codes of the owner's notices."""
+
+BURST_BYTES, BYTES_PER_S = 32 * 2**20, 1_024
+"""How much a host can make a member acknowledge at once, and in the long run. No record is ever deleted."""
+
+
+class Follower:
+    """Acknowledges entries and takes certified states, for one wallet."""
+
+    def __init__(self, membership: Membership, secrets: ChannelSecrets) -> None:
+        self._membership = membership
+        self._secrets = secrets
+        self._paid_until_ms = 0
+        """The monotonic time at which the allowance of storage will be full again."""
+
+    def log(self) -> Log:
+        """Return the newest certified state, and the acknowledged entry on top of it."""
+        held = self._membership.promises
+        return Log(held.state, held.certificate, None if held.pending is None else held.pending.entry)
+
+    def catch_up(self, order: CatchUp, turn: Turn) -> Done:
+        """Take a newer certified state. A member that lost records does so too, since its claims need one."""
+        membership = self._membership
+        self._keep(
+            promises.catch_up(membership.group, membership.promises, order.state, order.certificate), turn
+        )
+        return Done()
+
+    def certified(self, order: Certified, turn: Turn) -> Done:
+        """Take the certificate of a state that this member holds."""
+        membership = self._membership
+        self._keep(
+            promises.accept_certificate(membership.group, membership.promises, order.certificate), turn
+        )
+        return Done()
+
+    def propose(self, order: Propose, turn: Turn) -> Acked:
+        """Store and acknowledge an entry, and make the exit nonces that it asks of this member."""
+        membership = self._membership
+        membership.check_ready()
+        new, acknowledged = promises.acknowledge(
+            membership.group,
+            membership.promises,
+            order.entry,
+            membership.index,
+            turn.head.hash,
+            membership.sign,
+        )
+        if new:
+            self._charge(len(encode(acknowledged)), turn.now.monotonic_ms)
+            for event in new:
+                self._keep(event, turn)
+            self._make_exit_nonces(acknowledged, turn)
+        return Acked(acknowledged.ack)
+
+    def _charge(self, size: int, now_ms: int) -> None:
+        paid_until_ms = max(self._paid_until_ms, now_ms) + 1_000 * size // BYTES_PER_S
+        if (wait_s := (paid_until_ms - now_ms) // 1_000 - BURST_BYTES // BYTES_PER_S) > 0:
+            raise Refusal(
+                NOT_READY, f"the channel log grows too fast for this member; try again in {wait_s} s"
+            )
+        self._paid_until_ms = paid_until_ms
+
+    def _make_exit_nonces(self, acknowledged: events.Acknowledged, turn: Turn) -> None:
+        due = dict(acknowledged.nonces)
+        for channel in (channel for channel in acknowledged.state.channels if channel.id in due):
+            index, named = channel.proposal.index, channel.next_signers
+            self._secrets.make_exit_nonce(self._membership.group, channel.id, index, named, turn.random())
+
+    def _keep(self, event: events.Event | None, turn: Turn) -> None:
+        if event is None:
+            return
+        membership, before = self._membership, self._membership.promises
+        channel_ids = [channel.id for channel in membership.channels]
+        membership.store(event, turn)
+        for channel_id in channel_ids:
+            self._wipe_stale_nonces(channel_id, before.current_lock(channel_id))
+        for channel_id, code, text in _news(before.state, membership.state):
+            turn.notify(Notice(channel_id, membership.wallet.charter.name, text, code))
+
+    def _wipe_stale_nonces(self, channel_id: bytes, lock_before: int | None) -> None:
+        wallet_id, held = self._membership.wallet_id, self._membership.promises
+        if held.current(channel_id) is None:
+            self._secrets.wipe(wallet_id, channel_id)
+        elif held.current_lock(channel_id) != lock_before:
+            # Parts that were made for closes in different states could add up to a signature.
+            self._secrets.wipe(wallet_id, channel_id, Place.CLOSEE)
+            self._secrets.wipe(wallet_id, channel_id, Place.CLOSER)
+
+
+def _news(before: State, after: State) -> Iterator[tuple[bytes, str, str]]:
+    """Yield the id, a code and a text for each channel that has opened or closed."""
+    old, new = ({channel.id: channel.stage for channel in state.channels} for state in (before, after))
+    for channel_id in old | new:
+        was, name = old.get(channel_id), f"channel {channel_id.hex()[:16]}"
+        # A member that missed entries may find an open channel gone.
+        stage = new.get(channel_id, Stage.CLOSED if was is Stage.FUNDED else None)
+        if stage is not was and stage is Stage.FUNDED:
+            yield channel_id, OPENED, f"{name} is open"
+        elif stage is not was and stage is Stage.CLOSED:
+            yield channel_id, CLOSED, f"{name} is closed"

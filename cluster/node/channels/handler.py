@@ -1,0 +1,117 @@
+"""A node's handler for channels: it passes orders to each wallet's member, and sends its replies and reports."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from cluster.channels.orders import Replies, Report
+from cluster.judge.judgement import Judge
+from cluster.machine.turn import Turn
+from cluster.messages import codec
+from cluster.messages.channels import ChannelPayload
+from cluster.messages.codec import Identity, Message
+from cluster.messages.kinds import Kind
+from cluster.node.channels.batches import answer_batch, refuse_stranger
+from cluster.node.channels.continuity import Continuity
+from cluster.node.channels.member import Member
+from cluster.node.channels.membership import Membership
+from cluster.node.channels.secrets import ChannelSecrets
+from cluster.node.keygen import KeygenHandler
+from cluster.node.vault import Vault
+from cluster.peers.heads import HeadHandler
+from cluster.records.clocks import ClockRecord
+from cluster.records.log import Body
+from cluster.roster.roster import Roster, digest
+from lightning.log.state import Stage
+from lightning.values import encode
+
+REPORT_EVERY_MS = 5_000
+
+
+class ChannelHandler:
+    """Holds a member for each of the node's channel wallets. `readers` are the coordinators that read reports."""
+
+    def __init__(
+        self,
+        roster: Roster,
+        identity: Identity,
+        vault: Vault,
+        judge: Judge,
+        keygen: KeygenHandler,
+        heads: HeadHandler,
+        readers: list[bytes],
+    ) -> None:
+        self._roster, self._identity = roster, identity
+        self._secrets = ChannelSecrets.of(vault)
+        self._judge, self._wallets, self._heads = judge, keygen.wallets, heads
+        self._readers = readers
+        self.members: dict[bytes, Member] = {}
+        self._reports: dict[bytes, Report] = {}
+        self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}
+        """By coordinator and wallet, the last report and the time at which it is due again."""
+
+    def join(self, wallet_id: bytes, *, is_new: bool) -> None:
+        """Become a member of a channel wallet. `is_new` is True unless its record is being replayed."""
+        charter = self._wallets[wallet_id].first_charter
+        continuity = Continuity(self._heads, charter, digest(codec.encode(charter)), is_new=is_new)
+        membership = Membership(self._roster, self._identity, self._wallets, wallet_id, continuity)
+        self.members[wallet_id] = Member(membership, self._secrets, self._judge)
+
+    def has_channels(self, wallet_id: bytes) -> bool:
+        """Return False if the wallet has no channel that holds coins, or soon may."""
+        channels = self.members[wallet_id].membership.channels if wallet_id in self.members else ()
+        return any(channel.terms is not None and channel.stage is not Stage.ABANDONED for channel in channels)
+
+    @property
+    def needs_anchor(self) -> bool:
+        """True once a member may have made promises in this run, so that every commit must move the anchor."""
+        return any(member.membership.continuity.is_confirmed for member in self.members.values())
+
+    def apply(self, entry: Body, wallet_id: bytes) -> None:
+        """Pass a new or replayed record to the member of its wallet."""
+        if wallet_id in self.members:
+            self.members[wallet_id].apply(entry)
+
+    def needs(self, entry: Body, wallet_id: bytes) -> bool:
+        """Return False for a record about channels that a snapshot may archive."""
+        return wallet_id not in self.members or self.members[wallet_id].needs(entry)
+
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Carry out a coordinator's orders, and send one reply for each. Raise BadMessage if they cannot be counted."""
+        assert isinstance(message.body, ChannelPayload)
+        member = self.members.get(message.header.wallet_id)
+        obey = refuse_stranger if member is None else partial(member.obey, message.header.sender, turn)
+        turn.reply(message, Kind.CHANNEL_REPLIES, ChannelPayload(answer_batch(message.body.payload, obey)))
+
+    def greeted(self, coordinator: bytes) -> None:
+        """Make the reports to a coordinator due, since it may have restarted."""
+        for wallet_id in self.members:
+            self._reported.pop((coordinator, wallet_id), None)
+
+    def tick(self, turn: Turn) -> bool:
+        """Run the members' timers and send the reports that are new or due.
+
+        Return True if a member's report has changed, since a spend may wait for its state, readiness or view.
+        """
+        before = dict(self._reports)
+        for wallet_id, member in self.members.items():
+            if member.membership.continuity.tick(turn):
+                # After a crash the anchor may lack the last promise. A commit moves it before that is sent again.
+                turn.store(ClockRecord(turn.now.wall_ms, self._judge.budget_time(turn.now)))
+            member.tick(turn)
+            self._reports[wallet_id] = member.report(turn)
+            self._report(wallet_id, self._reports[wallet_id], turn)
+        return self._reports != before
+
+    def due(self) -> int | None:
+        """Return the next deadline on the monotonic clock, or None."""
+        return min((due for (to, _), (_, due) in self._reported.items() if to in self._readers), default=None)
+
+    def _report(self, wallet_id: bytes, report: Report, turn: Turn) -> None:
+        now_ms = turn.now.monotonic_ms
+        for coordinator in self._readers:
+            last, due_ms = self._reported.get((coordinator, wallet_id), (None, now_ms))
+            if report != last or due_ms <= now_ms:
+                body = ChannelPayload(encode(Replies(report=report)))
+                turn.send(Kind.CHANNEL_REPLIES, coordinator, body, wallet_id=wallet_id)
+                self._reported[coordinator, wallet_id] = report, now_ms + REPORT_EVERY_MS

@@ -1,0 +1,148 @@
+"""A node as the member of one channel wallet: who may order what, and which part carries it out."""
+
+from __future__ import annotations
+
+from cluster.channels import orders
+from cluster.channels.orders import Done, Order, Reply, Report
+from cluster.judge.judgement import Judge
+from cluster.machine.turn import Turn
+from cluster.node.channels.exits import Exits
+from cluster.node.channels.following import Follower
+from cluster.node.channels.judging import Judging
+from cluster.node.channels.membership import Membership
+from cluster.node.channels.secrets import ChannelSecrets
+from cluster.node.channels.signing import ChannelSigner
+from cluster.records.log import Body
+from cluster.wallets.channel_wallet import channel_spec
+from lightning.values import Refusal
+
+NOT_THE_HOST = "channel-not-the-host"
+
+_OfAnyCoordinator = (
+    orders.AskLog
+    | orders.CatchUp
+    | orders.AskExit
+    | orders.AskClaimNonces
+    | orders.SignClaim
+    | orders.Publish
+)
+"""What gets the wallet's coins back when the host is gone. `CatchUp` only passes on what is certified."""
+
+_ForSigner = (
+    orders.AskExitNonce
+    | orders.Draft
+    | orders.AskSecret
+    | orders.AskNonces
+    | orders.SignCommitment
+    | orders.SignClose
+)
+
+
+class Member:
+    """Carries out the orders about one wallet's channels."""
+
+    def __init__(self, membership: Membership, secrets: ChannelSecrets, judge: Judge) -> None:
+        self.membership = membership
+        self._judge = judge
+        self.follower = Follower(membership, secrets)
+        self.signer = ChannelSigner(membership, secrets)
+        self.exits = Exits(membership, secrets)
+        self.judging = Judging(membership, judge, lambda channel_id: None)
+
+    def apply(self, entry: Body) -> None:
+        """Pass a new or replayed record of this wallet to every part."""
+        self.membership.apply(entry)
+        self.judging.apply(entry)
+
+    def needs(self, entry: Body) -> bool:
+        """Return False for a record that a snapshot may archive."""
+        return self.membership.needs(entry) and self.judging.needs(entry)
+
+    def tick(self, turn: Turn) -> None:
+        """Run the timers."""
+
+    def report(self, turn: Turn) -> Report:
+        """Return what the coordinators must know of this member."""
+        membership, fault = self.membership, self.membership.fault()
+        return Report(
+            membership.state.height,
+            tip=self.judging.gate.tip,
+            change_index=membership.wallet.next_change,
+            wishes=self.judging.wishes(),
+            exiting=tuple(
+                each.id for each in membership.state.channels if each.id in membership.exits_approved
+            ),
+            trouble="" if fault is None else fault.reason,
+        )
+
+    def obey(self, coordinator: bytes, turn: Turn, order: Order) -> Reply:
+        """Carry out a coordinator's order, or raise Refusal or NoncesGone."""
+        self.membership.check_network()
+        if isinstance(order, _OfAnyCoordinator):
+            return self._obey_anybody(coordinator, order, turn)
+        self._check_host(coordinator)
+        if isinstance(order, orders.Certified):
+            return self.follower.certified(order, turn)
+        self.membership.check_ready()
+        match order:
+            case orders.Propose():
+                return self.follower.propose(order, turn)
+            case orders.AskVerdict():
+                return self.judging.ask_verdict(order, turn)
+            case orders.AskAbandon():
+                return self.judging.ask_abandon(order, turn)
+            case orders.AskClose():
+                self.judging.check_close(order.channel, order.request, turn, force=False)
+                return Done()
+            case _:
+                return self._sign(order, turn)
+
+    def _sign(self, order: _ForSigner, turn: Turn) -> Reply:
+        match order:
+            case orders.AskExitNonce():
+                return self.signer.exit_nonce(order)
+            case orders.Draft():
+                return self.signer.draft(order)
+            case orders.AskSecret():
+                return self.signer.secret(order)
+            case orders.AskNonces():
+                return self.signer.nonces(order, turn)
+            case orders.SignCommitment():
+                return self.signer.commitment(order)
+            case orders.SignClose():
+                return self._sign_close(order, turn)
+
+    def _obey_anybody(self, coordinator: bytes, order: _OfAnyCoordinator, turn: Turn) -> Reply:
+        match order:
+            case orders.AskLog():
+                return self.follower.log()
+            case orders.CatchUp():
+                return self.follower.catch_up(order, turn)
+            case orders.AskExit():
+                return self._exit(order, turn)
+            case _:
+                raise Refusal(orders.NOT_READY, "this member has no view of the chain")
+
+    def _check_host(self, coordinator: bytes) -> None:
+        spec = channel_spec(self.membership.wallet.charter)
+        if spec is None or not coordinator.startswith(spec.host_prefix):
+            raise Refusal(
+                NOT_THE_HOST, "only the coordinator that the wallet names as its host may ask for this"
+            )
+        if self._judge.suspensions.fault(coordinator):
+            raise Refusal(
+                NOT_THE_HOST,
+                "this node's owner has suspended the host, so channels can only be closed by force",
+            )
+
+    def _sign_close(self, order: orders.SignClose, turn: Turn) -> Reply:
+        if order.peer_psig is None:  # the offer is ours, and so is its fee
+            self.judging.check_close(order.channel, order.request, turn, force=False, fee_sats=order.fee_sats)
+        return self.signer.close(order, turn)
+
+    def _exit(self, order: orders.AskExit, turn: Turn) -> Reply:
+        self.exits.check_possible(order.channel)
+        if order.request is not None and order.channel not in self.membership.exits_approved:
+            self.judging.check_close(order.channel, order.request, turn, force=True)
+            self.exits.approve(order.channel, turn)
+        return self.exits.open(order, turn)
