@@ -70,7 +70,7 @@ def revocation_path(group: Group, index: int, secret: bytes) -> KeyPath:
 
 def revealed_point(secret: bytes) -> Point:
     """Return the per-commitment point of a secret that is no longer secret. Raise ValueError if it is no key."""
-    point = Point.sum(()).add_generator_times(Scalar.from_bytes(secret))
+    point = Point.INFINITY.add_generator_times(Scalar.from_bytes(secret))
     if point.is_infinity:
         raise ValueError("a per-commitment secret cannot be zero")
     return point

@@ -72,12 +72,16 @@ def funding_output(terms: Terms) -> Output:
     return Output(terms.sats, scripts.funding_script(terms.ours.keys.funding, terms.theirs.keys.funding))
 
 
+def is_marked(tx: Tx) -> bool:
+    """Return True if a spend of the funding coin has the sequence and lock time of a commitment."""
+    marks = tx.inputs[0].sequence >> 24, tx.locktime >> 24
+    return len(tx.inputs) == 1 and marks == (_SEQUENCE_MARK, _LOCKTIME_MARK)
+
+
 def number_of(terms: Terms, tx: Tx) -> int | None:
     """Return the commitment number that a spend of the funding coin states, or None if it is no commitment."""
-    sequence = tx.inputs[0].sequence
-    if len(tx.inputs) != 1 or (sequence >> 24, tx.locktime >> 24) != (_SEQUENCE_MARK, _LOCKTIME_MARK):
-        return None
-    return ((sequence & _LOW_BITS) << 24 | tx.locktime & _LOW_BITS) ^ _obscurer(terms)
+    hidden = (tx.inputs[0].sequence & _LOW_BITS) << 24 | tx.locktime & _LOW_BITS
+    return hidden ^ _obscurer(terms) if is_marked(tx) else None
 
 
 @lru_cache(maxsize=128)

@@ -68,6 +68,12 @@ def to_remote(payment: Point) -> Tree:
     return Tree(NUMS, _after(payment, 1))
 
 
+@lru_cache(maxsize=128)
+def to_remote_of(payment: bytes) -> Tree:
+    """Return `to_remote` for an encoded payment base point. It is the same in every commitment."""
+    return to_remote(Point.from_bytes(payment))
+
+
 def anchor(key: Point) -> Tree:
     """Return an anchor output, which `key` can spend at once, and anyone after 16 blocks."""
     return Tree(key, _number(16) + _CSV)

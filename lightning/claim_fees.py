@@ -1,0 +1,148 @@
+"""Decides which fee a member accepts for a claim, which it bids itself, and which coins pay for an anchor child.
+
+A member's limit is twice the recent blocks' rate. It bids half its limit, so members whose rates differ agree.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Iterator, Sequence
+
+from lightning import claims
+from lightning.bolt3.tx import Outpoint, Tx
+from lightning.claims import DUST_SATS, ClaimTag, Duty
+from lightning.sightings import Sight, WalletCoin
+from lightning.values import Refusal, Value
+from lightning.views import MAX_FEE_COINS, Claim, ClaimKind
+
+MIN_FEERATE = 253
+"""1 sat/vB in sat per 1,000 weight, rounded up as BOLT 3 does."""
+
+PATIENCE_BLOCKS = 2
+"""How many blocks may pass a claim over before the member bids more than the recent blocks' rate."""
+
+URGENT_BLOCKS = 144
+"""From this many blocks before a deadline, the limit may grow."""
+
+_MAX_STEPS = 64
+
+
+class Held(Value, frozen=True):
+    """A fully signed transaction that a member has held since its tip was `height`.
+
+    `kind` is None for a spend of the funding coin. `steps` says how often the limit had grown by then.
+    """
+
+    channel: bytes
+    kind: ClaimKind | None
+    tx: Tx
+    height: int
+    steps: int = 0
+
+
+class Pricing:
+    """The fees for one duty. `held` is the member's signed claim of this kind, if it has one.
+
+    For an anchor, `parent_height` is the member's tip when it got the signed commitment.
+    """
+
+    def __init__(self, duty: Duty, sight: Sight, held: Held | None = None, parent_height: int = 0) -> None:
+        self.duty, self._sight, self._parent_height = duty, sight, parent_height
+        self.held = held if held is not None and self._may_confirm(held.tx) else None
+        self.steps = self._grown()
+
+    def limit_sats(self, coins: int) -> int:
+        """Return the highest fee that the member signs for a claim with this number of wallet coins."""
+        return self._fee_sats(2 * self._bid_rate(self.steps), coins)
+
+    def check(self, fee_sats: int, coins: int) -> None:
+        """Raise Refusal unless nodes relay a claim with this fee, and it is within the limit."""
+        least_sats, limit_sats = claims.relay_fee_sats(self.duty, coins), self.limit_sats(coins)
+        if not least_sats <= fee_sats <= limit_sats:
+            reason = f"the fee of {fee_sats:,} sat is not between {least_sats:,} and {limit_sats:,} sat"
+            raise Refusal(ClaimTag.FEE_RANGE, reason)
+
+    def replaces(self, fee_sats: int, coins: int) -> bool:
+        """Return True if nodes take a claim with this fee in place of the held one (BIP 125), or none is held."""
+        return fee_sats >= self._least_sats(coins)
+
+    def propose(self, busy: Container[Outpoint] = (), reserved: Container[Outpoint] = ()) -> Claim | None:
+        """Return the claim that the member wants signed now, or None.
+
+        An anchor child never spends the `busy` coins of other children. It spends the `reserved` coins of signed
+        payments only if the rest cannot pay.
+        """
+        duty = self.duty
+        for coins in self._coin_choices(busy, reserved) if duty.kind is ClaimKind.ANCHOR else [()]:
+            fee_sats = self._bid_sats(len(coins))
+            if fee_sats is None:
+                return None
+            if duty.source.output.sats + sum(coin.sats for coin in coins) - fee_sats >= DUST_SATS:
+                outpoints = tuple(coin.outpoint for coin in coins)
+                return Claim(duty.channel, duty.kind, duty.source.spend.txid, fee_sats, outpoints)
+        return None
+
+    def lacks_coins(self) -> bool:
+        """Return True if the commitment needs an anchor child, and all the wallet's confirmed coins cannot pay one."""
+        return self.duty.kind is ClaimKind.ANCHOR and self._bid_sats(1) is not None and self.propose() is None
+
+    def _may_confirm(self, tx: Tx) -> bool:
+        unspent = {coin.outpoint for coin in self._sight.coins}
+        is_same = tx.inputs[0].outpoint == self.duty.source.spend.outpoint
+        return is_same and all(spend.outpoint in unspent for spend in tx.inputs[1:])
+
+    def _grown(self) -> int:
+        """Count the blocks near the deadline that passed over a signed claim which paid the bid of their time.
+
+        Other blocks do not count, or a leader could raise the limit by withholding the signature.
+        """
+        if self.held is None or not self.duty.deadline:
+            return 0
+        steps, paid_sats = self.held.steps, self.held.tx.fee_sats()
+        blocks = self._sight.tip - max(self.held.height, self.duty.deadline - URGENT_BLOCKS)
+        last = min(steps + blocks, _MAX_STEPS)
+        while steps < last and paid_sats >= self._fee_sats(self._bid_rate(steps), 0):
+            steps += 1
+        return steps
+
+    def _bid_rate(self, steps: int) -> int:
+        return int(max(self._sight.feerate, MIN_FEERATE) * 5**steps // 4**steps)
+
+    def _fee_sats(self, feerate: int, coins: int) -> int:
+        """Return the fee that brings the claim, together with its parent, to `feerate`."""
+        weight, parent = claims.weight(self.duty, coins), self.duty.parent
+        weight, paid_sats = (weight + parent.weight(), parent.fee_sats()) if parent else (weight, 0)
+        return min(-(-feerate * weight // 1000) - paid_sats, claims.most_fee_sats(self.duty))
+
+    def _least_sats(self, coins: int) -> int:
+        return claims.relay_fee_sats(self.duty, coins) + (self.held.tx.fee_sats() if self.held else 0)
+
+    def _bid_sats(self, coins: int) -> int | None:
+        """Return the fee of a new version, or None if what is signed should wait, or the limit allows no more."""
+        held, parent, rate = self.held, self.duty.parent, self._bid_rate(self.steps)
+        bid_sats, least_sats = self._fee_sats(rate, coins), self._least_sats(coins)
+        if held is not None:
+            waited = self._sight.tip - held.height
+            if waited >= PATIENCE_BLOCKS:
+                bid_sats = max(bid_sats, held.tx.fee_sats() * 5 // 4)
+            elif waited <= 0 or bid_sats <= held.tx.fee_sats():
+                return None
+        elif parent is not None and parent.fee_sats() >= rate * parent.weight() // 1000:
+            if self._sight.tip - self._parent_height < PATIENCE_BLOCKS:
+                return None
+            bid_sats = self._fee_sats(parent.fee_sats() * 1250 // parent.weight(), coins)
+        limit_sats = self.limit_sats(coins)
+        return min(max(bid_sats, least_sats), limit_sats) if least_sats <= limit_sats else None
+
+    def _coin_choices(
+        self, busy: Container[Outpoint], reserved: Container[Outpoint]
+    ) -> Iterator[Sequence[WalletCoin]]:
+        """Yield sets of coins, the preferred first. Small coins come first, so that large ones stay spendable."""
+        usable = [coin for coin in self._sight.coins if coin.outpoint not in busy]
+        usable.sort(key=lambda coin: (coin.sats, coin.outpoint))
+        if self.held is not None:
+            held = {spend.outpoint for spend in self.held.tx.inputs}
+            if again := [coin for coin in usable if coin.outpoint in held]:
+                yield again
+        for coins in ([coin for coin in usable if coin.outpoint not in reserved], usable):
+            yield from ([coin] for coin in coins)
+            yield from (coins[-count:] for count in range(2, min(MAX_FEE_COINS, len(coins)) + 1))

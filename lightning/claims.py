@@ -1,0 +1,184 @@
+"""Builds the transactions that take a commitment's outputs to the wallet, or that pay for our commitment."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from enum import StrEnum
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+from curve import Scalar, Tweak, schnorr_verify
+from lightning.bolt3.tx import REPLACEABLE, Input, Output, Tx
+from lightning.group import Group
+from lightning.keys import KeyPath, wallet_path, wallet_script
+from lightning.sightings import WalletCoin
+from lightning.signing import KeyTask
+from lightning.values import U32, Bytes32, Refusal, Sats, Script, Value, decode, encode
+from lightning.views import MAX_FEE_COINS, ClaimKind
+
+DUST_SATS = 330
+"""The smallest Taproot output that nodes relay."""
+
+_ANY_SCRIPT, _ANY_SIGNATURE = bytes(34), bytes(64)
+
+
+class ClaimTag(StrEnum):
+    """A rule about claims. No policy can relax them."""
+
+    DUTY = "policy-sweep-duty"
+    """A member signs a claim only for an output that it finds, unspent and ours, by its own view of the chain."""
+    INPUTS = "policy-sweep-inputs"
+    """Only an anchor child has further inputs: one to three confirmed coins of this wallet."""
+    FEE_RANGE = "policy-sweep-fee-range"
+    """The fee stays within the member's limit and half of what the claim secures, and the rest returns."""
+    PUBLISHED = "policy-sweep-published"
+    """A member stores and broadcasts only a fully signed close, commitment of ours, or claim that it rebuilt."""
+
+
+class Source(Struct, frozen=True):
+    """An input, the output that it spends, and its key. `proof` is the leaf and control block of a script path."""
+
+    spend: Input
+    output: Output
+    path: KeyPath
+    proof: tuple[bytes, ...] = ()
+
+
+class Duty(Struct, frozen=True):
+    """An output that a member wants spent, in block `first_height` or later, and before `deadline` unless that is 0.
+
+    For an anchor, `parent` is the commitment to pay for, and `secured_sats` is our output in it.
+    """
+
+    channel: bytes
+    kind: ClaimKind
+    source: Source
+    secured_sats: int
+    first_height: int = 0
+    deadline: int = 0
+    parent: Tx | None = None
+
+
+class _EncodedSource(Value, frozen=True):
+    txid: Bytes32
+    vout: U32
+    sequence: U32
+    sats: Sats
+    script: Script
+    tweaks: Annotated[tuple[tuple[Bytes32, bool], ...], Meta(max_length=4)]
+    factor: Bytes32 | None
+    proof: Annotated[tuple[bytes, ...], Meta(max_length=2)]
+
+
+class _EncodedClaimTx(Value, frozen=True):
+    sources: Annotated[tuple[_EncodedSource, ...], Meta(min_length=1, max_length=1 + MAX_FEE_COINS)]
+    sats: Sats
+    script: Script
+
+
+class ClaimTx(Struct, frozen=True):
+    """An unsigned claim with all that signing and completing it needs. It has one output."""
+
+    sources: tuple[Source, ...]
+    output: Output
+
+    @property
+    def tx(self) -> Tx:
+        """The transaction without witnesses."""
+        inputs = tuple(source.spend for source in self.sources)
+        return Tx(inputs, (self.output,), spent=tuple(source.output for source in self.sources))
+
+    def tasks(self) -> list[KeyTask]:
+        """Return the key and the digest of each input."""
+        tx = self.tx
+        return [
+            (source.path, tx.digest(index, source.proof[0] if source.proof else None))
+            for index, source in enumerate(self.sources)
+        ]
+
+    def signed(self, signatures: Sequence[bytes]) -> Tx:
+        """Return the transaction with one signature for each input."""
+        pairs = zip(signatures, self.sources, strict=True)
+        return self.tx.witnessed(*((signature, *source.proof) for signature, source in pairs))
+
+    def weight(self) -> int:
+        """Return the weight of the signed transaction."""
+        return self.signed([_ANY_SIGNATURE] * len(self.sources)).weight()
+
+    def is_signed_as(self, group: Group, tx: Tx) -> bool:
+        """Return True if `tx` is exactly this claim, with valid signatures."""
+        signatures = [spend.witness[0] for spend in tx.inputs if spend.witness]
+        if len(signatures) != len(self.sources) or self.signed(signatures).to_bytes() != tx.to_bytes():
+            return False
+        pairs = zip(self.tasks(), signatures, strict=True)
+        return all(schnorr_verify(path.point(group).xonly(), msg, sig) for (path, msg), sig in pairs)
+
+    def to_bytes(self) -> bytes:
+        """Return the encoding from which a coordinator, which has no view of the chain, completes the claim."""
+        return encode(
+            _EncodedClaimTx(tuple(map(_encoded, self.sources)), self.output.sats, self.output.script)
+        )
+
+    @classmethod
+    def read(cls, data: bytes) -> ClaimTx:
+        """Parse what `to_bytes` returned. Raise ValueError if it is malformed."""
+        claim = decode(data, _EncodedClaimTx)
+        return cls(tuple(map(_decoded, claim.sources)), Output(claim.sats, claim.script))
+
+
+def build(group: Group, duty: Duty, coins: Sequence[WalletCoin], fee_sats: int, script: bytes) -> ClaimTx:
+    """Return the claim that pays all its inputs but the fee to `script`. Raise Refusal for wrong inputs or dust."""
+    allowed = range(1, MAX_FEE_COINS + 1) if duty.kind is ClaimKind.ANCHOR else range(1)
+    if len(coins) not in allowed or len({coin.outpoint for coin in coins}) != len(coins):
+        raise Refusal(ClaimTag.INPUTS, f"a claim of the kind {duty.kind} cannot spend these wallet coins")
+    sources = (duty.source, *(_coin_source(group, coin) for coin in coins))
+    left_sats = sum(source.output.sats for source in sources) - fee_sats
+    if left_sats < DUST_SATS:
+        raise Refusal(ClaimTag.FEE_RANGE, f"a fee of {fee_sats:,} sat would leave nothing for the wallet")
+    return ClaimTx(sources, Output(left_sats, script))
+
+
+def weight(duty: Duty, coins: int) -> int:
+    """Return the weight of the signed claim for a duty, with this number of wallet coins."""
+    coin = Source(Input(bytes(32), 0, REPLACEABLE), Output(0, _ANY_SCRIPT), KeyPath(()))
+    return ClaimTx((duty.source, *[coin] * coins), Output(0, _ANY_SCRIPT)).weight()
+
+
+def relay_fee_sats(duty: Duty, coins: int) -> int:
+    """Return 1 sat/vB for the claim: the least that nodes relay, and the least that a replacement must add."""
+    return -(-weight(duty, coins) // 4)
+
+
+def most_fee_sats(duty: Duty) -> int:
+    """Return the fee that a claim never exceeds: half of what it secures, and no more than leaves an output."""
+    half_sats = duty.secured_sats // 2
+    return half_sats if duty.kind is ClaimKind.ANCHOR else min(half_sats, duty.secured_sats - DUST_SATS)
+
+
+def is_worth_claiming(duty: Duty) -> bool:
+    """Return True if a claim of this output can pay the lowest fee. A smaller output is left alone."""
+    return relay_fee_sats(duty, 0) <= most_fee_sats(duty)
+
+
+def _coin_source(group: Group, coin: WalletCoin) -> Source:
+    output = Output(coin.sats, wallet_script(group, coin.branch, coin.index))
+    return Source(
+        Input(coin.txid, coin.vout, REPLACEABLE), output, wallet_path(group, coin.branch, coin.index)
+    )
+
+
+def _encoded(source: Source) -> _EncodedSource:
+    spend, output, path = source.spend, source.output, source.path
+    tweaks = tuple((tweak.tweak, tweak.is_xonly) for tweak in path.tweaks)
+    factor = None if path.factor is None else path.factor.to_bytes()
+    return _EncodedSource(
+        *spend.outpoint, spend.sequence, output.sats, output.script, tweaks, factor, source.proof
+    )
+
+
+def _decoded(source: _EncodedSource) -> Source:
+    factor = None if source.factor is None else Scalar.from_bytes(source.factor)
+    path = KeyPath(tuple(Tweak(*tweak) for tweak in source.tweaks), factor)
+    spend = Input(source.txid, source.vout, source.sequence)
+    return Source(spend, Output(source.sats, source.script), path, source.proof)

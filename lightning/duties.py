@@ -1,0 +1,246 @@
+"""Derives from a channel and a member's own view of the chain what the member shows, states and must claim."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from msgspec import Struct
+
+from frost.locks import lock_point
+from lightning import keys
+from lightning.bolt3 import commitment, scripts, shachain
+from lightning.bolt3.commitment import ANCHOR_SATS, Commitment
+from lightning.bolt3.scripts import Tree
+from lightning.bolt3.tx import REPLACEABLE, Input, Tx
+from lightning.claims import Duty, Source, is_worth_claiming, most_fee_sats
+from lightning.group import Group
+from lightning.keys import Role
+from lightning.log.state import Channel, Stage
+from lightning.log.steps import FactKind
+from lightning.sightings import Sight, Taken, Trace
+from lightning.terms import Terms
+from lightning.views import MAX_FEE_COINS, ChannelView, ClaimKind, Ending
+
+SETTLED_DEPTH = 6
+"""The confirmations of a funding coin, or of its spend, before a member states it."""
+
+FINAL_DEPTH = 100
+"""The confirmations after which no reorganisation is expected any more."""
+
+FUNDING_WAIT_BLOCKS = 2_016
+"""How long the peer's funding transaction may take (BOLT 2)."""
+
+
+class Reading(Struct, frozen=True):
+    """What a spend of the funding coin is, and each of its outputs that we can take, now or later.
+
+    `is_known` is False for a commitment that the member cannot place. It may then have more of ours.
+    """
+
+    ending: Ending
+    duties: tuple[Duty, ...] = ()
+    is_known: bool = True
+
+
+class Standing:
+    """One channel in a member's view. `published` are the signed spends of the funding coin that it holds."""
+
+    def __init__(self, group: Group, channel: Channel, sight: Sight, published: Sequence[Tx] = ()) -> None:
+        """Raise KeyError unless `sight` has a trace of the channel."""
+        self._group, self._channel, self._sight, self._published = group, channel, sight, published
+        self._trace = sight.traces[channel.id]
+        self._terms, self._closing = self._trace.watch.terms, self._trace.closing
+        closing = self._closing
+        self._reading = read_spend(group, channel, closing.tx, closing.height) if closing else None
+
+    def duties(self) -> list[Duty]:
+        """Return the outputs that a transaction in the next block can take, or should pay for."""
+        if self._closing is None:
+            return self._anchor_duties()
+        return [duty for duty in self._waiting() if duty.first_height <= self._sight.tip + 1]
+
+    def facts(self) -> list[FactKind]:
+        """Return what the member can state about the channel, and the log does not have yet."""
+        stage, funding = self._channel.stage, self._trace.funding
+        if self._closing is not None:
+            if stage is Stage.CLOSED:
+                return [FactKind.RESOLVED] if self._is_resolved() else []
+            return [FactKind.CLOSED] if self._sight.depth(self._closing.height) >= SETTLED_DEPTH else []
+        if funding is not None and is_agreed_coin(self._trace):
+            is_new = stage is Stage.FUNDING and self._sight.depth(funding.height) >= SETTLED_DEPTH
+            return [FactKind.FUNDED] if is_new else []
+        return [] if self._trace.has_gap else self._facts_without_coin()
+
+    def view(self) -> ChannelView:
+        """Return the summary for the member's report."""
+        funding = self._trace.funding
+        funding_height = funding.height if funding is not None and is_agreed_coin(self._trace) else 0
+        tx = self._closing.tx if self._closing else self._expected()
+        if tx is None:
+            return ChannelView(self._channel.id, funding_height)
+        reading = self._reading or read_spend(self._group, self._channel, tx, 0)
+        waiting = self._waiting() if self._closing else reading.duties
+        returned_sats = self._paid_directly(tx) if self._closing else 0
+        returned_sats += sum(taken.returned_sats for duty in reading.duties if (taken := self._taker(duty)))
+        return ChannelView(
+            self._channel.id,
+            funding_height,
+            reading.ending,
+            tx.txid(),
+            self._closing.height if self._closing else 0,
+            sum(duty.secured_sats for duty in waiting) + (0 if self._closing else self._paid_directly(tx)),
+            max((duty.first_height for duty in waiting), default=0) if self._closing else 0,
+            min(returned_sats, self._terms.sats),
+        )
+
+    def _expected(self) -> Tx | None:
+        """Return the published spend to show. A commitment comes first, since it needs nobody's consent."""
+        commitments = [tx for tx in self._published if commitment.is_marked(tx)]
+        return next(reversed(commitments or self._published), None)
+
+    def _paid_directly(self, tx: Tx) -> int:
+        return sum(output.sats for output in tx.outputs if output.script == self._trace.watch.wallet_script)
+
+    def _taker(self, duty: Duty) -> Taken | None:
+        return self._trace.taker(duty.source.spend.vout)
+
+    def _waiting(self) -> list[Duty]:
+        duties = self._reading.duties if self._reading else ()
+        return [duty for duty in duties if self._taker(duty) is None]
+
+    def _anchor_duties(self) -> list[Duty]:
+        tx = self._expected()
+        ours = our_commitment(self._channel, tx.txid()) if tx else None
+        if ours is None or not is_agreed_coin(self._trace):
+            return []
+        return list(_anchor_duty(self._group, self._channel, ours))
+
+    def _is_resolved(self) -> bool:
+        if self._closing is None or self._reading is None:
+            return False
+        vouts = {duty.source.spend.vout for duty in self._reading.duties}
+        if not self._reading.is_known:
+            outputs = enumerate(self._closing.tx.outputs)
+            vouts.update(vout for vout, output in outputs if output.sats > ANCHOR_SATS)
+        takers = [self._trace.taker(vout) for vout in vouts]
+        is_final = all(taken and self._sight.depth(taken.height) >= FINAL_DEPTH for taken in takers)
+        return is_final and self._sight.depth(self._closing.height) >= FINAL_DEPTH
+
+    def _facts_without_coin(self) -> list[FactKind]:
+        stage, waited = self._channel.stage, self._sight.tip - self._trace.watch.birth_height
+        if self._terms.we_fund:
+            # Our own funding can confirm at any time, unless its inputs are gone or w members will never sign it.
+            conflict = self._sight.conflicts.get(self._channel.id)
+            is_lost = conflict is not None and self._sight.depth(conflict) >= FINAL_DEPTH
+            is_over = waited >= FINAL_DEPTH
+        else:
+            is_lost, is_over = waited >= FUNDING_WAIT_BLOCKS, waited >= FUNDING_WAIT_BLOCKS + FINAL_DEPTH
+        if stage is Stage.ABANDONED:
+            return [FactKind.RESOLVED] if is_over else []
+        return [FactKind.ABANDONED] if is_lost and stage is Stage.FUNDING else []
+
+
+def is_agreed_coin(trace: Trace) -> bool:
+    """Return True if the funding coin is in a block, has exactly the channel's script and amount, and is no coinbase.
+
+    Our commitment could not spend any other coin, nor a coinbase before it matures (`policy-channel-funded`).
+    """
+    funding = trace.funding
+    agreed = commitment.funding_output(trace.watch.terms)
+    return funding is not None and funding.output == agreed and not funding.is_coinbase
+
+
+def our_commitments(channel: Channel) -> Iterator[Commitment]:
+    """Yield each of our commitments that may be mined."""
+    for ours in channel.ours:
+        point = lock_point(ours.secret_lock).to_bytes()
+        yield commitment.build(_terms(channel), ours.balances, ours.number, point, is_ours=True)
+
+
+def our_commitment(channel: Channel, txid: bytes) -> Commitment | None:
+    """Return our live commitment with this txid, or None."""
+    return next((ours for ours in our_commitments(channel) if ours.tx.txid() == txid), None)
+
+
+def is_anchor_child(group: Group, channel: Channel, tx: Tx, leaving_sats: int) -> bool:
+    """Return True if `tx`, which cost the wallet `leaving_sats`, is an anchor child that members may have signed."""
+    ours = our_commitment(channel, tx.inputs[0].txid)
+    script = keys.closing_script(group, channel.proposal.closing_index)
+    if (
+        ours is None
+        or len(tx.inputs) > 1 + MAX_FEE_COINS
+        or [output.script for output in tx.outputs] != [script]
+    ):
+        return False
+    duties = _anchor_duty(group, channel, ours)
+    return any(duty.source.spend == tx.inputs[0] and leaving_sats <= most_fee_sats(duty) for duty in duties)
+
+
+def read_spend(group: Group, channel: Channel, tx: Tx, height: int) -> Reading:
+    """Recognise a spend of the funding coin in the block at `height`."""
+    terms = _terms(channel)
+    # Our output is the same in every commitment of the peer, so it is found even if the commitment is not.
+    duties = tuple(_to_remote_duty(group, channel, tx, height))
+    number = commitment.number_of(terms, tx)
+    if number is None:
+        return Reading(Ending.MUTUAL, duties)
+    if ours := our_commitment(channel, tx.txid()):
+        return Reading(Ending.OURS, tuple(_delayed_duty(group, channel, ours, height)))
+    if tx.find(scripts.to_remote_of(terms.theirs.keys.payment).script) is not None:
+        return Reading(Ending.OURS, duties, is_known=False)
+    if (secret := shachain.secret(channel.their_secrets, number)) is not None:
+        return Reading(Ending.REVOKED, (*duties, *_justice_duty(group, channel, tx, height, secret)))
+    theirs = (commitment.build(terms, t.balances, t.number, t.point, is_ours=False) for t in channel.theirs)
+    return Reading(Ending.THEIRS, duties, is_known=any(built.tx.txid() == tx.txid() for built in theirs))
+
+
+def _terms(channel: Channel) -> Terms:
+    assert channel.terms is not None  # a channel without a funding coin has no commitment and no trace
+    return channel.terms
+
+
+def _source(tx: Tx, tree: Tree, path: keys.KeyPath, sequence: int, leaf: int | None) -> Iterator[Source]:
+    """Yield the output of `tx` that pays `tree`, if it has one, to be spent by this leaf or else by the key."""
+    if (vout := tx.find(tree.script)) is not None:
+        spend, output = Input(tx.txid(), vout, sequence), tx.outputs[vout]
+        if leaf is None:
+            yield Source(spend, output, path.then(tree.tweak))
+        else:
+            yield Source(spend, output, path, tree.proof(tree.leaves[leaf]))
+
+
+def _sweep(
+    channel: Channel, kind: ClaimKind, source: Source, first: int, deadline: int = 0
+) -> Iterator[Duty]:
+    duty = Duty(channel.id, kind, source, source.output.sats, first, deadline)
+    if is_worth_claiming(duty):
+        yield duty
+
+
+def _to_remote_duty(group: Group, channel: Channel, tx: Tx, height: int) -> Iterator[Duty]:
+    tree = scripts.to_remote_of(_terms(channel).ours.keys.payment)
+    for source in _source(tx, tree, keys.base_path(group, Role.PAYMENT, channel.proposal.index), 1, 0):
+        yield from _sweep(channel, ClaimKind.TO_REMOTE, source, height + 1)
+
+
+def _delayed_duty(group: Group, channel: Channel, ours: Commitment, height: int) -> Iterator[Duty]:
+    delay = _terms(channel).theirs.limits.delay
+    path = keys.state_path(group, Role.DELAYED, channel.proposal.index, ours.point)
+    for source in _source(ours.tx, ours.trees.to_local, path, delay, 0):
+        yield from _sweep(channel, ClaimKind.DELAYED, source, height + delay)
+
+
+def _justice_duty(group: Group, channel: Channel, tx: Tx, height: int, secret: bytes) -> Iterator[Duty]:
+    terms = _terms(channel)
+    tree = commitment.trees(terms, keys.revealed_point(secret).to_bytes(), is_ours=False).to_local
+    path = keys.revocation_path(group, channel.proposal.index, secret)
+    for source in _source(tx, tree, path, REPLACEABLE, 1):
+        yield from _sweep(channel, ClaimKind.JUSTICE, source, height + 1, height + terms.ours.limits.delay)
+
+
+def _anchor_duty(group: Group, channel: Channel, ours: Commitment) -> Iterator[Duty]:
+    path = keys.state_path(group, Role.DELAYED, channel.proposal.index, ours.point)
+    for main in _delayed_duty(group, channel, ours, 0):
+        for source in _source(ours.tx, ours.trees.local_anchor, path, REPLACEABLE, None):
+            parent = ours.tx.witnessed((bytes(64),))
+            yield Duty(channel.id, ClaimKind.ANCHOR, source, main.secured_sats, parent=parent)

@@ -1,0 +1,63 @@
+"""Decides which signed transactions a member keeps, and which of them it still broadcasts."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from curve import schnorr_verify
+from lightning.bolt3 import commitment
+from lightning.bolt3.tx import Tx
+from lightning.claim_fees import Held
+from lightning.claims import ClaimTag
+from lightning.duties import our_commitment
+from lightning.log.state import Channel
+from lightning.sightings import Trace
+from lightning.terms import Terms
+from lightning.values import Refusal
+from lightning.views import ClaimKind
+
+MAX_CLOSES = 4
+"""The most versions of a mutual close that a member keeps. Those with the highest fees stay."""
+
+
+def check_funding_spend(channel: Channel, terms: Terms, tx: Tx) -> Tx:
+    """Return `tx` with the output that it spends. Raise Refusal unless it is our commitment or a close, signed."""
+    funding = commitment.funding_output(terms)
+    tx, witness = replace(tx, spent=(funding,)), tx.inputs[0].witness
+    is_plain = len(tx.inputs) == len(witness) == 1 and not tx.inputs[0].script_sig
+    if not is_plain or not schnorr_verify(funding.script[2:], tx.digest(), witness[0]):
+        raise Refusal(ClaimTag.PUBLISHED, "the transaction has no valid signature for the funding coin")
+    if commitment.number_of(terms, tx) is not None and our_commitment(channel, tx.txid()) is None:
+        raise Refusal(
+            ClaimTag.PUBLISHED, "the transaction is no live commitment of ours that this member knows"
+        )
+    return tx
+
+
+def keep(held: Sequence[Held], new: Held) -> tuple[Held, ...]:
+    """Return what a member holds for a channel after `new`: its commitments, a few closes, and a claim of each kind."""
+    if new.kind is not None:
+        return (*(old for old in held if old.kind is not new.kind), new)
+    if any(old.tx.txid() == new.tx.txid() for old in held):
+        return tuple(held)
+    closes = [old for old in (*held, new) if old.kind is None and not commitment.is_marked(old.tx)]
+    dropped = sorted(closes, key=lambda close: -close.tx.fee_sats())[MAX_CLOSES:]
+    return tuple(old for old in (*held, new) if old not in dropped)
+
+
+def unconfirmed(held: Sequence[Held], trace: Trace | None) -> list[Tx]:
+    """Return a channel's held transactions that can still confirm, each parent before its child.
+
+    Without a trace that is all of them: an exit must not wait for a scan.
+    """
+    ordered = sorted(held, key=lambda item: item.kind is not None)
+    if trace is None:
+        return [item.tx for item in ordered]
+    if trace.closing is None:
+        return [item.tx for item in ordered if item.kind in (None, ClaimKind.ANCHOR)]
+    txid = trace.closing.tx.txid()
+    # Once the commitment is in a block, its child would only cost a fee.
+    sweeps = [item.tx for item in ordered if item.kind not in (None, ClaimKind.ANCHOR)]
+    return [tx for tx in sweeps if tx.inputs[0].txid == txid and trace.taker(tx.inputs[0].vout) is None]

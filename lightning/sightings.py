@@ -1,0 +1,158 @@
+"""What a member has found in the chain about a channel, and how each further block changes that.
+
+Nothing here reads a witness, since a txid does not cover it and a backend could strip or replace it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from lightning.bolt3 import commitment, scripts
+from lightning.bolt3.tx import Outpoint, Output, Tx
+from lightning.group import Group
+from lightning.keys import closing_script
+from lightning.log.state import Channel
+from lightning.terms import Terms
+from lightning.values import Value
+
+
+class Watch(Value, frozen=True):
+    """What to look for, from block `birth_height` on. `wallet_script` is where the channel's money returns."""
+
+    channel: bytes
+    birth_height: int
+    terms: Terms
+    wallet_script: bytes
+
+
+class Funding(Value, frozen=True):
+    """The output that a block has at the funding outpoint. It may not be the one that was agreed."""
+
+    height: int
+    output: Output
+    is_coinbase: bool
+
+
+class Closing(Value, frozen=True):
+    """The confirmed spend of the funding coin, without its witness."""
+
+    height: int
+    tx: Tx
+
+
+class Taken(Value, frozen=True):
+    """The confirmed spend of the closing transaction's output `vout`, and what it paid to the wallet."""
+
+    height: int
+    vout: int
+    txid: bytes
+    returned_sats: int
+
+
+class Trace(Value, frozen=True):
+    """All that the blocks so far hold about a channel. With `has_gap`, some of them could not be read."""
+
+    watch: Watch
+    funding: Funding | None = None
+    closing: Closing | None = None
+    taken: tuple[Taken, ...] = ()
+    has_gap: bool = False
+
+    def taker(self, vout: int) -> Taken | None:
+        """Return the confirmed spend of this output of the closing transaction, or None."""
+        return next((taken for taken in self.taken if taken.vout == vout), None)
+
+
+class Mined(Struct, frozen=True):
+    """A transaction in a block. `stripped` is its encoding without witnesses, or empty if the block is pruned."""
+
+    txid: bytes
+    spends: Sequence[Outpoint]
+    outputs: Sequence[Output]
+    is_coinbase: bool
+    stripped: bytes
+
+
+class WalletCoin(Struct, frozen=True):
+    """A confirmed, spendable coin of the channel wallet, at the address with this branch and index."""
+
+    txid: bytes
+    vout: int
+    sats: int
+    branch: int
+    index: int
+
+    @property
+    def outpoint(self) -> Outpoint:
+        """The coin's txid and output index."""
+        return self.txid, self.vout
+
+
+class Sight(Struct, frozen=True):
+    """A member's own view of the chain for one wallet. `feerate` is the recent blocks', in sat per 1,000 weight.
+
+    `traces` holds the channels that are scanned up to `tip`. `conflicts` has, by channel id, the height of a
+    transaction that spent an input of our funding transaction in its place.
+    """
+
+    tip: int
+    feerate: int
+    traces: Mapping[bytes, Trace]
+    coins: Sequence[WalletCoin] = ()
+    conflicts: Mapping[bytes, int] = {}
+
+    def depth(self, height: int) -> int:
+        """Return the number of confirmations of the block at `height`."""
+        return self.tip - height + 1
+
+
+def watch_of(group: Group, channel: Channel) -> Watch | None:
+    """Return what to look for, or None while the channel has no funding coin."""
+    if channel.terms is None:
+        return None
+    proposal = channel.proposal
+    wallet_script = closing_script(group, proposal.closing_index)
+    return Watch(channel.id, proposal.birth_height, channel.terms, wallet_script)
+
+
+def watched_scripts(trace: Trace) -> set[bytes]:
+    """Return the scripts of all coins whose creation or spend changes the trace."""
+    terms = trace.watch.terms
+    watched = {commitment.funding_output(terms).script, scripts.to_remote_of(terms.ours.keys.payment).script}
+    # The outputs of a mutual close are ordinary addresses, and the peer's may have any amount of history.
+    if trace.closing is not None and commitment.is_marked(trace.closing.tx):
+        watched.update(output.script for output in trace.closing.tx.outputs)
+    return watched
+
+
+def watched_txids(trace: Trace) -> set[bytes]:
+    """Return the txids of which a transaction must have or spend one to change the trace."""
+    return {trace.watch.terms.txid, *([] if trace.closing is None else [trace.closing.tx.txid()])}
+
+
+def advance(trace: Trace, height: int, mined: Mined) -> Trace:
+    """Return the trace after a transaction of the block at `height`. Seeing one twice changes nothing."""
+    terms = trace.watch.terms
+    if mined.txid == terms.txid and terms.vout < len(mined.outputs):
+        return replace(trace, funding=Funding(height, mined.outputs[terms.vout], mined.is_coinbase))
+    if (terms.txid, terms.vout) in mined.spends:
+        return replace(trace, closing=Closing(height, Tx.parse(mined.stripped, most=len(mined.stripped))))
+    if trace.closing is None:
+        return trace
+    closing_txid = trace.closing.tx.txid()
+    vouts = [vout for txid, vout in mined.spends if txid == closing_txid and trace.taker(vout) is None]
+    returned_sats = sum(output.sats for output in mined.outputs if output.script == trace.watch.wallet_script)
+    return replace(trace, taken=(*trace.taken, *(Taken(height, n, mined.txid, returned_sats) for n in vouts)))
+
+
+def rewind(trace: Trace, height: int) -> Trace:
+    """Return the trace without what it found above block `height`."""
+    return replace(
+        trace,
+        funding=trace.funding if trace.funding and trace.funding.height <= height else None,
+        closing=trace.closing if trace.closing and trace.closing.height <= height else None,
+        taken=tuple(taken for taken in trace.taken if taken.height <= height),
+    )
