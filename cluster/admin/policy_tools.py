@@ -116,7 +116,7 @@ def _verdict(node: Node, judge: PolicyJudge, ticket: Ticket, now: Now) -> Verdic
     if request_facts.chain_unknown is not None and last_chain is not None and not ticket.live:
         # Oracles are asked only about open requests.
         request_facts = replace(request_facts, chain=last_chain, chain_unknown=None)
-    verdict = judged(profile, request_facts)
+    verdict = judge.with_channels(judged(profile, request_facts), subject)
     return VerdictShown(
         *facts,
         decision=verdict.outcome.name.lower(),

@@ -191,11 +191,7 @@ class PolicyJudge(Timekeeper):
             text = f"{NO_RESCUE}: a node may request only a spend that the active policy defines as a rescue"
             return Judgement(Decision.REFUSE, (NO_RESCUE,), profile.digest, (text,))
         facts = self.facts(subject, replies, now)
-        result = judge(profile, facts)
-        if subject.wallet.wallet_id in self.channel_gates:
-            from cluster.judge.gated import with_gate  # imported late: most wallets have no channels
-
-            result = with_gate(result, self._gated(subject))
+        result = self.with_channels(judge(profile, facts), subject)
         booking, decision = result.booking, Decision(int(result.outcome))
         return Judgement(
             decision,
@@ -217,6 +213,14 @@ class PolicyJudge(Timekeeper):
             chain=facts.chain,
             role_wait=result.role_wait,
         )
+
+    def with_channels(self, result: PolicyJudgement, subject: Subject) -> PolicyJudgement:
+        """Add what a channel wallet's channels demand of a spend to the profile's judgement of it."""
+        if subject.wallet.wallet_id not in self.channel_gates:
+            return result
+        from cluster.judge.gated import with_gate  # imported late: most wallets have no channels
+
+        return with_gate(result, self._gated(subject))
 
     def _gated(self, subject: Subject) -> Gated:
         gate = self.channel_gates.get(subject.wallet.wallet_id)

@@ -31,6 +31,10 @@ Advise = Callable[[Look], str]
 def advice(reason: Reason, profile: Profile, facts: Facts) -> str:
     """Return advice on what to change so that `reason` no longer holds the spend back. Never raises."""
     try:
+        if reason.tag not in ADVICE:
+            from policy.explaining.channel_rules import RULES  # imported late: most wallets have no channels
+
+            return RULES[reason.tag].advice
         return ADVICE[reason.tag](Look(reason, layer_of(reason, profile) or profile, facts))
     except Exception as error:
         return f"no advice is available ({type(error).__name__})"

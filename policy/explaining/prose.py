@@ -59,6 +59,7 @@ def _layer(profile: Profile) -> list[Sentence]:
         *_always(profile),
         *[Sentence("Never", rule.line, _deny(rule, profile.zone)) for rule in profile.deny],
         *_tiers(profile),
+        *_channels(profile),
         *_alarms(profile),
         *_change(profile),
     ]
@@ -144,6 +145,14 @@ def _always(profile: Profile) -> list[Sentence]:
         text = f"It needs a matching, unused intent, signed beforehand {by}."
         sentences.append(Sentence("Every spend", profile.intents.line, text))
     return sentences
+
+
+def _channels(profile: Profile) -> list[Sentence]:
+    if profile.channels is None:
+        return []
+    from policy.explaining.channels import channel_sentences  # imported late: most profiles allow no channels
+
+    return [Sentence("Channels", profile.channels.line, text) for text in channel_sentences(profile.channels)]
 
 
 # Rules.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from itertools import groupby
 
+from policy.explaining.channels import channel_reference
 from policy.explaining.reference_text import (
     ACTIONS,
     BAD_DAYS,
@@ -202,6 +203,7 @@ def reference() -> str:
         LATER,
         ORACLES,
         SWAPS,
+        *channel_reference(),
         BAD_DAYS,
         _table(("in `rescue`", "meaning"), _RESCUE),
         "## Changing a profile\n\nA tighter profile applies at once.\n"

@@ -81,6 +81,7 @@ TOLD: dict[str, Told] = {
     "script_types": Told("[p2tr]", facts(), facts(spend(outputs=data(0)))),
     "carries_data": Told("true", facts(spend(outputs=data(0))), facts()),
     "round_trip": Told("true", BACK, facts()),
+    "funds_channel": Told("true", facts(funds_channel=True), facts()),
     "recipients_up_to": Told("1", facts(), TO_TWO),
     "recipients_above": Told("1", TO_TWO, facts()),
     "sent_up_to": Told("500_000sat", facts(), paying(500_001)),

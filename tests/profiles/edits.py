@@ -418,6 +418,7 @@ def facts(r: Random) -> Facts:
         Intent(b"\x09" * 32, r.choice(["desk", "app"]), made.inputs[0].outpoint, payments, 9_000, NOW_MS + DAY)
         if r.random() < 0.8 else None,
         {place: NOW_MS - r.choice([0, 2 * HOUR, 2 * DAY]) for place in PLACES if r.random() < 0.8},
+        funds_channel=made.fee_sats % 2 == 0 and n == 3,
     )  # fmt: skip
 
 

@@ -25,7 +25,9 @@ from cluster.admin.reports import DraftShown, Simulated, WalletBudgets
 from cluster.errors import ConfigError, StateError, UsageError, one_line
 from cluster.judge.profiles import Texts
 from cluster.storage.datadir import DataDir
+from policy.explaining.channel_rules import RULES, Rule
 from policy.explaining.prose import Sentence, explain_profile
+from policy.judging.registry import TAGS
 from policy.profile.profile import Profile
 from policy.trying.golden import CaseResult, advice_for, reasons_for, run_cases
 
@@ -43,7 +45,17 @@ _VERDICT_LEVELS = {"approve": Level.APPROVAL, "refuse": Level.REFUSAL}
 @policy_wallet_option
 @click.argument("file", type=click.Path(path_type=Path), required=False)
 def explain_policy(call: Call, *, file: Path | None, base: Path | None, wallet: str) -> None:
-    """Describe the profile in FILE in plain English, or the active policy if FILE is omitted."""
+    """Describe the profile in FILE in plain English, or the active policy if FILE is omitted.
+
+    FILE can also be the tag of a refusal, such as policy-channel-dealer, to describe that rule.
+    """
+    if (
+        file is not None
+        and str(file).startswith("policy-")
+        and not file.exists()
+        and _explain_tag(call, str(file))
+    ):
+        return
     if file is not None:
         profile = profile_of(read_profile_files(file, base, None), str(file))
     else:
@@ -54,6 +66,20 @@ def explain_policy(call: Call, *, file: Path | None, base: Path | None, wallet: 
         {"name": profile.name, "digest": profile.digest.hex(), "sentences": facts},
         "\n".join(_prose(sentences, call.output.amounts)),
     )
+
+
+def _explain_tag(call: Call, tag: str) -> bool:
+    """Print the rule with this tag, and return False if there is none."""
+    rules = {known.name: Rule(known.checks, "") for known in TAGS} | RULES
+    if tag not in rules:
+        return False
+    demands, advice = rules[tag]
+    rows = [f"{tag}: {demands}", *([f"If it refuses: {advice}."] if advice else [])]
+    text = "\n".join(
+        textwrap.fill(row, WIDTH, subsequent_indent="  ", break_on_hyphens=False) for row in rows
+    )
+    call.output.give({"tag": tag, "rule": demands, "advice": advice or None}, text)
+    return True
 
 
 def _prose(sentences: tuple[Sentence, ...], amounts: Callable[[str], str]) -> list[str]:

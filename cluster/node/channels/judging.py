@@ -126,7 +126,7 @@ class Judging:
             raise Refusal(
                 BEHIND, f"the proposal is valid for more than {MAX_ENTRIES_AHEAD:_} further entries"
             )
-        if proposal.last_height <= height:
+        if proposal.last_height < height:
             raise Refusal(Tag.LOG_VERDICTS, "the proposal has expired")
         if proposal.closing_index >= wallet.next_change + wallet.public.gap_limit:
             raise Refusal(tags.CHANGE_GAP, "the channel would close to an address beyond the gap limit")

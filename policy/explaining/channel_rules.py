@@ -1,0 +1,178 @@
+"""The text of every rule about Lightning channels, by its tag. No profile can turn one into a warning.
+
+The log and the claims enforce theirs in the package `lightning`. A test keeps this table complete.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Rule(NamedTuple):
+    """What a rule demands, and what an owner can do when it refuses."""
+
+    demands: str
+    advice: str
+
+
+_HOST = "the host or the peer is faulty or hostile; if it persists, close the channel by force"
+_PEER = "the peer broke the channel's terms; close the channel by force"
+_OTHER_TERMS = "ask the peer for other terms, or change the `channels` section"
+_CLAIM = "a coordinator is faulty, or the members' chain backends disagree; compare them with `assent status`"
+
+AT_THE_VERDICT = {
+    "policy-channel": Rule(
+        "The wallet's profile has a `channels` section.",
+        "run `assent policy new channels`, name your dealer in the file, and set it with `--wallet`",
+    ),
+    "policy-channel-request": Rule(
+        "A client signed an unexpired request for exactly this opening or close, and funds its own channel.",
+        "run the command again, from the same client",
+    ),
+    "policy-channel-client": Rule(
+        "The client is in the roster, and in `opened_by` or `closed_by`. If suspended, it can only close by force.",
+        "use another client, or name this one in the `channels` section",
+    ),
+    "policy-channel-dealer": Rule(
+        "The book's dealer is in `dealers` and not suspended, and its channels stay within its cap.",
+        "deal a book on a named device, close a channel, or change `channels.dealers`",
+    ),
+    "policy-channel-book": Rule(
+        "The dealer signed the book for this wallet and network, and each lock is the book's for its use and number.",
+        "deal a new book with `assent channel deal`",
+    ),
+    "policy-funding-max": Rule("A channel holds at most `max`.", "open a smaller channel, or raise `channels.max`"),
+    "policy-velocity-funding": Rule(
+        "The channels that we fund stay within `funding`. A proposal counts from the member's verdict on.",
+        "wait, open a smaller channel, or raise `channels.funding`",
+    ),
+    "policy-channel-accept": Rule(
+        "A peer that opens a channel is in `accept.from`, and brings at least `accept.min`.",
+        "change `channels.accept`, or open the channel yourself",
+    ),
+    "policy-channel-quota": Rule(
+        "Peers open at most `accept.count` channels in `accept.window`, and a member approves 64 an hour at most.",
+        "wait, or raise `channels.accept.count`",
+    ),
+    "policy-channel-contest-delay-range": Rule(
+        "After a forced close, the peer's coins wait at least `peer_delay` blocks, and ours at most `our_delay`.",
+        _OTHER_TERMS,
+    ),
+    "policy-channel-terms": Rule(
+        "Both sides' limits lie within `reserve` and `commitment_rate`, and the peer's keys are valid and not ours.",
+        _OTHER_TERMS,
+    ),
+    "policy-onchain-no-channel-push": Rule("A channel that we fund gives the peer nothing.", _HOST),
+    "policy-channel-exit-coin": Rule(
+        "After an opening or a spend, a rescue too, confirmed coins that no signed transaction uses can pay every "
+        "channel's forced close at `exit_rate`. The change of a funding counts, and other change once it is mined.",
+        "send the wallet another coin and wait for a block, or close a channel",
+    ),
+    "policy-onchain-initial-commitment-countersigned": Rule(
+        "A funding transaction is signed only when a certified commitment lets us close its channel.",
+        "wait until `assent channel show` says pending, and keep the members running",
+    ),
+    "policy-onchain-output-match-commitment": Rule(
+        "Only a channel's own funding transaction pays its address. It pays the exact amount, and otherwise change.",
+        "fund channels only with `assent channel open`",
+    ),
+    "policy-onchain-funding-not-replaced": Rule(
+        "No other transaction spends the coins of a signed funding, until that is 2,016 blocks overdue.",
+        "broadcast the funding transaction and wait for it, or use other coins",
+    ),
+    "policy-channel-abandoned": Rule(
+        "A member never signs the funding of a channel that it gave up, and never gives up one that it signed.",
+        "open another channel, or close this one once it is funded",
+    ),
+    "policy-mutual-fee-range": Rule(
+        "The closer can pay the fee of a mutual close, and ours is at most `close_fee`.",
+        "offer a lower fee, or raise `channels.close_fee`",
+    ),
+}  # fmt: skip
+"""The rules that a member applies by its own profile and its own view of the chain."""
+
+IN_THE_LOG = {
+    "policy-log-order": Rule(
+        "An entry follows the certified one, and a member acknowledges one entry for each height.", _HOST
+    ),
+    "policy-log-certificate": Rule("A certificate has valid acknowledgements of enough members.", _HOST),
+    "policy-log-verdicts": Rule(
+        "A new channel, or a fact about one, has valid and unexpired verdicts of enough members.", _HOST
+    ),
+    "policy-log-step": Rule(
+        "A step names a known channel at the right stage, and a wallet has at most 32 channels.",
+        "close a channel if there are 32; otherwise the host is faulty",
+    ),
+    "policy-channel-once": Rule("No channel id, book, key index or funding coin serves twice.", "deal a new book"),
+    "policy-channel-signers": Rule(
+        "A quorum of members pre-signs each of our commitments, once, under the next unused exit lock.", _HOST
+    ),
+    "policy-channel-book-used-up": Rule(
+        "A channel takes a commitment only while its book has the locks for the next one.",
+        "close the channel, and open another with a new book",
+    ),
+    "policy-commitment": Rule("The peer signed the commitment that we built, from updates that follow BOLT 2.", _HOST),
+    "policy-commitment-first-no-htlcs": Rule("The first commitments have no updates.", _HOST),
+    "policy-commitment-initial-funding-value": Rule(
+        "The funder can pay the push, the first fee and the anchors.", "open a larger channel"
+    ),
+    "policy-commitment-fee-range": Rule(
+        "Only the funder sets the fee rate, from 253 sat/kw up to the channel's cap, and can pay it.",
+        "close the channel; a higher `channels.commitment_rate` applies only to new ones",
+    ),
+    "policy-commitment-htlc-count-limit": Rule("The peer keeps our limit on the number of its HTLCs.", _PEER),
+    "policy-commitment-htlc-inflight-limit": Rule("The peer keeps our limits on the amounts of its HTLCs.", _PEER),
+    "policy-commitment-reserve": Rule("The peer can pay its HTLCs and keep its reserve.", _PEER),
+    "policy-commitment-dust-exposure": Rule(
+        "Both dust limits lie between 354 and 1,062 sat.", "ask the peer for another dust limit"
+    ),
+    "policy-commitment-previous-revoked": Rule(
+        "Each side has at most two live commitments, and the peer's secret fits its point and its shachain.", _HOST
+    ),
+    "policy-commitment-retry-same": Rule("Only the peer's newest commitment in the certified state is signed.", _HOST),
+    "policy-commitment-spends-active-utxo": Rule(
+        "Only a channel that is not closed, and whose exact funding coin is 6 blocks deep, takes updates.",
+        "wait for 6 confirmations",
+    ),
+    "policy-commitment-payment-approved": Rule("We add no HTLC: this release makes no payments.", _HOST),
+    "policy-htlc-one-use": Rule("Only an irrevocable incoming HTLC is failed, once.", _HOST),
+    "policy-revoke-new-commitment-signed": Rule(
+        "Our commitment is revoked only when the next has a valid pre-signature.", _HOST
+    ),
+    "policy-revoke-not-closed": Rule(
+        "A secret is released only if enough members vouched that its commitment cannot be published.",
+        "close the channel",
+    ),
+    "policy-exit-current": Rule(
+        "A member never opens an exit lock before its current one, or that of a revoked commitment.", _HOST
+    ),
+    "policy-mutual-no-pending-htlcs": Rule(
+        "A mutual close needs a certified state without HTLCs or pending updates.", "wait, or close by force"
+    ),
+    "policy-mutual-value-matches-commitment": Rule(
+        "A mutual close pays our whole balance to the wallet, less the fee of our own offer.", _HOST
+    ),
+    "policy-mutual-destination-allowlisted": Rule(
+        "A mutual close pays the peer to a standard script that is not ours.", _HOST
+    ),
+}  # fmt: skip
+"""The rules that every member applies alike, whatever its profile."""
+
+FOR_CLAIMS = {
+    "policy-sweep-duty": Rule(
+        "A member signs a claim only for an output that it finds, unspent and ours, by its own view of the chain.",
+        _CLAIM,
+    ),
+    "policy-sweep-inputs": Rule(
+        "Only an anchor child has further inputs: one to three confirmed coins of this wallet.", _CLAIM
+    ),
+    "policy-sweep-fee-range": Rule(
+        "A claim's fee stays within the member's limit and half of what it secures, and the rest returns to us.", _CLAIM
+    ),
+    "policy-sweep-published": Rule(
+        "A member stores and broadcasts only a fully signed close, commitment of ours, or claim that it rebuilt.", _HOST
+    ),
+}  # fmt: skip
+"""The rules for the transactions that take a closed channel's outputs."""
+
+RULES = AT_THE_VERDICT | IN_THE_LOG | FOR_CLAIMS
