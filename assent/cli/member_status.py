@@ -15,6 +15,7 @@ def channel_lines(member: MemberOfChannels) -> list[str]:
     """Format the channels of one wallet as this node has seen them certified."""
     rows = [f"    channels: {len(member.channels)}, as of entry {member.height:_} of their log"]
     rows += [f"    TAKES NO PART in channels: {member.trouble}"] if member.trouble else []
+    rows += [f"    AT RISK: {warning}" for warning in member.warnings]
     return [one_line(row) for row in (*rows, *map(_channel_line, member.channels))]
 
 

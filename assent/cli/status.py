@@ -34,7 +34,7 @@ __all__ = ["status"]
 
 _ALARM = re.compile(
     r"\b(?:FROZEN|QUARANTINE|NO POLICY|DOUBTED|FAILED|NOT FOLLOWED|NOT BELIEVED|CANNOT BE ASKED|STUCK"
-    r"|NOT FRESH|CONFLICT|TAKES NO PART)\b"
+    r"|NOT FRESH|CONFLICT|TAKES NO PART|AT RISK)\b"
 )
 _WARNING = re.compile(
     r"\b(?:HIDDEN|UNREACHABLE|SILENT|records unproven|not running|drill is due|clock is|waiting for you: [1-9]"

@@ -10,7 +10,7 @@ from cluster.admin.replies import Alarm
 from cluster.channels.orders import NOT_READY
 from cluster.errors import StateError, UsageError
 from cluster.machine.step import Now, Step
-from cluster.node.channels.member import Member
+from cluster.node.channels.member import AT_RISK, Member
 from cluster.node.channels.membership import Membership
 from cluster.node.node import Node
 from lightning.log.state import Channel
@@ -21,16 +21,16 @@ __all__ = ["approve_exit", "channel_alarms", "channel_wallets"]
 
 def channel_wallets(node: Node) -> tuple[MemberOfChannels, ...]:
     """Return the state of each channel wallet at this node."""
-    return tuple(_wallet(member.membership) for member in _members(node))
+    return tuple(map(_wallet, _members(node)))
 
 
 def channel_alarms(node: Node) -> Iterator[Alarm]:
-    """Yield an alarm for each wallet that has channels in which this node cannot take part."""
+    """Yield an alarm for each wallet with channels in which this node takes no part, and one for each warning."""
+    name = node.roster.name_of(node.me)
     for wallet in channel_wallets(node):
         if wallet.channels and wallet.code not in {"", NOT_READY}:
-            yield Alarm(
-                wallet.code, node.roster.name_of(node.me), f"wallet {wallet.wallet}: {wallet.trouble}"
-            )
+            yield Alarm(wallet.code, name, f"wallet {wallet.wallet}: {wallet.trouble}")
+        yield from (Alarm(AT_RISK, name, warning) for warning in wallet.warnings)
 
 
 def approve_exit(node: Node, request: ApproveExit, now: Now, entropy: bytes) -> tuple[MemberChannel, Step]:
@@ -56,14 +56,15 @@ def _members(node: Node) -> Iterable[Member]:
     return () if node.channels is None else node.channels.members.values()
 
 
-def _wallet(membership: Membership) -> MemberOfChannels:
-    fault = membership.fault()
+def _wallet(member: Member) -> MemberOfChannels:
+    membership, fault = member.membership, member.membership.fault()
     return MemberOfChannels(
         wallet=membership.wallet.charter.name,
         height=membership.state.height,
         code="" if fault is None else fault.tag,
         trouble="" if fault is None else fault.reason,
         channels=tuple(_channel(membership, channel) for channel in membership.state.channels),
+        warnings=member.warnings,
     )
 
 

@@ -29,3 +29,4 @@ class MemberOfChannels(Struct, frozen=True):
     code: str
     trouble: str
     channels: tuple[MemberChannel, ...]
+    warnings: tuple[str, ...]  # what keeps the node from watching or closing a channel

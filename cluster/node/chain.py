@@ -6,7 +6,7 @@ Without a chain backend this module does nothing, and policy rules that need blo
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 
 from cluster.judge.chain_report import ChainReport, Spent
 from cluster.judge.judgement import Judge
@@ -71,6 +71,8 @@ class ChainHandler:
         self.news: ChainReport | None = None
         self.fault = ""
         self.has_backend = False
+        self.is_claim: Callable[[bytes, Spent, Turn], bool] = lambda wallet_id, spent, turn: False
+        """Returns True for a spend that pays the fee of a channel's forced close, which no client requests."""
         self.conflicts: dict[bytes, OracleConflict] = {}
         """The stored proof against each oracle that has lied, by its key."""
         self.followed_from: dict[bytes, int] = {}
@@ -160,7 +162,8 @@ class ChainHandler:
         """Charge to the budgets each reported spend that this node was never asked to sign."""
         for wallet_id, known in news.wallets.items():
             for spent in known.spends:
-                if spent.txid not in self._unrequested and not self._was_requested(wallet_id, spent):
+                is_known = spent.txid in self._unrequested or self._was_requested(wallet_id, spent)
+                if not is_known and not self.is_claim(wallet_id, spent, turn):
                     self._count(wallet_id, spent, news.height, turn)
 
     def _was_requested(self, wallet_id: bytes, spent: Spent) -> bool:

@@ -207,10 +207,12 @@ class Handlers:
                 self._judge,
                 self.keygen,
                 self.heads,
+                self.chain,
                 self.channel_readers,
             )
             self.listeners[Kind.CHANNEL_ORDERS] = self.channels.receive
             self.dealing.has_channels = self.channels.has_channels
+            self.chain.is_claim = self.channels.is_claim
         self.channels.join(wallet_id, is_new=self._last is not None)
 
     def _wallet_proofs(self) -> Iterator[WalletProof]:

@@ -56,6 +56,7 @@ if TYPE_CHECKING:  # imported late, so that a process loads neither another role
     from cluster.node.vault import Vault
     from cluster.process.carrier import NodeCarrier
     from cluster.process.chain_watch import ChainWatch
+    from cluster.process.channel_watch import ChannelWatch
     from cluster.records.past import RecordLog
     from cluster.state_store.mirror import Mirror
 
@@ -147,18 +148,18 @@ def serve_node(
         def do(act: Callable[[Now, bytes], Step]) -> None:
             driver.do(act)
 
-        look_at_carrier = _carrier_watch(party, node, keys, do, stack)
-        report_links = _link_watch(roster, endpoints, on_link)
-
-        def look_at_links() -> None:
-            report_links()
-            look_at_carrier()
+        channels = _ChannelWatcher(party, node, do, stack)
+        looks = (
+            _link_watch(roster, endpoints, on_link),
+            _carrier_watch(party, node, keys, do, stack),
+            channels.look,
+        )
 
         driver = Driver(
             node,
             memory,
             links,
-            on_turn=_polling_watches(watch, chain, node, do, look_at_links),
+            on_turn=_polling_watches(watch, chain, node, do, looks),
             on_question=on_question,
             on_notice=on_notice,
             on_carried=memory.tell,
@@ -169,7 +170,12 @@ def serve_node(
         def connections() -> dict[str, object]:
             states = {roster.name_of(identity): end.state.value for identity, end in endpoints.items()}
             store = {"state_store": mirror.facts(party.store.height), **oracle_status()}
-            return {"links": states, **store, "machine_copies_heard": watch.listens, **_trouble(chain)}
+            return {
+                "links": states,
+                **store,
+                "machine_copies_heard": watch.listens,
+                **_trouble(chain, channels),
+            }
 
         others: dict[str, Callable[[Mapping[str, object]], Reply]] = {
             "evidence": lambda request: _evidence_of_node(party, node).handle(request),
@@ -190,12 +196,13 @@ def _polling_watches(
     chain: ChainWatch | None,
     node: Node,
     do: Callable[[Callable[[Now, bytes], Step]], object],
-    look_at_links: Callable[[], None],
+    looks: Sequence[Callable[[], None]],
 ) -> Callable[[], None]:
-    """Return a callback that checks for a VM clone and for new blocks, and reports either to the node."""
+    """Return a callback that calls `looks`, and tells the node of a VM clone and of new blocks."""
 
     def look() -> None:
-        look_at_links()
+        for other in looks:
+            other()
         if watch.copied():
             do(node.copied)
         news = None if chain is None else chain.news()
@@ -249,6 +256,34 @@ def _carrier_watch(
     return look
 
 
+class _ChannelWatcher:
+    """Starts the thread that watches channels once the node has a channel wallet, and exchanges news with it."""
+
+    def __init__(
+        self, party: Party, node: Node, do: Callable[[Callable[[Now, bytes], Step]], object], stack: ExitStack
+    ) -> None:
+        self._party, self._node, self._do, self._stack = party, node, do, stack
+        self._watch: ChannelWatch | None = None
+
+    @property
+    def trouble(self) -> str:
+        """Why the thread cannot see the chain or broadcast, or ""."""
+        return "" if self._watch is None else self._watch.trouble
+
+    def look(self) -> None:
+        """Call this between steps, so that nothing is broadcast before it is stored."""
+        if self._node.channels is None or not self._party.config.chain:
+            return
+        if self._watch is None:
+            from cluster.process import channel_watch
+
+            self._watch = channel_watch.ChannelWatch(self._party.datadir, self._party.config)
+            self._stack.callback(self._watch.close)
+        members = self._node.channels.members.values()
+        if self._watch.exchange([(member.membership.wallet, member.claiming) for member in members]):
+            self._do(self._node.tick)
+
+
 def follow_when_asked(node: Node, datadir: DataDir, stack: ExitStack, *, has_backend: bool) -> None:
     """Load the follower of block proofs once a profile says `use: filters`."""
     imports, is_loaded = LateImports(HOME, PACKAGES), False
@@ -271,9 +306,10 @@ def _open_invitation(node: Node, links: NodeLinks, request: Mapping[str, object]
     return open_invitation(node.members.sync, links, request)
 
 
-def _trouble(chain: ChainWatch | None) -> dict[str, object]:
+def _trouble(chain: ChainWatch | None, channels: _ChannelWatcher) -> dict[str, object]:
     """Return the `chain_trouble` status field if the chain backend is failing."""
-    return {"chain_trouble": chain.trouble} if chain is not None and chain.trouble else {}
+    trouble = "" if chain is None else chain.trouble or channels.trouble
+    return {"chain_trouble": trouble} if trouble else {}
 
 
 def anchor_of(party: Party, keys: Keys) -> Anchor | None:

@@ -5,12 +5,14 @@ from __future__ import annotations
 from functools import partial
 
 from cluster.channels.orders import Replies, Report
+from cluster.judge.chain_report import Spent
 from cluster.judge.judgement import Judge
 from cluster.machine.turn import Turn
 from cluster.messages import codec
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import Identity, Message
 from cluster.messages.kinds import Kind
+from cluster.node.chain import ChainHandler
 from cluster.node.channels.batches import answer_batch, refuse_stranger
 from cluster.node.channels.continuity import Continuity
 from cluster.node.channels.member import Member
@@ -39,12 +41,13 @@ class ChannelHandler:
         judge: Judge,
         keygen: KeygenHandler,
         heads: HeadHandler,
+        chain: ChainHandler,
         readers: list[bytes],
     ) -> None:
         self._roster, self._identity = roster, identity
         self._secrets = ChannelSecrets.of(vault)
         self._judge, self._wallets, self._heads = judge, keygen.wallets, heads
-        self._readers = readers
+        self._chain, self._readers = chain, readers
         self.members: dict[bytes, Member] = {}
         self._reports: dict[bytes, Report] = {}
         self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}
@@ -55,12 +58,16 @@ class ChannelHandler:
         charter = self._wallets[wallet_id].first_charter
         continuity = Continuity(self._heads, charter, digest(codec.encode(charter)), is_new=is_new)
         membership = Membership(self._roster, self._identity, self._wallets, wallet_id, continuity)
-        self.members[wallet_id] = Member(membership, self._secrets, self._judge)
+        self.members[wallet_id] = Member(membership, self._secrets, self._judge, self._chain)
 
     def has_channels(self, wallet_id: bytes) -> bool:
         """Return False if the wallet has no channel that holds coins, or soon may."""
         channels = self.members[wallet_id].membership.channels if wallet_id in self.members else ()
         return any(channel.terms is not None and channel.stage is not Stage.ABANDONED for channel in channels)
+
+    def is_claim(self, wallet_id: bytes, spent: Spent, turn: Turn) -> bool:
+        """Return True if a confirmed spend of a wallet's coins only paid for one of our commitments."""
+        return wallet_id in self.members and self.members[wallet_id].claiming.recognises(spent, turn)
 
     @property
     def needs_anchor(self) -> bool:
@@ -89,7 +96,7 @@ class ChannelHandler:
             self._reported.pop((coordinator, wallet_id), None)
 
     def tick(self, turn: Turn) -> bool:
-        """Run the members' timers and send the reports that are new or due.
+        """Judge this start, and send the reports that are new or due.
 
         Return True if a member's report has changed, since a spend may wait for its state, readiness or view.
         """
@@ -98,7 +105,6 @@ class ChannelHandler:
             if member.membership.continuity.tick(turn):
                 # After a crash the anchor may lack the last promise. A commit moves it before that is sent again.
                 turn.store(ClockRecord(turn.now.wall_ms, self._judge.budget_time(turn.now)))
-            member.tick(turn)
             self._reports[wallet_id] = member.report(turn)
             self._report(wallet_id, self._reports[wallet_id], turn)
         return self._reports != before

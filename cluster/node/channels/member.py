@@ -2,10 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from cluster.channels import orders
 from cluster.channels.orders import Done, Order, Reply, Report
 from cluster.judge.judgement import Judge
+from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
+from cluster.node.chain import ChainHandler
+from cluster.node.channels.claiming import Claiming
 from cluster.node.channels.exits import Exits
 from cluster.node.channels.following import Follower
 from cluster.node.channels.judging import Judging
@@ -14,9 +19,17 @@ from cluster.node.channels.secrets import ChannelSecrets
 from cluster.node.channels.signing import ChannelSigner
 from cluster.records.log import Body
 from cluster.wallets.channel_wallet import channel_spec
-from lightning.values import Refusal
+from lightning.bolt3.tx import Outpoint
+from lightning.log.certificates import sign_verdict
+from lightning.log.state import Stage
+from lightning.log.steps import Fact, FactKind, Verdict
+from lightning.values import MAX_CHANNELS, Refusal
+from taproot import OutPoint
 
 NOT_THE_HOST = "channel-not-the-host"
+
+AT_RISK = "channel-at-risk"
+"""The code of the alarm for what keeps this member from watching or closing a channel."""
 
 _OfAnyCoordinator = (
     orders.AskLog
@@ -41,39 +54,67 @@ _ForSigner = (
 class Member:
     """Carries out the orders about one wallet's channels."""
 
-    def __init__(self, membership: Membership, secrets: ChannelSecrets, judge: Judge) -> None:
+    def __init__(
+        self, membership: Membership, secrets: ChannelSecrets, judge: Judge, chain: ChainHandler
+    ) -> None:
         self.membership = membership
         self._judge = judge
         self.follower = Follower(membership, secrets)
         self.signer = ChannelSigner(membership, secrets)
         self.exits = Exits(membership, secrets)
-        self.judging = Judging(membership, judge, lambda channel_id: None)
+        self.claiming = Claiming(membership, secrets, self._is_reserved, lambda: bool(chain.fault))
+        self.judging = Judging(membership, judge, self.claiming.view)
+        self.warnings: tuple[str, ...] = ()
+
+    def _is_reserved(self, coin: Outpoint) -> bool:
+        return bool(self._judge.book_of(self.membership.wallet_id).conflicting([OutPoint(*coin)]))
 
     def apply(self, entry: Body) -> None:
         """Pass a new or replayed record of this wallet to every part."""
         self.membership.apply(entry)
         self.judging.apply(entry)
+        self.claiming.apply(entry)
 
     def needs(self, entry: Body) -> bool:
         """Return False for a record that a snapshot may archive."""
-        return self.membership.needs(entry) and self.judging.needs(entry)
+        return self.membership.needs(entry) and self.judging.needs(entry) and self.claiming.needs(entry)
 
-    def tick(self, turn: Turn) -> None:
-        """Run the timers."""
+    # Reports.
 
     def report(self, turn: Turn) -> Report:
-        """Return what the coordinators must know of this member."""
-        membership, fault = self.membership, self.membership.fault()
+        """Return what the coordinators must know of this member, and tell its owner of new warnings."""
+        membership, fault, on_chain = self.membership, self.membership.fault(), self.claiming.report(turn.now)
+        for text in (text for text in on_chain.warnings if text not in self.warnings):
+            turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, AT_RISK))
+        self.warnings = on_chain.warnings
+        approved = (
+            channel.id for channel in membership.state.channels if channel.id in membership.exits_approved
+        )
         return Report(
-            membership.state.height,
-            tip=self.judging.gate.tip,
+            height=membership.state.height,
+            tip=on_chain.tip,
+            feerate=on_chain.feerate,
             change_index=membership.wallet.next_change,
             wishes=self.judging.wishes(),
+            views=on_chain.views,
+            facts=tuple(dict.fromkeys((*on_chain.facts, *self._given_up())))[: 2 * MAX_CHANNELS],
+            claims=on_chain.claims,
             exiting=tuple(
-                each.id for each in membership.state.channels if each.id in membership.exits_approved
+                channel_id for channel_id in approved if not self.claiming.has_commitment(channel_id)
             ),
             trouble="" if fault is None else fault.reason,
         )
+
+    def _given_up(self) -> Iterator[tuple[Fact, Verdict]]:
+        """Repeat the verdicts of `AskAbandon`, until the log has them or the funding coin is mined after all."""
+        membership, judging = self.membership, self.judging
+        for channel in membership.state.channels if membership.is_ready else ():
+            is_given_up = channel.stage is Stage.FUNDING and channel.id in judging.decisions.abandoned
+            if is_given_up and not judging.gate.is_mined(channel):
+                fact = Fact(channel.id, FactKind.ABANDONED)
+                yield fact, sign_verdict(membership.group, fact, membership.index, membership.sign)
+
+    # Orders.
 
     def obey(self, coordinator: bytes, turn: Turn, order: Order) -> Reply:
         """Carry out a coordinator's order, or raise Refusal or NoncesGone."""
@@ -120,8 +161,12 @@ class Member:
                 return self.follower.catch_up(order, turn)
             case orders.AskExit():
                 return self._exit(order, turn)
-            case _:
-                raise Refusal(orders.NOT_READY, "this member has no view of the chain")
+            case orders.AskClaimNonces():
+                return self.claiming.ask_nonces(order, coordinator, turn)
+            case orders.SignClaim():
+                return self.claiming.sign(order, coordinator)
+            case orders.Publish():
+                return self.claiming.publish(order, turn)
 
     def _check_host(self, coordinator: bytes) -> None:
         spec = channel_spec(self.membership.wallet.charter)
