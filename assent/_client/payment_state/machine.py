@@ -273,7 +273,7 @@ class PaymentState:
 
     def to_request(self, payment: Payment) -> Attempt | None:
         """Return the attempt that needs a signature, or None."""
-        if self.status(payment) not in HOLDING or self.due_stop(payment) is not None:
+        if self.status(payment) not in HOLDING or self.due_stop(payment) is not None or payment.is_held:
             return None
         newest = next(reversed(self.wanted(payment)), None)
         return newest if newest is not None and not newest.raw and self.now_ms < newest.deadline_ms else None
@@ -367,6 +367,8 @@ class PaymentState:
         ]
 
     def _is_late(self, payment: Payment, attempt: Attempt) -> bool:
+        if payment.is_funding and attempt.raw:
+            return False  # the nodes that signed it let nothing else spend its coins
         is_signed_refund = payment.record.kind is PaymentKind.REFUND and attempt.raw
         if is_signed_refund and self.graph.height < attempt.locktime + _REFUND_GRACE_BLOCKS:
             return False

@@ -261,6 +261,16 @@ class Payment:
         return self.record.origin is Origin.CHAIN
 
     @property
+    def is_funding(self) -> bool:
+        """True if the payment funds a channel, whose commitments are signed for its one transaction."""
+        return self.record.kind is PaymentKind.PAY and bool(self.record.reference)
+
+    @property
+    def is_held(self) -> bool:
+        """True for a funding that must not be signed yet, because the channel's exit has not been verified."""
+        return self.is_funding and all(attempt.record.instruction is None for attempt in self.attempts)
+
+    @property
     def has_given_inputs(self) -> bool:
         """True if the inputs need not be UTXOs of the wallet database, so that the driver cannot choose others."""
         return self.record.kind in (PaymentKind.REFUND, PaymentKind.RESCUE)
@@ -288,7 +298,7 @@ class Payment:
 def fingerprint(kind: PaymentKind, outputs: Iterable[PaymentOutput], reference: bytes = b"") -> bytes:
     """Return a hash that is the same for equal payments, whatever their fee, coins, names or order of outputs.
 
-    An invoice, a refund or a batch is identified by its `reference` alone.
+    An invoice, a refund, a batch or a channel's funding is identified by its `reference` alone.
     """
     parts = sorted((output.script, 0 if kind in SWEEPING else output.sats) for output in outputs)
     paid = "" if reference else " ".join(f"{script.hex()}:{sats}" for script, sats in parts)

@@ -67,7 +67,8 @@ class CoinSet:
             network = self.wallet.book.wallet.network
             named = ", ".join(summarise(payment, network) for payment in holders[:_MAX_NAMED])
             more = f" and {len(holders) - _MAX_NAMED:,} more" if len(holders) > _MAX_NAMED else ""
-            command = f"assent cancel {holders[0].short_id if len(holders) == 1 else 'ID'}"
+            verb = "channel close" if all(payment.is_funding for payment in holders) else "cancel"
+            command = f"assent {verb} {holders[0].short_id if len(holders) == 1 else 'ID'}"
             parts.append(
                 f"{sats(self.total_sats(Use.RESERVED) - taken_sats)} is reserved by {named}{more}, until `{command}`"
             )

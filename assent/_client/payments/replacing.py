@@ -85,6 +85,12 @@ class ReplacementPlanner:
         revision, state = self.wallet.ledger.revision, self.wallet.ledger.state(self.payment_id)
         payment = state.payments[self.payment_id]
         self._check_unfinished(state, payment)
+        if payment.is_funding:
+            raise UsageError(
+                f"payment {payment.short_id} funds a channel, whose exit is signed for this very transaction, so it "
+                f"cannot be replaced; until it is signed, `assent channel close {payment.short_id}` cancels it",
+                code="funding-not-replaceable",
+            )
         if payment.batch_id and self.role is Role.CANCEL:
             return self._leave_batch(state, payment, revision)
         payment = state.carrier(payment)

@@ -232,7 +232,9 @@ def next_steps(wallet: SyncedWallet, payment_id: bytes, *, is_again: bool) -> st
         next_step = (
             f"to resume payment {short_id}, run the same command {repeat}, or start `assent service run`"
         )
-    if status is Status.CANCELLING or (payment.batch_id and state.standing(payment)):
+    if payment.is_funding and not state.standing(payment):
+        return f"{next_step}; `assent channel close {short_id}` cancels it"
+    if status is Status.CANCELLING or payment.is_funding or (payment.batch_id and state.standing(payment)):
         return next_step
     if state.standing(payment) is not None and state.to_request(payment) is not None:
         return f"{next_step}; its earlier transaction stands until the new one is signed"
