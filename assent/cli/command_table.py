@@ -57,6 +57,7 @@ GROUPS = {
         "rescan": Entry("money.rescan:rescan", "Scan the chain again for the wallet's transactions."),
         "invoice": Entry("lightning.invoice:invoice", "Decode a Lightning invoice."),
         "swap": Entry("lightning.swap:swap", "Inspect and refund the swaps that pay Lightning invoices."),
+        "channel": Entry("channel.commands:channel", "Open, list and close Lightning channels."),
         "sign": Entry("sign:sign", "Ask the nodes to sign a PSBT."),
         "psbt": Entry("psbt:psbt", "Decode a PSBT, or exchange it with external co-signers."),
     },

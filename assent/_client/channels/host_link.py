@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 import os
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 
@@ -26,12 +25,27 @@ from cluster.wallets.channel_wallet import channel_spec, is_channel_wallet
 from cluster.wallets.wallet import Wallet
 from lightning.values import encode
 
-__all__ = ["HostLink", "channel_wallet", "host_link", "host_of", "list_channels", "refusal_error"]
+__all__ = [
+    "HOST_AWAY",
+    "check_network",
+    "older_coordinator",
+    "run_call",
+    "HostLink",
+    "channel_wallet",
+    "host_link",
+    "host_of",
+    "list_channels",
+    "refusal_error",
+]
 
 ANSWER_S = 20.0
 """How long the host gets to answer one request."""
 
-_POLL_S = 0.4
+HOST_AWAY = frozenset(
+    {"channel-host-gone", "channel-host-unreachable", "coordinator-unreachable", "coordinator-not-running"}
+)
+"""The codes of the errors which say that the host cannot be asked."""
+
 _QUERY = Request(Query())
 
 
@@ -100,6 +114,7 @@ class HostLink:
 
     connection: ClientConnection
     wallet: Wallet
+    answer_s: float = ANSWER_S
 
     @property
     def roster(self) -> Roster:
@@ -117,7 +132,7 @@ class HostLink:
         """
         host, topic = host_of(self.wallet, self.roster), Topic(self.wallet.wallet_id, request_id)
         call = HostCall(topic, os.urandom(32), (host.identity,), encode(request), life_ms)
-        run_call(self.connection, call, ANSWER_S)
+        run_call(self.connection, call, self.answer_s)
         if call.older:
             raise older_coordinator(host.name)
         if not call.replies:
@@ -129,21 +144,16 @@ class HostLink:
         return read_status(self.wallet, call.replies[host.identity])
 
     def demand(
-        self, request: Request, lead: str, request_id: bytes = NO_ID, life_ms: int = MESSAGE_LIFE_MS
+        self,
+        request: Request = _QUERY,
+        lead: str = "the host does not show the channels",
+        request_id: bytes = NO_ID,
+        life_ms: int = MESSAGE_LIFE_MS,
     ) -> Status:
         """Send a request as `ask` does, and raise the error that starts with `lead` if it is refused."""
         status = self.ask(request, request_id, life_ms)
         if status.refused is not None:
             raise refusal_error(status.refused, lead)
-        return status
-
-    def follow(self, status: Status, until: Callable[[Status], bool], deadline: float) -> Status:
-        """Ask for the status until it satisfies `until` or the monotonic `deadline` passes, and return the last."""
-        started = time.monotonic()
-        while not until(status) and (left_s := deadline - time.monotonic()) > 0:
-            pause_s = min(left_s, 3.0, _POLL_S + (time.monotonic() - started) / 20)
-            self.connection.wait(lambda: False, pause_s)
-            status = self.ask()
         return status
 
     def listing(self, status: Status) -> ChannelList:
@@ -175,4 +185,4 @@ def list_channels(client: ClientSession, name: str = "") -> ChannelList:
     """Ask the host of the channel wallet `name` for its channels, books and members."""
     wallet = require_complete(channel_wallet(client.book, client.party.config.network, name).wallet)
     with host_link(client, wallet) as link:
-        return link.listing(link.demand(_QUERY, "the host does not show the channels"))
+        return link.listing(link.demand())

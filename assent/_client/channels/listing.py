@@ -7,6 +7,7 @@ host's unverified account, and its text is escaped.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from typing import Protocol, TypeVar
 
 from msgspec import Struct
 from msgspec.structs import replace
@@ -27,6 +28,7 @@ __all__ = [
     "ChannelInfo",
     "ChannelList",
     "MemberInfo",
+    "book_info",
     "channel_list",
     "dealing_key",
     "find_channel",
@@ -41,6 +43,14 @@ _PHASES = {
     Stage.ABANDONED: Phase.FAILED,
 }
 _MIN_PREFIX = 4
+
+
+class _Identified(Protocol):
+    @property
+    def id(self) -> str: ...
+
+
+_Found = TypeVar("_Found", bound=_Identified)
 
 
 class ChannelInfo(Struct, frozen=True, kw_only=True):
@@ -169,17 +179,17 @@ def book_info(header: BookHeader, roster: Roster | None) -> BookInfo:
     return BookInfo(header.id.hex(), header.bits, dealer)
 
 
-def find_channel(channels: Sequence[ChannelInfo], prefix: str) -> ChannelInfo:
+def find_channel(channels: Sequence[_Found], prefix: str, lister: str = "assent channel list") -> _Found:
     """Return the channel whose id starts with `prefix`. Raise UsageError unless there is exactly one."""
     matches = [channel for channel in channels if channel.id.startswith(prefix.lower())]
     if len(prefix) < _MIN_PREFIX or len(matches) > 1:
         raise UsageError(
-            f"give more digits of the channel's id, at least {_MIN_PREFIX}; see `assent channel list`",
+            f"give more digits of the channel's id, at least {_MIN_PREFIX}; see `{lister}`",
             code="ambiguous-id",
         )
     if not matches:
         raise UsageError(
-            f"no channel's id starts with {one_line(prefix[:64])}; see `assent channel list`",
+            f"no channel's id starts with {one_line(prefix[:64])}; see `{lister}`",
             code="unknown-channel",
         )
     return matches[0]

@@ -1,0 +1,42 @@
+"""Gives up channels that were never funded."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from assent._client.channels.events import ChannelCancelled
+from assent._client.channels.funding import funding_of, withdraw
+from assent._client.channels.host_link import HostLink, host_link
+from assent._client.closing import close_requests
+from assent._client.payment_state.upkeep import refresh
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet
+from cluster.channels.requests import CancelChannel, Phase, Request, Status
+from cluster.errors import ClusterError
+
+__all__ = ["UNFUNDED", "cancel_stopped", "close_stopped_requests", "tidy_up"]
+
+UNFUNDED = frozenset({Phase.NEGOTIATING, Phase.NEEDS_FUNDING, Phase.PENDING})
+"""The phases in which a channel's funding transaction may not be signed yet."""
+
+
+def cancel_stopped(link: HostLink, wallet: SyncedWallet, status: Status) -> Status:
+    """Cancel each channel whose funding by this client was refused, has expired or was withdrawn."""
+    for hosted in status.channels:
+        found = funding_of(wallet, hosted.channel) if hosted.we_fund and hosted.phase in UNFUNDED else None
+        if found is not None and found[1].stop is not None and withdraw(wallet, found[1].id):
+            status = link.ask(Request(CancelChannel(hosted.channel)))
+            if status.refused is None:
+                wallet.progress(ChannelCancelled(found[1].short_id))
+    return status
+
+
+def close_stopped_requests(client: ClientSession, wallet: SyncedWallet) -> None:
+    """Tell the nodes to stop asking their owners about fundings that were withdrawn."""
+    close_requests(client, wallet.ledger.wallet_id, refresh(wallet.ledger).to_close())
+
+
+def tidy_up(client: ClientSession, wallet: SyncedWallet) -> None:
+    """Cancel the channels of stopped fundings if the host can be reached. The next command tries again."""
+    with suppress(ClusterError), host_link(client, wallet.known.wallet) as link:
+        cancel_stopped(link, wallet, link.ask())

@@ -1,0 +1,183 @@
+"""Closes a channel from a client: together with the peer, by force, or by cancelling one that is not funded."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from assent._client.channels.cancelling import UNFUNDED, cancel_stopped, close_stopped_requests
+from assent._client.channels.events import CancellingPlanned, ClosingPlanned
+from assent._client.channels.following import Follower
+from assent._client.channels.funding import channel_of, funding_of, withdraw
+from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
+from assent._client.channels.listing import ChannelInfo, find_channel
+from assent._client.fees import Fee, choose_rate
+from assent._client.payments.requesting import collect_signatures
+from assent._client.session import ClientSession
+from assent._client.state import SyncedWallet
+from cluster.channels.orders import Refused as HostRefusal
+from cluster.channels.requests import CancelChannel, CloseChannel, Phase, Request, Status
+from cluster.errors import ClusterError, PeerError, UsageError, Waiting
+
+__all__ = ["Closing", "close_channel"]
+
+CLOSE_VSIZE = 154
+"""The size of a mutual close with one input and two Taproot outputs."""
+
+FIRST_ANSWER_S = 30.0
+"""How long the members and the peer get to sign a close, even if the user does not want to wait."""
+
+_REQUEST_LIFE_MS = 24 * 3_600_000
+_NOT_CLOSED = "the channel was not closed"
+
+
+@dataclass(frozen=True, slots=True)
+class Closing:
+    """A close as the user asks for it. `confirm` raises unless the user agrees with the reported summary."""
+
+    prefix: str
+    force: bool
+    fee: Fee
+    wait_s: float
+    confirm: Callable[[], None] | None = None
+
+
+def close_channel(client: ClientSession, wallet: SyncedWallet, closing: Closing) -> ChannelInfo:
+    """Close a channel, or follow its close. Return it once the transaction confirms, or is published when time is up.
+
+    Raises:
+        Waiting: nothing is published yet. The host keeps trying.
+        Refused: the members refuse the close.
+    """
+    collect_signatures(client, wallet)  # a funding that was approved meanwhile can no longer be cancelled
+    try:
+        with host_link(client, wallet.known.wallet) as link:
+            return _close(link, wallet, closing)
+    except ClusterError as error:
+        if error.code in HOST_AWAY | {"unknown-channel"} and (
+            freed := _withdraw_held(wallet, closing.prefix)
+        ):
+            raise type(error)(
+                f"the coins of channel {freed} are free again, but {error}", code=error.code
+            ) from None
+        if error.code not in HOST_AWAY:
+            raise
+        raise PeerError(
+            f"{error}; without the host, {wallet.known.wallet.charter.t} members' owners can each run `assent channel "
+            "close ID --force --this-node`, while any coordinator runs",
+            code=error.code,
+        ) from None
+    finally:
+        close_stopped_requests(client, wallet)
+
+
+def _close(link: HostLink, wallet: SyncedWallet, closing: Closing) -> ChannelInfo:
+    status = cancel_stopped(link, wallet, link.ask())
+    info = find_channel(link.listing(status).channels, closing.prefix)
+    channel_id, deadline = bytes.fromhex(info.id), time.monotonic() + closing.wait_s
+    if info.phase is Phase.CLOSED or (
+        info.phase is Phase.FAILED and not (closing.force and info.confirmations)
+    ):
+        _free_coins(wallet, channel_id)
+        return info
+    if _is_unfunded(wallet, info) and not (
+        closing.force and info.has_exit and funding_of(wallet, channel_id) is None
+    ):
+        return _cancel(link, wallet, info, closing)
+    if info.phase in UNFUNDED and not closing.force:
+        raise _is_pending(info)
+    if info.phase is not Phase.FORCE_CLOSING and not info.closing_confirmations:
+        status = _request(link, wallet, info, closing)
+    follower = Follower(link, channel_id, status, wallet.progress, frozenset({Phase.OPEN, Phase.PENDING}))
+    info = follower.until(_is_decided, max(deadline, time.monotonic() + FIRST_ANSWER_S))
+    if not _is_published(info):
+        raise _unpublished(info, closing)
+    return follower.until(
+        lambda info: bool(info.closing_confirmations) or info.phase is Phase.CLOSED, deadline
+    )
+
+
+def _request(link: HostLink, wallet: SyncedWallet, info: ChannelInfo, closing: Closing) -> Status:
+    fee_sats = 0
+    if not closing.force:
+        if closing.fee.rate_kvb is None:
+            wallet.sync()
+        fee_sats = -(-choose_rate(wallet, closing.fee) * CLOSE_VSIZE // 1000)
+    wallet.progress(ClosingPlanned(info, None if closing.force else fee_sats))
+    if closing.confirm is not None:
+        closing.confirm()
+    request = Request(CloseChannel(bytes.fromhex(info.id), closing.force, fee_sats))
+    return link.demand(request, _NOT_CLOSED, life_ms=_REQUEST_LIFE_MS)
+
+
+def _is_unfunded(wallet: SyncedWallet, info: ChannelInfo) -> bool:
+    """Return True unless a funding transaction is known to be signed."""
+    if info.phase not in UNFUNDED or info.confirmations:
+        return False
+    found = funding_of(wallet, bytes.fromhex(info.id))
+    if found is None:
+        return info.we_fund or not info.has_exit
+    state, payment = found
+    return not (state.confirmations(payment) or state.standing(payment) or state.exposed(payment))
+
+
+def _cancel(link: HostLink, wallet: SyncedWallet, info: ChannelInfo, closing: Closing) -> ChannelInfo:
+    channel_id = bytes.fromhex(info.id)
+    wallet.progress(CancellingPlanned(info))
+    if closing.confirm is not None:
+        closing.confirm()
+    if not _free_coins(wallet, channel_id):
+        raise _is_pending(info)
+    status = link.demand(Request(CancelChannel(channel_id)), "the channel was not cancelled")
+    follower = Follower(link, channel_id, status, wallet.progress, frozenset(Phase))
+    info = follower.until(lambda info: info.phase not in UNFUNDED, time.monotonic() + FIRST_ANSWER_S)
+    if info.phase in UNFUNDED:
+        raise Waiting(
+            f"the members have not given up channel {info.short_id} yet ({info.trouble or 'no answer'}); "
+            f"`assent channel show {info.short_id}` shows it",
+            code="channel-waiting",
+        )
+    return info
+
+
+def _free_coins(wallet: SyncedWallet, channel_id: bytes) -> bool:
+    """Withdraw this client's funding of a channel, if it has one. Return False if that is too late."""
+    found = funding_of(wallet, channel_id)
+    return found is None or withdraw(wallet, found[1].id)
+
+
+def _withdraw_held(wallet: SyncedWallet, prefix: str) -> str:
+    """Withdraw the one funding with this id that no node was asked to sign. Return its short id, or ""."""
+    held = [payment for payment in wallet.ledger.state().holders() if payment.is_held]
+    named = [
+        p for p in held if prefix and channel_of(wallet, p.id, p.record.reference).hex().startswith(prefix)
+    ]
+    return named[0].short_id if len(named) == 1 and withdraw(wallet, named[0].id) else ""
+
+
+def _is_published(info: ChannelInfo) -> bool:
+    return info.closing_txid is not None or info.phase in {Phase.FORCE_CLOSING, Phase.CLOSED}
+
+
+def _is_decided(info: ChannelInfo) -> bool:
+    return _is_published(info) or info.trouble_code.startswith("policy-")
+
+
+def _is_pending(info: ChannelInfo) -> UsageError:
+    return UsageError(
+        f"channel {info.short_id} is being funded, so it can be neither cancelled nor closed by agreement yet; "
+        "wait until it is open, after 6 confirmations, or add --force",
+        code="channel-pending",
+    )
+
+
+def _unpublished(info: ChannelInfo, closing: Closing) -> ClusterError:
+    if _is_decided(info):
+        return refusal_error(HostRefusal(info.trouble_code, info.trouble), _NOT_CLOSED)
+    other = "" if closing.force else "; if the peer stays away, add --force"
+    return Waiting(
+        f"the close of channel {info.short_id} is not signed yet ({info.trouble or 'no answer'}); the host keeps "
+        f"trying for a day, and `assent channel show {info.short_id}` shows it{other}",
+        code="channel-waiting",
+    )

@@ -1,0 +1,168 @@
+"""The progress events of the channel workflows."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from assent._client.channels.listing import ChannelInfo
+from assent.events import Event, Level
+from cluster.channels.requests import Phase
+from policy.profile.wording import sats
+
+__all__ = [
+    "BookProgressed",
+    "CancellingPlanned",
+    "ChannelCancelled",
+    "ChannelProgressed",
+    "ChannelVerified",
+    "ClosingPlanned",
+    "CoordinatorUnchecked",
+    "OpeningPlanned",
+    "OpeningResumed",
+    "blocks_words",
+]
+
+_BLOCKS_PER_DAY, _BLOCKS_PER_HOUR = 144, 6
+
+_DOING = {
+    Phase.NEGOTIATING: "asking the members and the peer",
+    Phase.NEEDS_FUNDING: "the peer has accepted",
+    Phase.PENDING: "waiting until the funding transaction has 6 confirmations",
+    Phase.OPEN: "open",
+    Phase.CLOSING: "closing",
+    Phase.FORCE_CLOSING: "closing by force",
+    Phase.CLOSED: "closed",
+    Phase.FAILED: "never funded",
+}
+
+
+def blocks_words(blocks: int) -> str:
+    """Return a number of blocks with the time that they take."""
+    is_days = blocks >= 2 * _BLOCKS_PER_DAY
+    count = round(blocks / (_BLOCKS_PER_DAY if is_days else _BLOCKS_PER_HOUR))
+    time = f"about {count} {'days' if is_days else 'hours'}" if count > 1 else "about an hour or less"
+    return f"{blocks:,} blocks ({time})"
+
+
+class CoordinatorUnchecked(Event, frozen=True):
+    """A coordinator did not answer, so its release is unknown."""
+
+    level: ClassVar[Level] = Level.WARNING
+    name: str
+
+    def describe(self) -> str:
+        """Return a warning to upgrade that coordinator."""
+        return f"coordinator {self.name} did not answer; upgrade it to this release before it runs again"
+
+
+class BookProgressed(Event, frozen=True):
+    """Another tenth of a book has been dealt or uploaded."""
+
+    doing: str
+    percent: int
+
+    def describe(self) -> str:
+        """Return the step and its progress."""
+        return f"  {self.doing}: {self.percent}%"
+
+
+class OpeningPlanned(Event, frozen=True):
+    """The summary of a channel that the user is about to fund. `left_sats` stays in the wallet."""
+
+    peer: str
+    address: str
+    amount_sats: int
+    fee_sats: int
+    left_sats: int
+
+    def describe(self) -> str:
+        """Return the peer and the amounts."""
+        return (
+            f"open a channel of {sats(self.amount_sats)} with {self.peer} at {self.address}\n"
+            f"  fee {sats(self.fee_sats)}; {sats(self.left_sats)} stays in the wallet, and pays for forced closes"
+        )
+
+
+class OpeningResumed(Event, frozen=True):
+    """The command repeats an earlier one."""
+
+    short_id: str
+    was_broadcast: bool
+
+    def describe(self) -> str:
+        """Return which channel the command follows."""
+        if self.was_broadcast:
+            return (
+                f"channel {self.short_id} with this peer and amount is already funded; --again opens a second"
+            )
+        return f"resuming the opening of channel {self.short_id}, with the fee that it was drafted with"
+
+
+class ChannelProgressed(Event, frozen=True):
+    """The host reports another phase of a channel, or another obstacle."""
+
+    short_id: str
+    phase: Phase
+    trouble: str
+
+    def describe(self) -> str:
+        """Return what the channel is waiting for."""
+        return f"  channel {self.short_id}: {_DOING[self.phase]}{f'; {self.trouble}' if self.trouble else ''}"
+
+
+class ChannelVerified(Event, frozen=True):
+    """This client has verified the certified channel and its exit."""
+
+    level: ClassVar[Level] = Level.APPROVAL
+    short_id: str
+    delay_blocks: int
+
+    def describe(self) -> str:
+        """Return what was verified."""
+        return (
+            f"verified: the members can close channel {self.short_id} without the peer, and then have the coins "
+            f"after {blocks_words(self.delay_blocks)}"
+        )
+
+
+class ChannelCancelled(Event, frozen=True):
+    """A channel whose funding was stopped has been given up."""
+
+    short_id: str
+
+    def describe(self) -> str:
+        """Return that no coins moved."""
+        return f"channel {self.short_id} was never funded, and is cancelled; its coins are free"
+
+
+class CancellingPlanned(Event, frozen=True):
+    """The summary of giving up a channel that is not funded."""
+
+    channel: ChannelInfo
+
+    def describe(self) -> str:
+        """Return that no coins move."""
+        return f"cancel channel {self.channel.short_id} with {self.channel.peer}, which is not funded; no coins move"
+
+
+class ClosingPlanned(Event, frozen=True):
+    """The summary of a close. `fee_sats` is None for a forced close."""
+
+    channel: ChannelInfo
+    fee_sats: int | None
+
+    def describe(self) -> str:
+        """Return what comes back to the wallet, and when."""
+        channel = self.channel
+        what = f"channel {channel.short_id} with {channel.peer}"
+        ours = sats(channel.ours_sats or 0)
+        if self.fee_sats is not None:
+            return (
+                f"close {what} by agreement\n  {ours} less a fee of {sats(self.fee_sats)} returns to the wallet with "
+                "the next blocks, if the peer is online"
+            )
+        return (
+            f"close {what} BY FORCE, which cannot be undone\n  {ours} less the fees of three transactions returns to "
+            f"the wallet {blocks_words(channel.exit_delay_blocks or 0)} after the close confirms; keep the members "
+            "on until then"
+        )

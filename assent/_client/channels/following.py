@@ -1,0 +1,53 @@
+"""Follows one channel in the host's status, and reports what changes."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from assent._client.channels.events import ChannelProgressed
+from assent._client.channels.host_link import HostLink
+from assent._client.channels.listing import ChannelInfo
+from assent.events import Progress
+from cluster.channels.requests import Phase, Status
+from cluster.errors import PeerError
+
+__all__ = ["Follower"]
+
+
+@dataclass(slots=True)
+class Follower:
+    """Waits for one channel. `status` is the newest, and `quiet` has the phases that are not reported."""
+
+    link: HostLink
+    channel_id: bytes
+    status: Status
+    progress: Progress
+    quiet: frozenset[Phase] = frozenset({Phase.FAILED})
+    _reported: ChannelProgressed | None = None
+
+    def until(self, is_done: Callable[[ChannelInfo], bool], deadline: float) -> ChannelInfo:
+        """Return the channel once `is_done` or at the monotonic `deadline`. Raise PeerError if the host forgets it."""
+        started = time.monotonic()
+        while True:
+            info = self._info()
+            event = ChannelProgressed(info.short_id, info.phase, info.trouble)
+            if event != self._reported and info.phase not in self.quiet:
+                self.progress(event)
+            self._reported, left_s = event, deadline - time.monotonic()
+            if is_done(info) or left_s <= 0:
+                return info
+            self.link.connection.wait(
+                lambda: False, min(left_s, 3.0, 0.3 + (time.monotonic() - started) / 20)
+            )
+            self.status = self.link.ask()
+
+    def _info(self) -> ChannelInfo:
+        info = self.link.channel(self.status, self.channel_id)
+        if info is None:
+            raise PeerError(
+                f"the host no longer knows channel {self.channel_id.hex()[:12]}; run this command again",
+                code="channel-forgotten",
+            )
+        return info

@@ -1,0 +1,174 @@
+"""The payment that funds a channel.
+
+It is stored without an instruction before the host sees its transaction. So its coins are reserved, but no process
+requests its signature until this client has verified the channel's exit and added the instruction. Its id is the start
+of the channel's id, and its `reference` is the peer and the amount, by which a repeated command finds it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import dataclass, replace
+
+from assent._client.fees import Fee
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Payment, life_ms
+from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.authority import Authority
+from assent._client.payments.drafting import AttemptTerms, record_of, selector_for
+from assent._client.payments.order import Order, output_of
+from assent._client.payments.repeats import was_broadcast
+from assent._client.payments.selection import Selector
+from assent._client.state import SyncedWallet
+from cluster.errors import ChainError
+from cluster.records.payments import PaymentKind, Role, StopReason, StopRecord
+from curve import tagged_hash
+from policy.profile.wording import sats
+from taproot import CHANGE, WalletPath
+from taproot import Payment as Output
+from taproot.choose import Draft
+
+__all__ = ["Funding", "channel_of", "funding_of", "load", "release", "withdraw"]
+
+_LEAST_EXIT_SATS = 2_000
+"""What an exit costs at the lowest fee rate. The members' policies demand more, and say how much."""
+
+
+def channel_of(wallet: SyncedWallet, payment_id: bytes, reference: bytes) -> bytes:
+    """Return the id of the channel that a payment funds. Only this client makes such ids, for this peer and amount."""
+    assert wallet.ledger.party is not None  # only a client has payments
+    client = wallet.ledger.party.part.identity
+    return payment_id + tagged_hash("assent/channel/id", client, payment_id, reference)[:16]
+
+
+def load(wallet: SyncedWallet, payment_id: bytes) -> tuple[PaymentState, Payment]:
+    """Return the newest state, and a stored payment in it."""
+    state = refresh(wallet.ledger, payment_id)
+    return state, state.payments[payment_id]
+
+
+def funding_of(wallet: SyncedWallet, channel_id: bytes) -> tuple[PaymentState, Payment] | None:
+    """Return this client's payment that funds a channel, with its state, or None."""
+    state = refresh(wallet.ledger, channel_id[:16])
+    payment = state.payments.get(channel_id[:16])
+    if payment is None or channel_of(wallet, payment.id, payment.record.reference) != channel_id:
+        return None
+    return state, payment
+
+
+def release(wallet: SyncedWallet, authority: Authority, payment_id: bytes) -> None:
+    """Add the instruction to a held payment, unless it has been stopped. Its signature may then be requested."""
+    with wallet.ledger.locked():
+        _, payment = load(wallet, payment_id)
+        if payment.stop is None and payment.is_held:
+            wallet.ledger.append([authority.sign(payment.record, payment.attempts[-1].record)])
+
+
+def withdraw(wallet: SyncedWallet, payment_id: bytes) -> bool:
+    """Stop a funding and free its coins. Return False, and change nothing, if it is signed and may be mined."""
+    with wallet.ledger.locked():
+        state, payment = load(wallet, payment_id)
+        if state.confirmations(payment) or state.standing(payment) is not None or state.exposed(payment):
+            return False
+        if payment.stop is None:
+            wallet.ledger.append([StopRecord(state.now_ms, payment_id, b"", StopReason.WITHDRAW, "")])
+            refresh(wallet.ledger)
+        return True
+
+
+@dataclass(frozen=True, slots=True)
+class Funding:
+    """The payments of one wallet for channels of `amount_sats` with `peer`. `again` asks for a second such channel."""
+
+    wallet: SyncedWallet
+    peer: bytes
+    amount_sats: int
+    again: bool = False
+
+    @property
+    def order(self) -> Order:
+        """The order, without the output that the peer's key decides."""
+        reference = self.peer + self.amount_sats.to_bytes(8)
+        note = f"funds a channel with {self.peer.hex()}"
+        return Order(PaymentKind.PAY, (), Fee(), reference, again=self.again, note=note)
+
+    def channel_id(self, payment_id: bytes) -> bytes:
+        """Return the id of the channel that the payment with this id funds."""
+        return channel_of(self.wallet, payment_id, self.order.reference)
+
+    def earlier(self) -> Iterator[tuple[PaymentState, Payment]]:
+        """Yield the payments that this one may repeat, newest first."""
+        for payment_id in list(self.wallet.ledger.index.equal(self.order.fingerprint)):
+            state, payment = load(self.wallet, payment_id)
+            if payment.stop is not None and not state.confirmations(payment):
+                continue
+            # A repeat of the very command that opened the second channel must not open a third.
+            is_second = payment.record.again and not state.is_final(payment)
+            if not self.again or is_second or not was_broadcast(state, payment):
+                yield state, payment
+
+    def preview(self, rate_kvb: int) -> tuple[int, int]:
+        """Return the fee and what stays in the wallet. Raise ChainError if the coins do not suffice."""
+        script = self.wallet.known.wallet.public.script(WalletPath(CHANGE, 0))  # as long as a funding script
+        draft, left_sats = self._draft(refresh(self.wallet.ledger), script, rate_kvb, None)
+        return draft.fee_sats, left_sats
+
+    def hold(
+        self, payment_id: bytes, script: bytes, rate_kvb: int, closing_index: int, most_fee_sats: int
+    ) -> None:
+        """Draft the transaction that pays `script`, and store it without an instruction."""
+        wallet = self.wallet
+        with wallet.ledger.locked():
+            replaced = self._replaced()
+            state = refresh(wallet.ledger, replaced)
+            draft, _ = self._draft(state, script, rate_kvb, closing_index)
+            if draft.fee_sats > most_fee_sats:
+                raise ChainError(
+                    f"the wallet's coins have changed, so the fee would be {sats(draft.fee_sats)} instead of "
+                    f"{sats(most_fee_sats)}; run this command again",
+                    code="stale-draft",
+                )
+            # As chosen coins, the inputs are never replaced: the commitments are signed for this txid alone.
+            coins = frozenset(coin.outpoint for coin in draft.coins)
+            terms = AttemptTerms(Role.PAY, rate_kvb, state.now_ms + life_ms(offline=False), coins=coins)
+            order = replace(self.order, outputs=(output_of(script, self.amount_sats, "channel"),))
+            payment = order.record(payment_id, state.now_ms, rate_kvb, terms.deadline_ms, replaced)
+            wallet.ledger.append([payment, record_of(wallet, payment_id, draft.psbt, terms)])
+
+    def _replaced(self) -> bytes:
+        """Return the id of the stopped funding that must not be mined as well as a new one, or empty bytes."""
+        for payment_id in list(self.wallet.ledger.index.stopped(self.order.fingerprint)):
+            state = self.wallet.ledger.state(payment_id)
+            if not any(map(state.has_paid, state.line(state.payments[payment_id]))):
+                return payment_id
+        return b""
+
+    def _draft(
+        self, state: PaymentState, script: bytes, rate_kvb: int, closing_index: int | None
+    ) -> tuple[Draft, int]:
+        selector = self._selector(state, rate_kvb, closing_index)
+        replaced = self._replaced()
+        line = self.wallet.ledger.state(replaced)
+        # Nobody can have signed a funding that never had its instruction.
+        guards = [a for a in line.guards(line.payments[replaced]) if a.record.instruction] if replaced else []
+        required = [selector.candidates[outpoint].coin for outpoint in selector.conflicting(guards)]
+        draft = selector.pay(required, [Output(script, self.amount_sats)], confirmed_only=True)
+        spendable_sats = sum(held.coin.amount_sats for held in selector.candidates.values())
+        left_sats = spendable_sats - self.amount_sats - draft.fee_sats
+        if left_sats < _LEAST_EXIT_SATS:
+            name = self.wallet.known.wallet.charter.name
+            raise ChainError(
+                f"only {sats(left_sats)} would be left to pay for a forced close; open a smaller channel, or add "
+                f"a coin with `assent receive --wallet {name}`",
+                code="no-exit-coin",
+            )
+        return draft, left_sats
+
+    def _selector(self, state: PaymentState, rate_kvb: int, closing_index: int | None) -> Selector:
+        selector = selector_for(self.wallet, state, AttemptTerms(Role.PAY, rate_kvb, 0), ())
+        change_index = self.wallet.next_change(state, [closing_index])
+        self.wallet.book.prepare_payment(change_index)
+        confirmed = {outpoint: held for outpoint, held in selector.candidates.items() if held.height}
+        return Selector(
+            selector.coins, replace(selector.terms, change=WalletPath(CHANGE, change_index)), confirmed
+        )

@@ -1,0 +1,245 @@
+"""Opens a channel that this wallet funds. Every step can be repeated after an interruption."""
+
+from __future__ import annotations
+
+import os
+import time
+from contextlib import suppress
+from dataclasses import dataclass
+
+from assent._client.channels.cancelling import cancel_stopped, close_stopped_requests, tidy_up
+from assent._client.channels.events import ChannelVerified, OpeningPlanned, OpeningResumed
+from assent._client.channels.following import Follower
+from assent._client.channels.funding import Funding, load, release, withdraw
+from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
+from assent._client.channels.listing import ChannelInfo
+from assent._client.channels.peers import Peer
+from assent._client.channels.verifying import check_fundable
+from assent._client.fees import Fee, choose_rate
+from assent._client.payment_state.model import Payment
+from assent._client.payments.authority import Authority
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.plan import following
+from assent._client.payments.repeats import was_broadcast
+from cluster.channels.group import group_of
+from cluster.channels.orders import Refused as HostRefusal
+from cluster.channels.requests import CancelChannel, FundChannel, OpenChannel, Phase, Request, Status
+from cluster.errors import ClusterError, Misbehaviour, PeerError, Refused, Waiting
+from cluster.records.payments import AttemptRecord
+from lightning.bolt3.scripts import funding_script
+from lightning.bolt3.tx import Tx
+from lightning.keys import basepoints
+from lightning.log.state import Stage
+from taproot.framing import read_frame
+
+__all__ = ["Opening", "open_channel"]
+
+NEGOTIATION_S = 90.0
+"""How long the members and the peer get for each step before the funding, even if the user does not want to wait."""
+
+_REQUEST_LIFE_MS = 3_600_000
+_NOT_OPENED = "no channel was opened and no coins moved"
+
+
+@dataclass(frozen=True, slots=True)
+class Opening:
+    """A channel as the user asks for it. `again` opens a second one with the same peer and amount."""
+
+    peer: Peer
+    amount_sats: int
+    fee: Fee
+    again: bool = False
+
+
+def open_channel(command: PaymentCommand, opening: Opening) -> ChannelInfo:
+    """Open a channel or resume its opening. Return it once it is open, or at least funded when the wait ends.
+
+    Raises:
+        Waiting: the funding is not signed yet. Call again to resume.
+        Misbehaviour: the host presented another channel, or one without an exit.
+    """
+    wallet, deadline = command.wallet, time.monotonic() + command.wait_s
+    funding = Funding(wallet, opening.peer.node_id, opening.amount_sats, opening.again)
+    command.sync()
+    wallet.online()
+    lock = funding.order.fingerprint[:16]
+    if not wallet.locks.take(lock):
+        raise Waiting(
+            "another command is opening this channel; `assent channel list` shows it", code="channel-waiting"
+        )
+    try:
+        payment = _Opener(command, opening, funding).instruct()
+    finally:
+        wallet.locks.release(lock)
+    _pay(command, payment)
+    with host_link(command.unlock(), wallet.known.wallet) as link:
+        follower = Follower(link, funding.channel_id(payment.id), link.ask(), wallet.progress)
+        return follower.until(lambda info: info.phase is not Phase.PENDING, deadline)
+
+
+def _pay(command: PaymentCommand, payment: Payment) -> None:
+    """Have the funding signed and broadcast. If it fails for good, cancel the channel."""
+    wallet = command.wallet
+    try:
+        command.settle(following(wallet, payment.id, payment.attempts[-1].txid), until_confirmed=False)
+    except ClusterError:
+        if load(wallet, payment.id)[1].stop is not None:
+            tidy_up(command.unlock(), wallet)
+        raise
+
+
+@dataclass(slots=True)
+class _Opener:
+    """Takes a channel to the point where its funding has an instruction."""
+
+    command: PaymentCommand
+    opening: Opening
+    funding: Funding
+    _rate_kvb: int = 0
+    _fee_sats: int = 0
+
+    def instruct(self) -> Payment:
+        """Return the funding, which may be an earlier command's."""
+        command, wallet = self.command, self.command.wallet
+        if next(self.funding.earlier(), None) is None:
+            self._confirm()
+        with host_link(command.unlock(), wallet.known.wallet) as link:
+            status = link.ask()
+            payment_id = self._resumed(link, status)
+            status = cancel_stopped(link, wallet, status)
+            if payment_id is None:
+                self._confirm()
+                payment_id = self._negotiate(link, status)
+            command.payment_id = payment_id
+            if load(wallet, payment_id)[1].is_held:
+                self._certify(link, payment_id)
+        close_stopped_requests(command.unlock(), wallet)
+        return load(wallet, payment_id)[1]
+
+    def _confirm(self) -> None:
+        if self._rate_kvb:
+            return
+        wallet, (node_id, address) = self.command.wallet, self.opening.peer
+        self._rate_kvb = choose_rate(wallet, self.opening.fee)
+        self._fee_sats, left_sats = self.funding.preview(self._rate_kvb)
+        wallet.progress(
+            OpeningPlanned(node_id.hex(), address, self.opening.amount_sats, self._fee_sats, left_sats)
+        )
+        if self.command.confirm is not None:
+            self.command.confirm()
+
+    def _resumed(self, link: HostLink, status: Status) -> bytes | None:
+        """Return the id of the funding that the command repeats, or None. Withdraw those of failed channels."""
+        for state, payment in self.funding.earlier():
+            channel_id = self.funding.channel_id(payment.id)
+            info = link.channel(status, channel_id)
+            has_failed = payment.is_held if info is None else info.phase is Phase.FAILED
+            if has_failed and withdraw(self.command.wallet, payment.id):
+                continue
+            if not (state.confirmations(payment) and _has_ended(status, channel_id)):
+                self.command.wallet.progress(OpeningResumed(payment.short_id, was_broadcast(state, payment)))
+                return payment.id
+        return None
+
+    def _negotiate(self, link: HostLink, status: Status) -> bytes:
+        """Have the host agree on the channel with the peer, and hold its funding. Return the payment's id."""
+        wallet, channel_id = self.command.wallet, self._unfunded(status)
+        if channel_id is None:
+            channel_id, (node_id, address) = self.funding.channel_id(os.urandom(16)), self.opening.peer
+            asked = OpenChannel(
+                node_id, address, self.opening.amount_sats, wallet.next_change(wallet.ledger.state())
+            )
+            status = link.demand(Request(asked), _NOT_OPENED, channel_id, _REQUEST_LIFE_MS)
+        status = self._await(link, channel_id, status, {Phase.NEGOTIATING})
+        channel = status.state.channel(channel_id)
+        keys = next((hosted.their_keys for hosted in status.channels if hosted.channel == channel_id), None)
+        try:
+            if channel is None or keys is None:
+                raise ValueError
+            script = funding_script(
+                basepoints(group_of(link.wallet), channel.proposal.index).funding, keys.funding
+            )
+        except ValueError:
+            raise Misbehaviour(
+                f"{_NOT_OPENED}: the host asks for a funding without valid keys; check its machine",
+                code="channel-unverified",
+            ) from None
+        try:
+            self.funding.hold(
+                channel_id[:16], script, self._rate_kvb, channel.proposal.closing_index, self._fee_sats
+            )
+        except ClusterError:
+            _cancel(link, channel_id)
+            raise
+        return channel_id[:16]
+
+    def _unfunded(self, status: Status) -> bytes | None:
+        """Return the id of the channel that an interrupted command asked for, or None."""
+        for hosted in status.channels:
+            payment_id = hosted.channel[:16]
+            is_waiting = hosted.phase in {Phase.NEGOTIATING, Phase.NEEDS_FUNDING}
+            is_own = hosted.channel == self.funding.channel_id(payment_id)
+            if (
+                is_waiting
+                and is_own
+                and payment_id not in self.command.wallet.ledger.state(payment_id).payments
+            ):
+                return hosted.channel
+        return None
+
+    def _certify(self, link: HostLink, payment_id: bytes) -> None:
+        """Show the host the held transaction, verify the certified exit, and only then add the instruction."""
+        wallet, channel_id = self.command.wallet, self.funding.channel_id(payment_id)
+        unsigned = _unsigned(load(wallet, payment_id)[1].attempts[-1].record)
+        try:
+            status = link.ask()
+            if (info := link.channel(status, channel_id)) is None or not info.has_exit:
+                status = link.demand(Request(FundChannel(channel_id, unsigned.to_bytes())), _NOT_OPENED)
+            status = self._await(link, channel_id, status, {Phase.NEGOTIATING, Phase.NEEDS_FUNDING})
+            channel = status.state.channel(channel_id)
+            if channel is None:
+                raise Misbehaviour(
+                    f"{_NOT_OPENED}: the members have not certified it", code="channel-unverified"
+                )
+            check_fundable(
+                group_of(link.wallet), channel, self.funding.peer, self.funding.amount_sats, unsigned
+            )
+        except ClusterError as error:
+            if not isinstance(error, Waiting) and error.code not in HOST_AWAY:
+                withdraw(wallet, payment_id)
+                _cancel(link, channel_id)
+            raise
+        assert channel.terms is not None  # verified above
+        wallet.progress(ChannelVerified(payment_id.hex()[:12], channel.terms.theirs.limits.delay))
+        release(wallet, Authority.of(self.command.unlock(), wallet.ledger.wallet_id), payment_id)
+
+    def _await(self, link: HostLink, channel_id: bytes, status: Status, phases: set[Phase]) -> Status:
+        """Return the first status in which the channel has left `phases`. Raise if it has failed, or has not."""
+        follower = Follower(link, channel_id, status, self.command.wallet.progress, frozenset(Phase) - phases)
+        info = follower.until(lambda info: info.phase not in phases, time.monotonic() + NEGOTIATION_S)
+        if info.phase is Phase.FAILED:
+            if not info.trouble:
+                raise Refused(f"{_NOT_OPENED}: it was cancelled", code="channel-refused")
+            raise refusal_error(HostRefusal(info.trouble_code, info.trouble), _NOT_OPENED)
+        if info.phase in phases:
+            raise Waiting(
+                f"channel {info.short_id} is not agreed yet ({info.trouble or 'no answer'}), and no coins moved; run "
+                f"this command again to continue, or cancel it with `assent channel close {info.short_id}`",
+                code="channel-waiting",
+            )
+        return follower.status
+
+
+def _has_ended(status: Status, channel_id: bytes) -> bool:
+    """Return True if the members certified a channel's end. An old state must not make a repeat open a second."""
+    channel = status.state.channel(channel_id)
+    return channel_id in status.state.used_ids and (channel is None or channel.stage is Stage.CLOSED)
+
+
+def _cancel(link: HostLink, channel_id: bytes) -> None:
+    with suppress(PeerError, Misbehaviour):
+        link.ask(Request(CancelChannel(channel_id)))
+
+
+def _unsigned(attempt: AttemptRecord) -> Tx:
+    return Tx.parse(read_frame(attempt.psbt).unsigned_tx or b"")

@@ -1,0 +1,1 @@
+"""`assent channel`: the commands for Lightning channels."""

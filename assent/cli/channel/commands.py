@@ -1,0 +1,23 @@
+"""`assent channel`: the group of commands for Lightning channels."""
+
+from __future__ import annotations
+
+import click
+
+from assent.cli.channel.books import deal, upload
+from assent.cli.channel.closing import close
+from assent.cli.channel.listing import listed, show
+from assent.cli.channel.opening import open_command
+from assent.cli.channel.options import LIMITS
+from assent.cli.channel.setup import setup
+
+__all__ = ["channel"]
+
+
+@click.group(commands=[setup, deal, upload, open_command, listed, show, close], epilog=LIMITS)
+def channel() -> None:
+    """Open and close Lightning channels whose key is split among the nodes. Not on mainnet.
+
+    Run `setup` once, send coins to the new wallet, and `deal` one book for each channel. Then `open` a channel, or let
+    a peer open one. `assent pages hold-a-channel` has the steps.
+    """

@@ -1,0 +1,118 @@
+"""`assent channel setup`: make the wallet that holds channels."""
+
+from __future__ import annotations
+
+import click
+
+from assent._client.channels.host_link import check_network, host_of
+from assent._client.channels.listing import dealing_key
+from assent._client.channels.setup import Wishes, make_channel_wallet, plan_channel_wallet
+from assent._client.keygen import check_wallet_name, with_newest_roster
+from assent._client.values import duration_s
+from assent.cli.call import Call, common, passphrase_options
+from assent.cli.channel.options import LIMITS
+from assent.cli.client import as_client
+from assent.cli.keygen import print_fingerprint, print_proposal
+from assent.cli.output import Output
+from cluster.channels.group import group_of
+from cluster.roster.roster import Roster, digest
+from cluster.wallets.channel_shape import quorum_words
+from cluster.wallets.wallet import Wallet
+
+__all__ = ["setup"]
+
+_PROPOSAL_LIFE_S = 24 * 3600
+
+
+@click.command(epilog=LIMITS)
+@common
+@passphrase_options
+@click.option("--name", default="channels", show_default=True, help="Name of the new wallet.")
+@click.option(
+    "--members",
+    default="",
+    help="Comma-separated names of 3 to 7 nodes that stay on (default: all but the phone and the air-gapped signer).",
+)
+@click.option(
+    "--threshold",
+    type=int,
+    help="Number of members that can close a channel (default: the lowest that lets the most members be off).",
+)
+@click.option(
+    "--hostile",
+    type=int,
+    default=1,
+    show_default=True,
+    help="Number of members that may be hostile without loss.",
+)
+@click.option(
+    "--host",
+    default="",
+    metavar="NAME",
+    help="Coordinator that connects to the peers (default: the roster's first).",
+)
+@click.option(
+    "--timeout",
+    default="1h",
+    show_default=True,
+    help="How long to wait for the owners' approvals and backups. After a timeout, run the command again to resume.",
+)
+def setup(
+    call: Call, *, name: str, members: str, threshold: int | None, hostile: int, host: str, timeout: str
+) -> None:
+    """Create the wallet that holds channels, and say how many machines must stay on. Run this on a client.
+
+    It has its own key, so a flaw in channels cannot reach the other wallets. Each member needs an anchor and its own
+    chain backend. Each owner approves it and verifies a backup, as for `assent keygen`. Its members, threshold and host
+    never change.
+
+    \b
+    Examples:
+      assent channel setup
+      assent channel setup --members home,office,cloud,spare --threshold 3
+    """
+    check_network(call.locate().network)
+    check_wallet_name(name)
+    timeout_s = duration_s(timeout, "--timeout")
+    wishes = Wishes(
+        name, [node.strip() for node in members.split(",")] if members else [], threshold, hostile, host
+    )
+    with as_client(call) as unlocked:
+        is_repeat = any(p.charter.name == name and not p.failed for p in unlocked.book.proposed.values())
+        client = unlocked if is_repeat else with_newest_roster(unlocked)
+        proposal, roster = plan_channel_wallet(client, wishes), client.party.need_roster()
+        wallet = proposal.existing
+        if wallet is None:
+            print_proposal(call.output, proposal, roster, {})
+            wallet = make_channel_wallet(client, proposal, timeout_s, _PROPOSAL_LIFE_S)
+        else:
+            call.output.talk(f"wallet {name} already exists")
+    _print_wallet(call.output, wallet, roster, digest(proposal.encoded))
+
+
+def _print_wallet(output: Output, wallet: Wallet, roster: Roster, charter_id: bytes) -> None:
+    group, name, words = group_of(wallet), wallet.charter.name, print_fingerprint(output, wallet)
+    facts = {
+        "wallet": name,
+        "wallet_id": wallet.wallet_id.hex(),
+        "charter_id": charter_id.hex(),
+        "network": group.network,
+        "members": [roster.name_of(member) for member in group.members],
+        "threshold": group.t,
+        "must_stay_on": group.w,
+        "may_be_hostile": group.f,
+        "host": host_of(wallet, roster).name,
+        "dealing_key": dealing_key(wallet),
+        "descriptor": wallet.public.descriptor(),
+        "words": list(words),
+    }
+    lines = (
+        f"channel wallet {name} is ready: {quorum_words(group.t, group.n, group.f)}",
+        f"dealing key, for an air-gapped dealer: {dealing_key(wallet)}",
+        "Next:",
+        f"  1. `assent receive --wallet {name}`: send the channel's amount, and 50,000 sat more for a forced close",
+        "  2. `assent channel deal`: make one book for each channel",
+        "  3. `assent channel open NODE@HOST:PORT AMOUNT`",
+    )
+    output.give(facts, "\n".join(lines))
+    output.talk(LIMITS)

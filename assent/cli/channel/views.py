@@ -1,0 +1,101 @@
+"""Renders channels for the terminal."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from assent._client.channels.events import blocks_words
+from assent._client.channels.listing import ChannelInfo, ChannelList
+from assent.cli.output import Output
+from cluster.channels.requests import Phase
+from lightning.views import Ending
+from policy.profile.wording import sats
+
+__all__ = ["print_channel", "print_list"]
+
+_ENDINGS = {
+    Ending.MUTUAL: "by agreement",
+    Ending.OURS: "by force, by us",
+    Ending.THEIRS: "by force, by the peer",
+    Ending.REVOKED: "by the peer with a REVOKED state",
+}
+
+
+def print_channel(output: Output, channel: ChannelInfo) -> None:
+    """Print one channel as a command's result."""
+    output.give(channel, output.amounts("\n".join(_channel_lines(channel))))
+
+
+def print_list(output: Output, listing: ChannelList) -> None:
+    """Print a channel wallet with its channels as a command's result."""
+    rows = [row for channel in listing.channels for row in _rows(channel)] or ["no channels"]
+    output.give(listing, output.amounts("\n".join((*_wallet_lines(listing), "", *rows))))
+
+
+def _wallet_lines(listing: ChannelList) -> Iterator[str]:
+    awake = [member.name for member in listing.members if member.is_awake]
+    asleep = [member.name for member in listing.members if not member.is_awake]
+    yield f"wallet {listing.wallet}"
+    yield f"  node: {listing.node_id}" + (
+        f"@{listing.listens}" if listing.listens else " (peers cannot connect to it)"
+    )
+    yield f"  dealing key: {listing.dealing_key}"
+    yield f"  unused books: {len(listing.books)}" + (
+        "" if listing.books else "; make one with `assent channel deal`"
+    )
+    others = f"; not awake: {', '.join(asleep)}" if asleep else ""
+    yield (
+        f"  awake: {', '.join(awake) or 'nobody'}{others} "
+        f"({listing.must_stay_on} must stay on, and {listing.threshold} can close)"
+    )
+    yield from (f"  {member.name}: {member.trouble}" for member in listing.members if member.trouble)
+
+
+def _rows(channel: ChannelInfo) -> Iterator[str]:
+    ours = "" if channel.ours_sats is None else f", ours {sats(channel.ours_sats)}"
+    yield f"{channel.short_id}  {_state(channel)}  {sats(channel.sats)}{ours}  with {channel.peer[:16]}"
+    if channel.trouble:
+        yield f"  {channel.trouble}"
+
+
+def _state(channel: ChannelInfo) -> str:
+    if channel.phase is Phase.PENDING:
+        return f"pending ({channel.confirmations} of 6 confirmations)"
+    if channel.phase is Phase.FAILED:
+        return "never funded"
+    is_away = (
+        channel.phase in {Phase.OPEN, Phase.CLOSING} and not channel.is_connected and not channel.closing_txid
+    )
+    return f"{channel.phase} (peer offline)" if is_away else channel.phase
+
+
+def _channel_lines(channel: ChannelInfo) -> Iterator[str]:
+    yield f"channel {channel.id}: {_state(channel)}"
+    yield f"  peer: {channel.peer}{f'@{channel.address}' if channel.address else ''}"
+    yield f"  capacity: {sats(channel.sats)}, funded by {'us' if channel.we_fund else 'the peer'}"
+    if channel.ours_sats is not None and channel.theirs_sats is not None:
+        yield f"  ours, before fees: {sats(channel.ours_sats)}; the peer's: {sats(channel.theirs_sats)}"
+    if channel.funding_txid is not None and channel.phase is not Phase.FAILED:
+        yield f"  funding: {channel.funding_txid}:{channel.funding_vout}"
+    if channel.has_exit and channel.ending is None and channel.phase is not Phase.FAILED:
+        yield f"  exit: pre-signed; after a forced close our coins wait {blocks_words(channel.exit_delay_blocks or 0)}"
+    yield from _closing_lines(channel)
+    if channel.trouble:
+        yield f"  {channel.trouble} ({channel.trouble_code})"
+    if not channel.is_certified:
+        yield "  only the host reports this channel; the members' certified state does not have it"
+
+
+def _closing_lines(channel: ChannelInfo) -> Iterator[str]:
+    if channel.closing_txid is not None:
+        how = "" if channel.ending is None else f" {_ENDINGS[channel.ending]}"
+        yield f"  closed{how}: {channel.closing_txid} (confirmations: {channel.closing_confirmations})"
+    if channel.waiting_sats:
+        when = (
+            f"from block {channel.sweep_height:,} on"
+            if channel.sweep_height
+            else "once the close has confirmed"
+        )
+        yield f"  {sats(channel.waiting_sats)} returns to the wallet {when}; keep the members on until then"
+    if channel.returned_sats:
+        yield f"  {sats(channel.returned_sats)} is back in the wallet"
