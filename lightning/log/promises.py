@@ -145,7 +145,7 @@ def has_opened(promises: Promises, channel: Channel) -> bool:
     numbers = [
         lock_number(opened.commitment) for opened in promises.opened if opened.channel.id == channel.id
     ]
-    return bool(numbers) and max(numbers) >= lock_number(channel.ours[-1])
+    return bool(numbers and channel.ours) and max(numbers) >= lock_number(channel.ours[-1])
 
 
 def has_signed_close(promises: Promises, channel: Channel) -> bool:
