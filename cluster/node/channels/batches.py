@@ -23,10 +23,10 @@ MAX_ALIKE = 8
 """The most orders of one kind about one channel in a message. It bounds the work that a short message causes."""
 
 MAX_REPLY_BYTES = KINDS[Kind.CHANNEL_REPLIES].cap - 32 * 1024
-"""The room for replies. The rest holds the header, and `_NO_ROOM` for each further order."""
+"""The most bytes of replies. The rest of a message holds the header, and `_TOO_LONG` for each further order."""
 
 _MAX_REASON = 500
-_NO_ROOM = Refused(TOO_MANY, "the replies do not fit into one message; send fewer orders at once")
+_TOO_LONG = Refused(TOO_MANY, "the replies do not fit into one message; send fewer orders at once")
 _ORDERS: msgspec.msgpack.Decoder[Order] = msgspec.msgpack.Decoder(Order)
 
 
@@ -43,11 +43,11 @@ def answer_batch(payload: bytes, obey: Callable[[Order], Reply]) -> bytes:
     except ValueError:
         raise BadMessage("letter-form", "malformed orders about channels") from None
     counts: Counter[tuple[type, bytes]] = Counter()
-    replies, room = [], MAX_REPLY_BYTES
+    replies, free_bytes = [], MAX_REPLY_BYTES
     for raw in unparsed:
-        reply = _answer(raw, obey, counts) if room > 0 else _NO_ROOM
-        room -= len(encode(reply))
-        replies.append(reply if room >= 0 else _NO_ROOM)
+        reply = _answer(raw, obey, counts) if free_bytes > 0 else _TOO_LONG
+        free_bytes -= len(encode(reply))
+        replies.append(reply if free_bytes >= 0 else _TOO_LONG)
     return encode(Replies(tuple(replies)))
 
 
