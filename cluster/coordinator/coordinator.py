@@ -7,13 +7,14 @@ It is a state machine without I/O. Its entry points, such as `receive`, `submit`
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from cluster.coordinator.activity import ActivityHandler
 from cluster.coordinator.closing import ClosingHandler
 from cluster.coordinator.dealers import DealerChooser
 from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.held_wallets import HeldWallets
+from cluster.coordinator.hosting import Hosting
 from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.mailbox import Mailbox
 from cluster.coordinator.offline.handler import OfflineHandler
@@ -61,6 +62,9 @@ from cluster.records.past import RecordLog
 from cluster.records.standing import snapshot_of
 from cluster.roster.roster import Roster
 from cluster.wallets.scheme_table import SCHEMES
+
+if TYPE_CHECKING:
+    from cluster.host.host import Host
 
 _KEYGEN_KINDS = range(Kind.KEYGEN_REQUEST, Kind.KEYGEN_FINAL + 1)
 _HELD_KINDS = range(Kind.HELD_LIST, Kind.HELD_FINAL + 1)
@@ -143,6 +147,8 @@ class Coordinator:
         self._activity = ActivityHandler(roster, self._presence, self.signing.jobs, self.people)
         self._carriers[Kind.ACTIVITY_QUERY] = self._activity
         self._carriers[Kind.MEMBERS] = self.members
+        self._hosting = Hosting(roster, identity.public, self._presence, self.keygen.wallets)
+        self._carriers |= dict.fromkeys((Kind.CHANNEL_REQUEST, Kind.CHANNEL_REPLIES), self._hosting)
         self.complaints = Complaints(roster)
         self.head = Head()
         self._rest = HandlerScheduler()
@@ -157,6 +163,11 @@ class Coordinator:
         """The roster with which this machine must be rebuilt from its records, or None while its own is current."""
         roster = self.board.roster
         return None if roster is self.roster or roster == self.roster else roster
+
+    @property
+    def host(self) -> Host | None:
+        """The host of Lightning channels, once there is a channel wallet."""
+        return self._hosting.host
 
     def start(self, now: Now, entropy: bytes) -> Step:
         """Record that the coordinator has started, and resend the messages of open requests and key generations."""
@@ -206,10 +217,11 @@ class Coordinator:
                 snapshot_of(
                     self._chain.standing(),
                     turn.head,
-                    lambda entry, _: (
+                    lambda entry, wallet_id: (
                         jobs.needs(entry)
                         and self.policies.needs(entry, now.wall_ms)
                         and self.board.needs(entry)
+                        and self._hosting.needs(entry, wallet_id)
                     ),
                     at_ms=now.wall_ms,
                     ended=jobs.archived_counts(),
@@ -230,6 +242,7 @@ class Coordinator:
         self._known.apply(entry, wallet_id)
         self.board.apply(entry)
         self._lies.apply(entry)
+        self._hosting.apply(entry, wallet_id)
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
         turn = Turn(now, entropy, self.head, self._message_signer, apply=self._apply)
@@ -244,6 +257,7 @@ class Coordinator:
             self._offline.tick(turn),
             self._closing.tick(turn),
             self._activity.tick(turn),
+            self._hosting.tick(turn),
         )
         wakes = [wake for wake in ticks if wake is not None]
         self.head = turn.head

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from cluster.machine.member_sync import MemberSync
 from cluster.machine.turn import MESSAGE_LIFE_MS
 from cluster.messages.codec import Message
-from cluster.messages.hello import RESTART_EVERY_MS, is_revised, reads_oracles
+from cluster.messages.hello import RESTART_EVERY_MS, is_revised, reads_channels, reads_oracles
 from cluster.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
 from cluster.roster.roster import Roster
 
@@ -95,6 +95,10 @@ class Presence:
     def reads_oracles(self, who: bytes) -> bool:
         """Return True if the peer's latest `Hello` said that it reads the messages for oracles."""
         return reads_oracles(self._revisions.get(who, b""))
+
+    def reads_channels(self, who: bytes) -> bool:
+        """Return True if the peer's latest `Hello` said that it knows channel wallets and their messages."""
+        return reads_channels(self._revisions.get(who, b""))
 
     def hello(self, who: bytes) -> Hello | None:
         """Return the peer's latest `Hello` since it started, or None."""

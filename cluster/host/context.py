@@ -1,0 +1,59 @@
+"""What all parts of the host share: the current turn, and what the coordinator and its process provide."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from cluster.host.jobs import Job
+from cluster.host.ports import Books
+from cluster.machine.turn import Turn
+from cluster.roster.roster import Roster
+
+SETTLE_MS = 15_000
+"""How long after its start the host expects that members have yet to report."""
+
+
+@dataclass(slots=True)
+class Context:
+    """`can_reach` says whether a node is online and reads messages about channels. `books` is None until attached."""
+
+    roster: Roster
+    identity: bytes
+    can_reach: Callable[[bytes, int], bool]
+    node_id: bytes = bytes(33)
+    listens: str = ""
+    books: Books | None = None
+    _turn: Turn | None = None
+    _started_ms: int = 0
+
+    def enter(self, turn: Turn) -> None:
+        """Make `turn` the one to which records and messages go."""
+        if self._turn is None:
+            self._started_ms = turn.now.monotonic_ms
+        self._turn = turn
+
+    @property
+    def turn(self) -> Turn:
+        """The current turn. A job must not keep it across a `yield`."""
+        assert self._turn is not None
+        return self._turn
+
+    @property
+    def now_ms(self) -> int:
+        """The time on the monotonic clock."""
+        return self.turn.now.monotonic_ms
+
+    @property
+    def is_settled(self) -> bool:
+        """True once members that are up have had the time to report."""
+        return self.now_ms - self._started_ms >= SETTLE_MS
+
+    def wait(self, is_done: Callable[[], object], most_ms: int) -> Job[bool]:
+        """Wait until `is_done()`, and return False if that takes longer than `most_ms`."""
+        end_ms = self.now_ms + most_ms
+        while not is_done():
+            if self.now_ms >= end_ms:
+                return False
+            yield
+        return True

@@ -1,0 +1,110 @@
+"""Closes a channel by force, and hands signed closes to the members, who broadcast them.
+
+An exit needs t members and the certified state, which any of them can supply. It needs no book, entry or peer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+
+from cluster.channels.orders import AskExit, Done, ExitOpening, Publish
+from cluster.host.hosted import Hosted
+from cluster.host.jobs import Action, Job
+from cluster.host.rounds import Answers
+from cluster.host.troubles import Trouble, shown
+from frost.locks import unlock
+from lightning.book import Purpose
+from lightning.log.sessions import exit_tx, label_of
+from lightning.log.state import Stage
+from lightning.log.steps import Entry, Take
+from lightning.values import Refusal
+
+
+def exit_due(hosted: Hosted) -> Action | None:
+    """Return the action that exits, if a client has asked for it or a member waits for it."""
+    note, channel = hosted.note, hosted.logged
+    if channel is None or not channel.ours or note.exit_tx or _is_spent(hosted):
+        return None
+    return partial(_exit, hosted) if note.forcing or hosted.wallet.members.exiting(hosted.id) else None
+
+
+def publish_due(hosted: Hosted) -> Action | None:
+    """Return the action that sends the newest signed close to the members who have not confirmed it."""
+    tx = hosted.note.exit_tx or hosted.note.mutual_tx
+    if not tx or hosted.logged is None or _is_spent(hosted):
+        return None
+    lacking = [member for member in hosted.wallet.members.reachable() if hosted.published.get(member) != tx]
+    return partial(_publish, hosted, tx, lacking) if lacking else None
+
+
+def _is_spent(hosted: Hosted) -> bool:
+    view = hosted.note.view
+    return hosted.channel.stage is Stage.CLOSED or (view is not None and view.closing_height > 0)
+
+
+def _publish(hosted: Hosted, tx: bytes, members: list[int]) -> Job[None]:
+    rounds = hosted.wallet.rounds
+    answers = yield from rounds.ask(Publish(hosted.id, tx), Done, need=len(members), members=members)
+    hosted.published.update(dict.fromkeys(answers.good, tx))
+    if len(answers.good) < len(members):
+        raise rounds.failure(answers, len(members))
+
+
+def _exit(hosted: Hosted) -> Job[None]:
+    wallet, forcing = hosted.wallet, hosted.note.forcing
+    t = wallet.group.t
+    answers = yield from _ask(hosted, _revoking(hosted, [wallet.records.pending]))
+    if not hosted.note.exit_tx and answers.good and (forcing or len(answers.good) >= t):
+        # Members who differ over the last entry open different locks, until all are shown the later one.
+        logs = yield from wallet.log.gather()
+        answers = yield from _ask(hosted, _revoking(hosted, wallet.log.held_entries(logs.values())))
+    if hosted.note.exit_tx:
+        return
+    if len(answers.good) >= t:
+        raise Refusal(
+            Trouble.MEMBER_FAULT, "a member's opening of the exit lock is wrong; wake another member"
+        )
+    if forcing is not None and forcing == hosted.note.forcing and wallet.rounds.is_refused(answers, t):
+        hosted.amend(forcing=None, trouble=shown(wallet.rounds.failure(answers, t)))
+    raise wallet.rounds.failure(answers, t)
+
+
+def _revoking(hosted: Hosted, entries: list[Entry | None] | list[Entry]) -> Entry | None:
+    """Return the entry that takes the channel's commitment with the latest exit lock, if any takes one."""
+    takes = [
+        (step.next_signers.exit_lock.lock.number, entry)
+        for entry in entries
+        if entry is not None
+        for step in entry.steps
+        if isinstance(step, Take) and step.offered.channel == hosted.id
+    ]
+    return max(takes, key=lambda take: take[0])[1] if takes else None
+
+
+def _ask(hosted: Hosted, entry: Entry | None) -> Job[Answers[ExitOpening]]:
+    """Ask all members for openings, and store the signed commitment as soon as t of them complete one."""
+    forcing, tried = hosted.note.forcing, set[int]()
+
+    def is_enough(answers: Answers[ExitOpening]) -> bool:
+        if len(answers.good) not in tried and (tx := _complete(hosted, answers.good)) is not None:
+            hosted.amend(exit_tx=tx, forcing=None, closing=None, trouble=None)
+        tried.add(len(answers.good))
+        return bool(hosted.note.exit_tx)
+
+    order = AskExit(hosted.id, forcing.request if forcing else None, entry)
+    return hosted.wallet.rounds.ask(order, ExitOpening, need=hosted.wallet.group.t, is_enough=is_enough)
+
+
+def _complete(hosted: Hosted, replies: Mapping[int, ExitOpening]) -> bytes | None:
+    group, channel = hosted.wallet.group, hosted.logged
+    for commitment in {reply.commitment for reply in replies.values()}:
+        openings = {
+            member: reply.point for member, reply in replies.items() if reply.commitment == commitment
+        }
+        if channel is not None and len(openings) >= group.t:
+            lock = commitment.signers.exit_lock
+            secret = unlock(group.t, openings, lock.data, label_of(group, channel, Purpose.EXIT, lock))
+            if secret is not None:
+                return exit_tx(group, channel, commitment, secret).to_bytes()
+    return None

@@ -1,0 +1,159 @@
+"""The host of a coordinator: all its channel wallets, behind one Lightning node id."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+from typing import TypeVar
+
+from cluster.channels.group import group_of
+from cluster.channels.orders import Replies
+from cluster.channels.requests import Request
+from cluster.host.context import Context
+from cluster.host.negotiation import decline
+from cluster.host.peers import Connection, Peers
+from cluster.host.ports import Books, PeerAction, PeerEvent
+from cluster.host.troubles import Trouble
+from cluster.host.wallet import HostedWallet
+from cluster.machine.turn import Turn
+from cluster.messages.channels import ChannelPayload
+from cluster.messages.codec import BadMessage, Message
+from cluster.messages.kinds import Kind
+from cluster.roster.roster import Roster
+from cluster.wallets.channel_wallet import channel_spec
+from cluster.wallets.frost import FrostKey
+from cluster.wallets.wallet import Wallet
+from lightning.values import Refusal, decode, encode
+
+BUSY_POLL_MS, IDLE_POLL_MS = 250, 1_000
+"""How often timers are checked. A message is acted on at once."""
+
+OFFER_EVERY_MS = 1_000
+"""Members judge at most one peer's offer in this time, since anybody can connect and make one."""
+
+_T = TypeVar("_T")
+
+
+class Host:
+    """A pure machine inside the coordinator's turns. For its process it is a `ports.PeerSide`."""
+
+    def __init__(self, roster: Roster, identity: bytes, can_reach: Callable[[bytes, int], bool]) -> None:
+        self._context = Context(roster, identity, can_reach)
+        self._peers = Peers()
+        self.wallets: dict[bytes, HostedWallet] = {}
+        self._wanted: dict[bytes, str] = {}
+        self._due_ms = self._offer_at_ms = 0
+
+    # For the coordinator.
+
+    def add_wallet(self, wallet: Wallet) -> None:
+        """Serve a channel wallet. On mainnet this coordinator never acts as its host."""
+        spec = channel_spec(wallet.charter)
+        if spec is not None and isinstance(wallet.key, FrostKey) and wallet.wallet_id not in self.wallets:
+            group = group_of(wallet)
+            leads = self._context.identity.startswith(spec.host_prefix) and group.network != "mainnet"
+            key = wallet.key.threshold_key
+            self.wallets[wallet.wallet_id] = HostedWallet(group, key, self._context, self._peers, leads)
+
+    def apply(self, payload: bytes, wallet_id: bytes) -> None:
+        """Take the payload of a new or replayed record."""
+        self.wallets[wallet_id].parts.records.apply(payload)
+
+    def needs(self, payload: bytes, wallet_id: bytes) -> bool:
+        """Return True if a start must replay the record with this payload."""
+        return self.wallets[wallet_id].parts.records.needs(payload)
+
+    def carry(self, message: Message, turn: Turn) -> None:
+        """Take a client's request or a member's replies. Raise BadMessage if the payload is malformed."""
+        header, wallet = message.header, self.wallets.get(message.header.wallet_id)
+        if wallet is None:
+            return
+        self._context.enter(turn)
+        self._due_ms = 0
+        if header.kind is Kind.CHANNEL_REQUEST:
+            if (status := wallet.answer(_read(message, Request), message)) is not None:
+                with suppress(ValueError):  # too large; the client reports that the host is silent
+                    turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(encode(status)))
+        elif header.sender in (members := wallet.parts.group.members):
+            wallet.take_replies(members.index(header.sender), header.session_id, _read(message, Replies))
+
+    def tick(self, turn: Turn) -> int:
+        """Do all that is due, and return the time of the next turn."""
+        now_ms = turn.now.monotonic_ms
+        if now_ms >= self._due_ms:
+            self._context.enter(turn)
+            for connection in self._peers.connections():
+                self._take_offers(connection)
+            dues = [due for wallet in self.wallets.values() if (due := wallet.run()) is not None]
+            self._keep_connections()
+            is_busy = any(wallet.is_busy for wallet in self.wallets.values())
+            self._due_ms = max(now_ms + 1, min([now_ms + (BUSY_POLL_MS if is_busy else IDLE_POLL_MS), *dues]))
+        return self._due_ms
+
+    # For the process.
+
+    @property
+    def is_named(self) -> bool:
+        """True if a channel wallet names this coordinator as its host."""
+        return any(wallet.parts.log.leads for wallet in self.wallets.values())
+
+    def attach(self, node_id: bytes, listens: str, books: Books) -> None:
+        """Give the host its Lightning node id, the address at which it listens (or ""), and its books."""
+        self._context.node_id, self._context.listens, self._context.books = node_id, listens, books
+        self._due_ms = 0
+
+    def handle(self, event: PeerEvent, turn: Turn) -> None:
+        """Take note of an event. The end of the turn acts on it."""
+        self._peers.handle(event, turn.now.monotonic_ms)
+        self._due_ms = 0
+
+    def wanted(self) -> dict[bytes, str]:
+        """Return the address of each peer to which the process should connect."""
+        return self._wanted
+
+    def take_actions(self) -> list[PeerAction]:
+        """Return the queued actions, in order. Call it only when the records of all steps so far are committed."""
+        actions = list(self._peers.actions)
+        self._peers.actions.clear()
+        return actions
+
+    # Internals.
+
+    def _take_offers(self, connection: Connection) -> None:
+        context = self._context
+        while connection.offers:
+            taker = next((wallet for wallet in self.wallets.values() if wallet.takes_offers), None)
+            is_starting = not context.is_settled and not all(
+                wallet.parts.log.is_working for wallet in self.wallets.values() if wallet.parts.log.leads
+            )
+            if is_starting if taker is None else context.now_ms < self._offer_at_ms:
+                return
+            offer = connection.offers.popleft()
+            talk = connection.talk(offer.channel_id)
+            if taker is None:
+                decline(talk, Refusal(Trouble.NO_OFFERS, "this node takes no channel now"))
+            elif talk.trouble is None and not talk.has_greeted:
+                self._offer_at_ms = context.now_ms + OFFER_EVERY_MS
+                taker.take_offer(talk, offer)
+
+    def _keep_connections(self) -> None:
+        """Stay connected only while w members answer, so that no peer waits for a revocation that cannot come."""
+        served: dict[bytes, str] = {}
+        stalled: dict[bytes, str] = {}
+        for wallet in self.wallets.values():
+            peers = served if wallet.parts.log.is_working else stalled
+            for peer, address in wallet.peers().items():
+                peers[peer] = address or peers.get(peer, "")
+        for connection in self._peers.connections() if self._context.is_settled else ():
+            if connection.peer in stalled and connection.peer not in served:
+                connection.hang_up()
+        self._peers.prune(served.keys() | stalled.keys(), self._context.now_ms)
+        self._wanted = {peer: address for peer, address in served.items() if address}
+
+
+def _read(message: Message, kind: type[_T]) -> _T:
+    assert isinstance(message.body, ChannelPayload)
+    try:
+        return decode(message.body.payload, kind)
+    except ValueError:
+        raise BadMessage("letter-form", f"the message is no valid {kind.__name__} about channels") from None

@@ -1,0 +1,150 @@
+"""One wallet and one channel as the host's jobs see them."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from cluster.host.context import Context
+from cluster.host.log_leader import LogLeader
+from cluster.host.members import Members
+from cluster.host.peers import Connection, Peers, Talk
+from cluster.host.records import HostRecords, Note, store
+from cluster.host.rounds import Rounds
+from cluster.host.troubles import Trouble
+from frost.keys import ThresholdKey
+from lightning.bolt3 import wire_channel_id
+from lightning.book import BookHeader, Purpose
+from lightning.dealing import Book
+from lightning.group import Group
+from lightning.log.state import Channel, Proposal, Stage
+from lightning.log.steps import Fund, NamedSigners
+from lightning.log.validator import known_channel
+from lightning.values import Refusal
+from lightning.wire import messages as wire
+
+
+@dataclass(slots=True)
+class WalletParts:
+    """What the channels of one wallet share. `proposals` holds those that members are judging, by channel id."""
+
+    group: Group
+    key: ThresholdKey
+    context: Context
+    peers: Peers
+    records: HostRecords
+    members: Members
+    rounds: Rounds
+    log: LogLeader
+    proposals: dict[bytes, Proposal] = field(default_factory=dict)
+
+    def reserved(self) -> list[Proposal]:
+        """Return the proposals that may still enter the log. Their books and key indexes are not free."""
+        openings = (note.opening for note in self.records.notes.values() if note.opening is not None)
+        stored = (opening.proposal for opening in openings if opening.proposal is not None)
+        return [*self.proposals.values(), *stored]
+
+    def unused_books(self) -> list[BookHeader]:
+        """Return the headers of the books that no channel has used, oldest first."""
+        books, used = self.context.books, self.records.state.used_ids
+        return [header for header in (books.headers(self.group) if books else ()) if header.id not in used]
+
+    def book(self, book_id: bytes) -> Book:
+        """Return a book. Raise Refusal if its file is gone."""
+        book = self.context.books.book(self.group, book_id) if self.context.books else None
+        if book is None:
+            raise Refusal(
+                Trouble.NO_BOOK,
+                f"the host has lost book {book_id.hex()[:16]}, so the channel takes no updates; close it",
+            )
+        return book
+
+    def name_signers(self, book_id: bytes, lock: int) -> NamedSigners:
+        """Return the members who should pre-sign next, under this exit lock."""
+        return NamedSigners(self.members.choose_signers(), self.book(book_id).proven(Purpose.EXIT, lock))
+
+
+@dataclass(slots=True)
+class Hosted:
+    """One channel. It keeps in memory only what a restart may lose."""
+
+    wallet: WalletParts
+    first_note: Note
+    """The note as long as none is stored."""
+    accepted: wire.AcceptChannel | None = None
+    """The peer's answer, while the client drafts the funding transaction."""
+    fund: Fund | None = None
+    renames: int = 0
+    """How often new signers were named since the last `take`."""
+    published: dict[int, bytes] = field(default_factory=dict)
+    """The signed close that each member has confirmed."""
+
+    @property
+    def id(self) -> bytes:
+        """The channel's id in Assent."""
+        return self.first_note.channel
+
+    @property
+    def note(self) -> Note:
+        """What is stored about the channel besides the log."""
+        return self.wallet.records.notes.get(self.id, self.first_note)
+
+    @property
+    def logged(self) -> Channel | None:
+        """The channel in the certified state, if it is there."""
+        return self.wallet.records.state.channel(self.id)
+
+    @property
+    def channel(self) -> Channel:
+        """The channel in the certified state. Raises Refusal if it is not there."""
+        return known_channel(self.wallet.records.state, self.id)
+
+    @property
+    def connection(self) -> Connection | None:
+        """The open connection to the peer."""
+        return self.wallet.peers.connection(self.note.peer)
+
+    @property
+    def talk(self) -> Talk | None:
+        """What the open connection has said about the channel, once that has a funding coin."""
+        channel, connection = self.logged, self.connection
+        if channel is None or channel.terms is None or connection is None:
+            return None
+        return connection.talk(wire_channel_id(channel.terms.txid, channel.terms.vout))
+
+    @property
+    def needs_peer(self) -> bool:
+        """True while there may be something to say to the peer."""
+        channel, note = self.logged, self.note
+        if channel is None:
+            return note.opening is not None
+        is_spent = note.view is not None and note.view.closing_height > 0
+        return channel.stage not in {Stage.CLOSED, Stage.ABANDONED} and not is_spent and not note.exit_tx
+
+    @property
+    def is_exiting(self) -> bool:
+        """True if a client has asked to close by force, or an honest member has agreed to."""
+        note, wallet = self.note, self.wallet
+        return bool(note.forcing or note.exit_tx) or wallet.members.exiting(self.id) > wallet.group.f
+
+    @property
+    def has_book(self) -> bool:
+        """True if the host has the channel's book. A channel without it can still close."""
+        books = self.wallet.context.books
+        return books is not None and self.channel.proposal.book in books.headers(self.wallet.group)
+
+    def amend(self, **changes: object) -> None:
+        """Store the note with these fields changed, unless it is already stored so."""
+        note = replace(self.note, **changes)
+        if note != self.wallet.records.notes.get(self.id):
+            store(self.wallet.context.turn, self.wallet.group.wallet_id, note)
+
+    def book(self) -> Book:
+        """Return the channel's book. Raise Refusal if its file is gone."""
+        return self.wallet.book(self.channel.proposal.book.id)
+
+    def next_signers(self) -> NamedSigners:
+        """Return new signers under the next unused exit lock."""
+        channel = self.channel
+        return self.wallet.name_signers(channel.proposal.book.id, channel.next_signers.exit_lock.number + 1)

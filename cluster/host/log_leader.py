@@ -1,0 +1,250 @@
+"""Reads a wallet's log from its members, and extends it by one stored entry at a time."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from cluster.channels.orders import Acked, AskLog, Certified, Log, Propose
+from cluster.host.context import Context
+from cluster.host.jobs import Action, Job, Worker
+from cluster.host.members import Members
+from cluster.host.records import HostRecords, Proposed, Reached, store
+from cluster.host.rounds import RESEND_MS, Answers, Rounds
+from cluster.host.troubles import Trouble
+from lightning.group import Group
+from lightning.log.certificates import certificate_of, check_ack, check_certified, entry_hash, vouches
+from lightning.log.queries import has_uncounted_revocation
+from lightning.log.state import State
+from lightning.log.steps import Certificate, Entry, Step, Take
+from lightning.log.validator import MAX_ENTRY_BYTES, apply, begin
+from lightning.values import Refusal, encode
+
+EMPTY_ENTRY_AFTER_MS = 1_000
+"""How long a revocation waits for other steps, before an empty entry makes it count."""
+
+READ_EVERY_MS = 5_000
+
+_MAX_BATCH_BYTES = MAX_ENTRY_BYTES // 2
+
+
+@dataclass(slots=True)
+class _Wish:
+    steps: tuple[Step, ...]
+    is_certified: bool = False
+    refusal: Refusal | None = None
+
+
+class LogLeader:
+    """The log as one coordinator knows it. It proposes entries only if it `leads`, as the wallet's host does."""
+
+    def __init__(
+        self,
+        group: Group,
+        context: Context,
+        members: Members,
+        rounds: Rounds,
+        records: HostRecords,
+        leads: bool,
+    ) -> None:
+        self._group, self._context, self._members = group, context, members
+        self._rounds, self._records, self.leads = rounds, records, leads
+        self.worker = Worker(self._choose)
+        self._queued: list[_Wish] = []
+        self._flying: list[_Wish] = []
+        self._is_read = self._was_behind = self._is_current = False
+        self._read_at_ms = -READ_EVERY_MS
+        self._reached_at_ms = 0
+
+    @property
+    def is_current(self) -> bool:
+        """True once the stored state is known to be the newest, and no entry from before the start is open."""
+        return self._is_current
+
+    @property
+    def is_working(self) -> bool:
+        """True while this coordinator can get entries certified."""
+        has_quorum = len(self._members.awake()) >= self._group.w
+        return self.leads and self._is_current and has_quorum and self.worker.trouble is None
+
+    @property
+    def is_at_rest(self) -> bool:
+        """True if the newest certificate is so old that a member who lacks it has missed it."""
+        return self._context.now_ms - self._reached_at_ms >= RESEND_MS
+
+    @property
+    def may_be_behind(self) -> bool:
+        """True if members may know channels that this coordinator has yet to learn of."""
+        heights = [report.height for report in self._members.reports().values()]
+        is_early = not self._context.is_settled and len(heights) < self._group.n
+        is_lower = sum(height > self._records.state.height for height in heights) > self._group.f
+        return is_lower or (is_early and not self._is_current)
+
+    def obstacle(self) -> Refusal:
+        """Return why the log does not work."""
+        awake = self._members.awake()
+        if self.worker.trouble is not None and len(awake) >= self._group.w:
+            return self.worker.trouble
+        if len(awake) < self._group.w:
+            return self._members.too_few(self._group.w, awake)
+        return Refusal(
+            Trouble.MEMBERS_ASLEEP, "the host is still reading the members' logs; try again shortly"
+        )
+
+    def begun(self) -> State:
+        """Return the state from which the next entry's steps start."""
+        return begin(self._group, self._records.state, self._records.certificate)
+
+    def try_out(self, *steps: Step) -> State:
+        """Return the state that `steps` would lead to as the next entry. Raise Refusal if they break a rule."""
+        return apply(self._group, self._records.state, self._next_entry(steps))
+
+    def commit(self, *steps: Step) -> Job[None]:
+        """Wait until an entry with these steps is certified. Raise Refusal if they break a rule."""
+        wish = _Wish(steps)
+        self._queued.append(wish)
+        while not wish.is_certified:
+            if wish.refusal is not None:
+                raise wish.refusal
+            yield
+
+    def gather(self) -> Job[dict[int, Log]]:
+        """Ask all members for their logs, take the newest certified state, and return the valid replies."""
+        self._read_at_ms = self._context.now_ms
+        answers = yield from self._rounds.ask(AskLog(), Log, need=self._group.n, is_valid=self._adopt)
+        for member, log in answers.good.items():
+            if log.state.height < self._records.state.height:
+                self._rounds.catch_up(member)
+        return answers.good
+
+    def held_entries(self, logs: Iterable[Log]) -> list[Entry]:
+        """Return the valid entries on top of the newest state that members hold, the most widely held first."""
+        held = Counter(log.pending for log in logs if log.pending is not None)
+        return [entry for entry, _ in held.most_common() if self._is_next(entry)]
+
+    # The worker.
+
+    def _choose(self) -> Action | None:
+        records, now_ms = self._records, self._context.now_ms
+        ahead = sum(report.height > records.state.height for report in self._members.reports().values())
+        if ahead > (self._group.f if self.leads else 0) and now_ms - self._read_at_ms >= READ_EVERY_MS:
+            return self._read
+        if not self.leads or len(self._members.awake()) < self._group.w:
+            return None
+        if not self._is_read:
+            return self._read
+        if records.pending is not None:
+            return self._certify
+        self._is_current = True
+        has_waited = now_ms - self._reached_at_ms >= EMPTY_ENTRY_AFTER_MS
+        if self._queued or (has_waited and has_uncounted_revocation(records.state)):
+            return self._propose
+        return None
+
+    def _read(self) -> Job[None]:
+        """Catch up with the members. An entry that one of them holds comes first, since a rival could block the log."""
+        logs = yield from self.gather()
+        if not self.leads:
+            return
+        if len(logs) < self._group.w:
+            raise self._members.too_few(self._group.w, logs)
+        has_own_records = self._records.certificate is not None and not self._was_behind
+        if len(logs) < self._group.n and not has_own_records and not self._context.is_settled:
+            raise Refusal(
+                Trouble.MEMBERS_ASLEEP, "the host waits for the other members' logs; try again shortly"
+            )
+        if self._records.pending is None and (held := self.held_entries(logs.values())):
+            self._store(Proposed(held[0]))
+            self._is_current = False
+        self._is_read = True
+
+    def _adopt(self, member: int, log: Log) -> bool:
+        """Verify a member's state, and store it if it is newer than ours."""
+        try:
+            check_certified(self._group, log.state, log.certificate)
+        except Refusal:
+            return False
+        ours, theirs = self._records.certificate, log.certificate
+        # A hostile member could hide vouches in a certificate. Ours stays if it is already in an entry.
+        is_better = theirs is not None and (ours is None or self._rank(theirs) > self._rank(ours))
+        is_newer = log.state.height > self._records.state.height
+        if theirs is not None and (is_newer or (is_better and self._records.pending is None)):
+            self._was_behind |= is_newer
+            self._reach(log.state, theirs)
+        return True
+
+    def _rank(self, certificate: Certificate) -> tuple[int, int]:
+        channels, w = self._records.state.channels, self._group.w
+        return certificate.height, -sum(vouches(certificate, channel.id) < w for channel in channels)
+
+    def _is_next(self, entry: Entry) -> bool:
+        try:
+            apply(self._group, self._records.state, entry)
+        except Refusal:
+            return False
+        return True
+
+    def _next_entry(self, steps: Iterable[Step]) -> Entry:
+        return Entry(self._records.state.height + 1, self._records.certificate, tuple(steps))
+
+    def _propose(self) -> None:
+        """Store the next entry, with all waiting steps that are valid."""
+        steps: tuple[Step, ...] = ()
+        while self._queued and (not steps or len(encode(steps + self._queued[0].steps)) <= _MAX_BATCH_BYTES):
+            wish = self._queued.pop(0)
+            try:
+                self.try_out(*steps, *wish.steps)
+            except Refusal as refusal:
+                wish.refusal = refusal
+            else:
+                steps += wish.steps
+                self._flying.append(wish)
+        if self._flying or has_uncounted_revocation(self._records.state):
+            self._store(Proposed(self._next_entry(steps)))
+
+    def _certify(self) -> Job[None]:
+        group, entry = self._group, self._records.pending
+        assert entry is not None
+        state = apply(group, self._records.state, entry)
+        subject = certificate_of(group, entry, state, ())
+        revoking = [step.offered.channel for step in entry.steps if isinstance(step, Take)]
+
+        def is_valid(member: int, acked: Acked) -> bool:
+            try:
+                check_ack(group, subject, acked.ack)
+            except Refusal:
+                return False
+            return acked.ack.member == member
+
+        def certificate(answers: Answers[Acked]) -> Certificate:
+            return certificate_of(group, entry, state, [acked.ack for acked in answers.good.values()])
+
+        def is_vouched(answers: Answers[Acked]) -> bool:
+            # Without w vouches the channel must close, so the remaining members are worth waiting for.
+            return all(vouches(certificate(answers), channel) >= group.w for channel in revoking)
+
+        answers = yield from self._rounds.ask(
+            Propose(entry), Acked, need=group.w, is_valid=is_valid, is_enough=is_vouched
+        )
+        if self._records.pending != entry:
+            return
+        if len(answers.good) < group.w:
+            raise self._rounds.failure(answers, group.w)
+        self._reach(state, certificate(answers))
+        self._rounds.tell(range(group.n), Certified(certificate(answers)))
+
+    def _reach(self, state: State, certificate: Certificate) -> None:
+        """Store a certified state, and tell those who wait for the entry in flight what became of it."""
+        entry = self._records.pending
+        self._store(Reached(state, certificate))
+        self._reached_at_ms = self._context.now_ms
+        if entry is None or self._records.pending is not None:
+            return
+        for wish in self._flying:
+            wish.is_certified = certificate.entry_hash == entry_hash(self._group, entry)
+            wish.refusal = Refusal(Trouble.INTERRUPTED, "the members hold a newer log than the host did")
+        self._flying = []
+
+    def _store(self, item: Proposed | Reached) -> None:
+        store(self._context.turn, self._group.wallet_id, item)

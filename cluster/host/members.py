@@ -1,0 +1,148 @@
+"""What the members of a channel wallet report. Up to f of them lie, so no figure comes from one alone."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from statistics import median_low
+
+from cluster.channels.orders import Report, Wishes
+from cluster.host.context import Context
+from cluster.host.troubles import Trouble
+from lightning.group import Group
+from lightning.log.certificates import check_verdict
+from lightning.log.state import Bounds
+from lightning.log.steps import Fact, Verdict
+from lightning.values import Refusal
+from lightning.views import ChannelView
+
+ASLEEP_AFTER_MS = 15_000
+
+
+class Members:
+    """The members' latest reports, and the order in which they are asked to sign. Nothing here is stored."""
+
+    def __init__(self, group: Group, context: Context) -> None:
+        self._group, self._context = group, context
+        self._reports: dict[int, tuple[Report, int]] = {}
+        self._verdicts: dict[int, dict[Fact, Verdict]] = {}
+        self._preferred = list(range(group.n))
+
+    def take_report(self, member: int, report: Report) -> None:
+        """Keep a member's report, and those of its verdicts that are valid."""
+        before = self._reports.get(member)
+        self._reports[member] = report, self._context.now_ms
+        if before is None or before[0].facts != report.facts:
+            self._verdicts[member] = {
+                fact: verdict for fact, verdict in report.facts if self.is_verdict(member, fact, verdict)
+            }
+
+    def is_verdict(self, member: int, fact: Fact, verdict: Verdict) -> bool:
+        """Return True if `verdict` is this member's valid statement of the fact."""
+        try:
+            check_verdict(self._group, fact, verdict)
+        except Refusal:
+            return False
+        return verdict.member == member
+
+    def name(self, member: int) -> str:
+        """Return a member's name in the roster."""
+        identity = self._group.members[member]
+        names = (node.name for node in self._context.roster.nodes if node.identity == identity)
+        return next(names, f"member {member}")
+
+    def reachable(self) -> list[int]:
+        """Return the members to which orders can be sent."""
+        now_ms = self._context.now_ms
+        return [i for i, key in enumerate(self._group.members) if self._context.can_reach(key, now_ms)]
+
+    def reports(self) -> dict[int, Report]:
+        """Return the recent reports, by member."""
+        oldest_ms = self._context.now_ms - ASLEEP_AFTER_MS
+        return {i: report for i, (report, at_ms) in sorted(self._reports.items()) if at_ms >= oldest_ms}
+
+    def awake(self) -> list[int]:
+        """Return the members that report, and say that they can acknowledge entries."""
+        return [member for member, report in self.reports().items() if not report.trouble]
+
+    def too_few(self, need: int, present: Iterable[int]) -> Refusal:
+        """Return the refusal for a task that needs `need` members and has only those `present`."""
+        reports, there = self.reports(), set(present)
+        absent = [
+            self.name(i) + (f" ({reports[i].trouble[:150]})" if i in reports and reports[i].trouble else "")
+            for i in range(self._group.n)
+            if i not in there
+        ]
+        return Refusal(
+            Trouble.MEMBERS_ASLEEP,
+            f"{len(there)} of {self._group.n} members answer, and this needs {need}; "
+            f"start or unlock {', '.join(absent)}",
+        )
+
+    # Signers.
+
+    def blame(self, members: Iterable[int]) -> None:
+        """Note that these members spoiled a signature, or may have, so that others are asked next."""
+        self._preferred.sort(key=set(members).__contains__)
+
+    def choose_signers(self) -> tuple[int, ...]:
+        """Return the t members that are most likely to sign. Raise Refusal if fewer are awake."""
+        awake = self.awake()
+        if len(awake) < self._group.t:
+            raise self.too_few(self._group.t, awake)
+        return tuple(sorted(sorted(awake, key=self._preferred.index)[: self._group.t]))
+
+    # Figures.
+
+    def tip(self) -> int:
+        """Return the height of the chain, or 0 if too few members see it."""
+        return self._middle(report.tip for report in self.reports().values() if report.tip)
+
+    def feerate(self) -> int:
+        """Return the recent blocks' fee rate in sat per 1,000 weight, or 0 if it is not known."""
+        return self._middle(report.feerate for report in self.reports().values() if report.tip)
+
+    def change_index(self) -> int:
+        """Return the index of the wallet's next change address."""
+        return self._middle(report.change_index for report in self.reports().values())
+
+    def wishes(self) -> Wishes | None:
+        """Return terms that w members accept, or None if fewer have a policy for channels."""
+        wishes = [report.wishes for report in self.reports().values() if report.wishes is not None]
+        w = self._group.w
+        if len(wishes) < w:
+            return None
+
+        def most(value_of: Callable[[Bounds], int]) -> int:
+            return sorted((value_of(wish.bounds) for wish in wishes), reverse=True)[w - 1]
+
+        bounds = Bounds(
+            most(lambda bounds: bounds.max_delay),
+            most(lambda bounds: bounds.max_reserve_sats),
+            most(lambda bounds: bounds.max_feerate),
+        )
+        delay = sorted(wish.min_peer_delay for wish in wishes)[w - 1]
+        return Wishes(delay, bounds, sum(wish.peers_may_open for wish in wishes) >= w)
+
+    def view(self, channel_id: bytes) -> ChannelView | None:
+        """Return the view of a channel that most members share, if they are more than f."""
+        views = Counter(
+            next((view for view in report.views if view.channel == channel_id), None)
+            for report in self.reports().values()
+        )
+        return next((view for view, count in views.most_common() if view and count > self._group.f), None)
+
+    def exiting(self, channel_id: bytes) -> int:
+        """Return how many members say that they approved a channel's exit and lack the transaction."""
+        return sum(channel_id in report.exiting for report in self.reports().values())
+
+    def verdicts(self, fact: Fact) -> tuple[Verdict, ...]:
+        """Return the members' current, valid statements of a fact."""
+        return tuple(stated[fact] for _, stated in sorted(self._verdicts.items()) if fact in stated)
+
+    def _middle(self, reported: Iterable[int]) -> int:
+        """Return a value that an honest member reported, or that lies between two such values. Else return 0."""
+        values, f = list(reported), self._group.f
+        if len(values) > 2 * f:
+            return median_low(values)
+        return next((value for value, count in Counter(values).most_common(1) if count > f), 0)

@@ -1,0 +1,149 @@
+"""Tells clients where each channel stands, and why it does not proceed."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from cluster.channels.orders import Refused
+from cluster.channels.requests import MAX_BOOKS, MAX_SHOWN, HostedChannel, Phase, Status
+from cluster.host.channel import ChannelWorkers
+from cluster.host.hosted import Hosted, WalletParts
+from cluster.host.opening import unreachable
+from cluster.host.records import Note
+from cluster.host.troubles import MUST_CLOSE_REASON, Trouble, bounded, shown
+from lightning.log.queries import is_book_low
+from lightning.log.state import Stage
+from lightning.log.tags import Tag
+from lightning.values import Refusal
+from lightning.views import Ending
+from lightning.wire.messages import keys_of
+
+
+def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> Status:
+    """Return the certified state, and the host's own account of everything else."""
+    members, records, context = wallet.members, wallet.records, wallet.context
+    listed = [
+        _ended(note, note.ended) if note.ended else _live(channels[note.channel])
+        for note in records.notes.values()
+        if note.ended or note.channel in channels
+    ]
+    reports = members.reports().items()
+    return Status(
+        node_id=context.node_id,
+        state=records.state,
+        certificate=records.certificate,
+        listens=context.listens,
+        tip=members.tip(),
+        feerate=members.feerate(),
+        awake=tuple(members.awake()),
+        troubles=tuple((member, bounded(report.trouble)) for member, report in reports if report.trouble),
+        books=tuple(wallet.unused_books()[:MAX_BOOKS]),
+        channels=tuple(listed[-MAX_SHOWN:]),
+    )
+
+
+def phase_of(hosted: Hosted) -> Phase:
+    """Return where a channel stands."""
+    note, channel, view = hosted.note, hosted.logged, hosted.note.view
+    if channel is None or not channel.ours:
+        if note.ended or note.trouble:
+            return note.ended or Phase.FAILED
+        return Phase.NEEDS_FUNDING if hosted.accepted and not hosted.fund else Phase.NEGOTIATING
+    if view is not None and view.ending is not None:
+        if view.closing_height and not view.waiting_sats:
+            return Phase.CLOSED
+        if view.ending is not Ending.MUTUAL:
+            return Phase.FORCE_CLOSING
+        return Phase.CLOSED if view.closing_height else Phase.CLOSING
+    if note.exit_tx:
+        return Phase.FORCE_CLOSING
+    if channel.stage is Stage.FUNDED:
+        return Phase.CLOSING if note.is_shut_down else Phase.OPEN
+    return {Stage.CLOSED: Phase.CLOSED, Stage.ABANDONED: Phase.FAILED}.get(channel.stage, Phase.PENDING)
+
+
+def _ended(note: Note, phase: Phase) -> HostedChannel:
+    return HostedChannel(
+        *(note.channel, note.peer),
+        sats=note.sats,
+        we_fund=note.we_fund,
+        phase=phase,
+        address=note.address,
+        funding=note.funding,
+        view=note.view,
+        trouble=_failure(note) if phase is Phase.FAILED else None,
+    )
+
+
+def _live(workers: ChannelWorkers) -> HostedChannel:
+    hosted = workers.hosted
+    note, phase = hosted.note, phase_of(hosted)
+    terms = None if hosted.logged is None else hosted.logged.terms
+    their_keys = terms.theirs.keys if terms else keys_of(hosted.accepted) if hosted.accepted else None
+    return HostedChannel(
+        *(note.channel, note.peer),
+        sats=note.sats,
+        we_fund=note.we_fund,
+        phase=phase,
+        address=note.address,
+        is_connected=hosted.connection is not None,
+        their_keys=their_keys,
+        funding=None if terms is None else (terms.txid, terms.vout),
+        view=note.view,
+        trouble=_trouble(workers, phase),
+    )
+
+
+def _failure(note: Note) -> Refused:
+    if note.trouble is not None:
+        return note.trouble
+    if note.is_cancelled:
+        return shown(Refusal(Trouble.CANCELLED, "the channel was cancelled before it was funded"))
+    return shown(Refusal(Trouble.EXPIRED, "the funding transaction never confirmed"))
+
+
+def _trouble(workers: ChannelWorkers, phase: Phase) -> Refused | None:
+    hosted = workers.hosted
+    if phase is Phase.FAILED:
+        return _failure(hosted.note)
+    if phase in {Phase.NEGOTIATING, Phase.NEEDS_FUNDING, Phase.CLOSED}:
+        return None
+    if hosted.is_exiting or phase is Phase.FORCE_CLOSING:
+        is_unpublished = hosted.note.exit_tx and not hosted.published
+        refusal = workers.publish.trouble if is_unpublished else None
+        refusal = refusal or (None if phase is Phase.FORCE_CLOSING else workers.exit.trouble)
+        return None if refusal is None else shown(refusal)
+    if hosted.note.trouble is not None or not hosted.wallet.log.leads:
+        return hosted.note.trouble
+    refusal = _obstacle(workers) or _advice(hosted, phase)
+    return None if refusal is None else shown(refusal)
+
+
+def _obstacle(workers: ChannelWorkers) -> Refusal | None:
+    """Return what keeps the host from talking with the peer now."""
+    hosted = workers.hosted
+    wallet, talk = hosted.wallet, hosted.talk
+    if not wallet.log.is_working:
+        return wallet.log.obstacle() if wallet.context.is_settled else None
+    if hosted.note.mutual_tx and hosted.note.closing is None:
+        return None if hosted.published else workers.publish.trouble
+    if talk is None:
+        is_known = hosted.note.peer in wallet.peers.failures or not hosted.note.address
+        return unreachable(hosted) if is_known else None
+    # One failure is usually mended by other signers within a second.
+    return talk.trouble or (workers.main.trouble if workers.main.failures > 1 else None) or talk.warning
+
+
+def _advice(hosted: Hosted, phase: Phase) -> Refusal | None:
+    channel = hosted.channel
+    if channel.must_close:
+        return Refusal(Trouble.MUST_CLOSE, MUST_CLOSE_REASON)
+    if phase is Phase.CLOSING:
+        return None
+    if not hosted.has_book:
+        return Refusal(
+            Trouble.NO_BOOK, "the host has lost the channel's book, so it takes no updates; close it"
+        )
+    if is_book_low(channel):
+        return Refusal(Tag.BOOK_USED_UP, "the channel's book is nearly used up; close the channel")
+    return None

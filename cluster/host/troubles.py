@@ -1,0 +1,61 @@
+"""The host's own reasons why something does not proceed. Members' refusals keep their tags."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from cluster.channels.orders import Refused
+from cluster.errors import one_line
+from lightning.values import Refusal
+
+MUST_CLOSE_REASON = "members have begun to close the channel, so it takes no updates; close it with --force"
+
+_MAX_LINE_CHARS = 500
+_MAX_QUOTED_BYTES = 200
+
+
+class Trouble(StrEnum):
+    """The tag of a line in a channel's status, or of a refused request."""
+
+    MAINNET = "channel-mainnet"
+    NOT_HOST = "channel-not-host"
+    UNKNOWN = "channel-unknown"
+    WRONG_PHASE = "channel-phase"
+    BAD_REQUEST = "channel-request"
+    TOO_MANY = "channel-too-many"
+    NO_BOOK = "channel-no-book"
+    NO_POLICY = "channel-no-policy"
+    NO_OFFERS = "channel-no-offers"
+    CANCELLED = "channel-cancelled"
+    EXPIRED = "channel-expired"
+    INTERRUPTED = "channel-interrupted"
+    MUST_CLOSE = "channel-must-close"
+    MEMBERS_ASLEEP = "members-asleep"
+    MEMBER_FAULT = "member-fault"
+    PEER_UNREACHABLE = "peer-unreachable"
+    PEER_FEATURES = "peer-features"
+    PEER_ERROR = "peer-error"
+    PEER_VIOLATION = "peer-violation"
+    PEER_STATE = "peer-state"
+
+
+class Violation(Refusal):
+    """A failure that trying again on this connection cannot mend, as when the peer breaks a rule."""
+
+    def __init__(self, reason: str, tag: str = Trouble.PEER_VIOLATION) -> None:
+        super().__init__(tag, reason)
+
+
+def shown(refusal: Refusal) -> Refused:
+    """Return a refusal as one escaped line of bounded length."""
+    return Refused(str(refusal.tag), bounded(refusal.reason))
+
+
+def bounded(text: str) -> str:
+    """Escape text, and cut it to the length of a line of the status."""
+    return one_line(text)[:_MAX_LINE_CHARS]
+
+
+def quoted(text: bytes) -> str:
+    """Return the start of a peer's text, escaped and in quotes."""
+    return '"' + one_line(text[:_MAX_QUOTED_BYTES].decode(errors="backslashreplace")) + '"'

@@ -1,0 +1,181 @@
+"""The host's work for one channel wallet: its members, its log, its channels and their claims."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+from msgspec.structs import replace
+
+from cluster.channels.orders import Replies
+from cluster.channels.requests import (
+    BookPiece,
+    CancelChannel,
+    CloseChannel,
+    FundChannel,
+    OpenChannel,
+    Query,
+    Request,
+    Status,
+)
+from cluster.host import requests
+from cluster.host.accepting import accept_channel
+from cluster.host.channel import ChannelWorkers
+from cluster.host.claims import ClaimLeader
+from cluster.host.context import Context
+from cluster.host.hosted import Hosted, WalletParts
+from cluster.host.jobs import Worker
+from cluster.host.log_leader import LogLeader
+from cluster.host.members import Members
+from cluster.host.peers import Peers, Talk
+from cluster.host.records import HostRecords, Note
+from cluster.host.rounds import Rounds
+from cluster.host.status import status_of
+from cluster.host.troubles import Trouble, shown
+from cluster.messages.codec import Message
+from frost.keys import ThresholdKey
+from lightning.group import Group
+from lightning.log.queries import has_uncounted_revocation
+from lightning.values import Refusal
+from lightning.wire import messages as wire
+
+_MAX_PASSES = 16
+
+
+class HostedWallet:
+    """One channel wallet at one coordinator. A coordinator that is not its host leads only exits and claims."""
+
+    def __init__(self, group: Group, key: ThresholdKey, context: Context, peers: Peers, leads: bool) -> None:
+        records, members = HostRecords(), Members(group, context)
+        rounds = Rounds(group, context, members, records)
+        log = LogLeader(group, context, members, rounds, records, leads)
+        self.parts = WalletParts(group, key, context, peers, records, members, rounds, log)
+        self._claims = ClaimLeader(key)
+        self._channels: dict[bytes, ChannelWorkers] = {}
+        self._awake: set[int] = set()
+        self._tidied_height = -1
+
+    @property
+    def is_busy(self) -> bool:
+        """True while something waits for a reply or a short timer."""
+        is_waiting = any(worker.is_busy for worker in self._workers())
+        return is_waiting or (self.parts.log.leads and has_uncounted_revocation(self.parts.records.state))
+
+    @property
+    def takes_offers(self) -> bool:
+        """True if members let peers open channels, and no other opening is being judged."""
+        parts = self.parts
+        wishes = parts.members.wishes()
+        return parts.log.is_working and wishes is not None and wishes.peers_may_open and not parts.proposals
+
+    def peers(self) -> dict[bytes, str]:
+        """Return the peers with which there may be something to say, and the newest address of each, or ""."""
+        addresses: dict[bytes, str] = {}
+        for workers in self._channels.values() if self.parts.log.leads else ():
+            if workers.hosted.needs_peer:
+                note = workers.hosted.note
+                addresses[note.peer] = note.address or addresses.get(note.peer, "")
+        return addresses
+
+    def take_offer(self, talk: Talk, offer: wire.OpenChannel) -> None:
+        """Start to judge a peer's `open_channel`."""
+        note = Note(self.parts.context.turn.random(), talk.connection.peer, offer.sats, we_fund=False)
+        hosted = Hosted(self.parts, note)
+        workers = self._channels[hosted.id] = ChannelWorkers(
+            hosted, partial(accept_channel, hosted, talk, offer)
+        )
+        workers.main.run(self.parts.context.now_ms)
+
+    def take_replies(self, member: int, session_id: bytes, replies: Replies) -> None:
+        """Take a member's replies or its report."""
+        parts, report = self.parts, replies.report
+        if report is not None:
+            parts.members.take_report(member, report)
+            self._claims.report(member, report.claims, parts.context.now_ms)
+            if report.height < parts.records.state.height and parts.log.is_at_rest:
+                parts.rounds.catch_up(member)
+        if replies.replies and not self._claims.receive(member, session_id, replies.replies):
+            parts.rounds.take_replies(member, session_id, replies.replies)
+
+    def answer(self, request: Request, message: Message) -> Status | None:
+        """Carry out a client's request, and return the status. Return None if the client should ask again."""
+        book_bytes, refused = 0, None
+        self._follow_records()
+        try:
+            if isinstance(request.asks, BookPiece):
+                book_bytes = requests.add_piece(self._usable_parts(), request.asks)
+            elif isinstance(request.asks, OpenChannel):
+                requests.open_channel(self._usable_parts(), request.asks, message)
+            elif not isinstance(request.asks, Query):
+                self._carry_out(request.asks, message)
+        except Refusal as refusal:
+            if refusal.tag == Trouble.UNKNOWN and self.parts.log.may_be_behind:
+                return None
+            refused = shown(refusal)
+        self.run()
+        return replace(status_of(self.parts, self._channels), book_bytes=book_bytes, refused=refused)
+
+    def run(self) -> int | None:
+        """Do all that is due. Return when the claims next need a turn, if they do."""
+        parts, now_ms = self.parts, self.parts.context.now_ms
+        awake = set(parts.members.awake())
+        for worker in self._workers() if awake - self._awake else ():
+            worker.hurry()
+        self._awake = awake
+        for _ in range(_MAX_PASSES):
+            self._follow_records()
+            if not [worker for worker in self._workers() if worker.run(now_ms)]:
+                break
+        self._delete_used_books()
+        for batch in self._claims.tick(now_ms, parts.context.turn.random):
+            parts.rounds.send((batch.member,), batch.orders, batch.session_id)
+        return self._claims.due_ms(now_ms)
+
+    def _workers(self) -> Iterator[Worker]:
+        for workers in self._channels.values():
+            yield from workers.all
+        yield self.parts.log.worker
+
+    def _usable_parts(self) -> WalletParts:
+        if self.parts.group.network == "mainnet":
+            raise Refusal(Trouble.MAINNET, "channels are not available on mainnet yet; use signet or regtest")
+        return self.parts
+
+    def _carry_out(self, asked: FundChannel | CancelChannel | CloseChannel, message: Message) -> None:
+        workers, note = self._channels.get(asked.channel), self.parts.records.notes.get(asked.channel)
+        if note is None:
+            raise Refusal(Trouble.UNKNOWN, f"the wallet has no channel {asked.channel.hex()[:16]}")
+        hosted = Hosted(self.parts, note) if workers is None else workers.hosted
+        if isinstance(asked, FundChannel):
+            requests.fund_channel(hosted, asked)
+        elif isinstance(asked, CancelChannel):
+            requests.cancel_channel(hosted)
+        else:
+            requests.close_channel(hosted, asked, message)
+        for worker in workers.all if workers is not None and hosted.note != note else ():
+            worker.hurry()
+
+    def _follow_records(self) -> None:
+        """Give workers to each channel of the log or the notes, and take them from those that have ended."""
+        records = self.parts.records
+        notes = [note for note in records.notes.values() if not note.ended]
+        for proposal in (channel.proposal for channel in records.state.channels):
+            notes.append(Note(proposal.channel, proposal.peer, proposal.sats, proposal.we_fund))
+        for note in notes:
+            if note.channel not in self._channels:
+                self._channels[note.channel] = ChannelWorkers(Hosted(self.parts, note))
+        for channel_id, workers in list(self._channels.items()):
+            workers.keep_note()
+            is_over = workers.hosted.logged is None and workers.hosted.note.opening is None
+            if is_over and not any(worker.is_busy for worker in workers.all):
+                del self._channels[channel_id]
+
+    def _delete_used_books(self) -> None:
+        parts = self.parts
+        books, state = parts.context.books, parts.records.state
+        if books is not None and parts.log.is_current and state.height != self._tidied_height:
+            self._tidied_height = state.height
+            in_use = {channel.proposal.book.id for channel in state.channels}
+            for header in list(books.headers(parts.group)):
+                if header.id not in in_use and header.id in state.used_ids:
+                    books.delete(parts.group, header.id)
