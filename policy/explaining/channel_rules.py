@@ -66,7 +66,7 @@ AT_THE_VERDICT = {
     "policy-channel-exit-coin": Rule(
         "After an opening or a spend, a rescue too, confirmed coins that no signed transaction uses can pay every "
         "channel's forced close at `exit_rate`. The change of a funding counts, and other change once it is mined.",
-        "send the wallet another coin and wait for a block, or close a channel",
+        "send the wallet another coin and let it confirm, or close a channel",
     ),
     "policy-onchain-initial-commitment-countersigned": Rule(
         "A funding transaction is signed only when a certified commitment lets us close its channel.",

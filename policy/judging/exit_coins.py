@@ -41,6 +41,6 @@ def exit_violations(
     if kept < needed:
         text = (
             f"the wallet would keep {sats(kept)} in confirmed, unused coins, and closing its channels by force at "
-            f"{rate(fee_rate)} takes {sats(needed)}; send it another coin and wait for a block, or close a channel"
+            f"{rate(fee_rate)} takes {sats(needed)}; send it another coin and let it confirm, or close a channel"
         )
         yield Violation(tags.EXIT_COIN, text)
