@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from contextlib import suppress
 
 from assent._client.channels.events import ChannelCancelled
@@ -14,7 +15,7 @@ from assent._client.state import SyncedWallet
 from cluster.channels.requests import CancelChannel, Phase, Request, Status
 from cluster.errors import ClusterError
 
-__all__ = ["UNFUNDED", "cancel_stopped", "close_stopped_requests", "tidy_up"]
+__all__ = ["UNFUNDED", "cancel_stopped", "close_stopped_requests", "tidy_up", "tidying"]
 
 UNFUNDED = frozenset({Phase.NEGOTIATING, Phase.NEEDS_FUNDING, Phase.PENDING})
 """The phases in which a channel's funding transaction may not be signed yet."""
@@ -40,3 +41,19 @@ def tidy_up(client: ClientSession, wallet: SyncedWallet) -> None:
     """Cancel the channels of stopped fundings if the host can be reached. The next command tries again."""
     with suppress(ClusterError), host_link(client, wallet.known.wallet) as link:
         cancel_stopped(link, wallet, link.ask())
+
+
+def tidying(client: ClientSession, wallet: SyncedWallet) -> Callable[[], None]:
+    """Return what the wallet service calls after each round. It tidies up once for each newly stopped funding."""
+
+    def stopped() -> set[bytes]:
+        return {p.id for p in wallet.ledger.state().driven if p.is_funding and p.stop is not None}
+
+    handled = stopped()
+
+    def tidy() -> None:
+        if new := stopped() - handled:
+            handled.update(new)
+            tidy_up(client, wallet)
+
+    return tidy

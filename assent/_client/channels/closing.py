@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import Callable
-from dataclasses import dataclass
+from contextlib import suppress
+from dataclasses import dataclass, replace
 
 from assent._client.channels.cancelling import UNFUNDED, cancel_stopped, close_stopped_requests
 from assent._client.channels.events import CancellingPlanned, ClosingPlanned
@@ -19,6 +21,7 @@ from assent._client.state import SyncedWallet
 from cluster.channels.orders import Refused as HostRefusal
 from cluster.channels.requests import CancelChannel, CloseChannel, Phase, Request, Status
 from cluster.errors import ClusterError, PeerError, UsageError, Waiting
+from cluster.wallets.channel_wallet import channel_spec
 
 __all__ = ["Closing", "close_channel"]
 
@@ -53,7 +56,7 @@ def close_channel(client: ClientSession, wallet: SyncedWallet, closing: Closing)
     collect_signatures(client, wallet)  # a funding that was approved meanwhile can no longer be cancelled
     try:
         with host_link(client, wallet.known.wallet) as link:
-            return _close(link, wallet, closing)
+            return _close_anywhere(link, wallet, closing)
     except ClusterError as error:
         if error.code in HOST_AWAY | {"unknown-channel"} and (
             freed := _withdraw_held(wallet, closing.prefix)
@@ -64,16 +67,30 @@ def close_channel(client: ClientSession, wallet: SyncedWallet, closing: Closing)
         if error.code not in HOST_AWAY:
             raise
         raise PeerError(
-            f"{error}; without the host, {wallet.known.wallet.charter.t} members' owners can each run `assent channel "
-            "close ID --force --this-node`, while any coordinator runs",
+            f"{error}; without the host, a close needs --force and another coordinator (`assent member add`)",
             code=error.code,
         ) from None
     finally:
         close_stopped_requests(client, wallet)
 
 
-def _close(link: HostLink, wallet: SyncedWallet, closing: Closing) -> ChannelInfo:
-    status = cancel_stopped(link, wallet, link.ask())
+def _close_anywhere(link: HostLink, wallet: SyncedWallet, closing: Closing) -> ChannelInfo:
+    """Ask the host or, for a forced close while the host is away, the first other coordinator that answers."""
+    try:
+        status = link.ask()
+    except PeerError:
+        spec = channel_spec(link.wallet.charter)
+        for entry in link.roster.coordinators if closing.force else ():
+            if spec is not None and entry.identity.startswith(spec.host_prefix):
+                continue
+            with suppress(PeerError):
+                other = replace(link, stand_in=entry)
+                return _close(other, other.ask(), wallet, closing)
+        raise
+    return _close(link, cancel_stopped(link, wallet, status), wallet, closing)
+
+
+def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closing) -> ChannelInfo:
     info = find_channel(link.listing(status).channels, closing.prefix)
     channel_id, deadline = bytes.fromhex(info.id), time.monotonic() + closing.wait_s
     if info.phase is Phase.CLOSED or (
@@ -108,7 +125,7 @@ def _request(link: HostLink, wallet: SyncedWallet, info: ChannelInfo, closing: C
     if closing.confirm is not None:
         closing.confirm()
     request = Request(CloseChannel(bytes.fromhex(info.id), closing.force, fee_sats))
-    return link.demand(request, _NOT_CLOSED, life_ms=_REQUEST_LIFE_MS)
+    return link.demand(request, _NOT_CLOSED, os.urandom(32), _REQUEST_LIFE_MS)
 
 
 def _is_unfunded(wallet: SyncedWallet, info: ChannelInfo) -> bool:

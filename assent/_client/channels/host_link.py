@@ -84,7 +84,7 @@ def host_of(wallet: Wallet, roster: Roster) -> CoordinatorEntry:
     if host is None:
         raise PeerError(
             f"the host of wallet {wallet.charter.name} has left the roster; close its channels with "
-            f"`assent channel close ID --force` on {wallet.charter.t} of its nodes",
+            "`assent channel close ID --force`, where ID comes from `assent status` on a member",
             code="channel-host-gone",
         )
     return host
@@ -115,6 +115,8 @@ class HostLink:
     connection: ClientConnection
     wallet: Wallet
     answer_s: float = ANSWER_S
+    stand_in: CoordinatorEntry | None = None
+    """Another coordinator to ask instead of the host. It can only list channels and close them by force."""
 
     @property
     def roster(self) -> Roster:
@@ -130,14 +132,17 @@ class HostLink:
             PeerError: the host does not answer, or runs an older release.
             Misbehaviour: its answer is invalid.
         """
-        host, topic = host_of(self.wallet, self.roster), Topic(self.wallet.wallet_id, request_id)
+        host, topic = (
+            self.stand_in or host_of(self.wallet, self.roster),
+            Topic(self.wallet.wallet_id, request_id),
+        )
         call = HostCall(topic, os.urandom(32), (host.identity,), encode(request), life_ms)
         run_call(self.connection, call, self.answer_s)
         if call.older:
             raise older_coordinator(host.name)
         if not call.replies:
             raise PeerError(
-                f"{host.name}, the host of the channels, did not answer; check that it runs (`assent run`), and "
+                f"coordinator {host.name} did not answer about the channels; check that it runs (`assent run`), and "
                 "run this command again",
                 code="channel-host-unreachable",
             )
