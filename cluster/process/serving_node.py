@@ -21,6 +21,7 @@ from cluster.process.driver import Driver
 from cluster.process.idle import index_or_snapshot, verify_rest
 from cluster.process.late_imports import LateImports
 from cluster.process.machine_copies import CopyWatch
+from cluster.process.member_watch import MemberWatch
 from cluster.process.ownership import HOME, PACKAGES
 from cluster.process.party import Party, active_policies
 from cluster.process.serving import (
@@ -56,7 +57,6 @@ if TYPE_CHECKING:  # imported late, so that a process loads neither another role
     from cluster.node.vault import Vault
     from cluster.process.carrier import NodeCarrier
     from cluster.process.chain_watch import ChainWatch
-    from cluster.process.channel_watch import ChannelWatch
     from cluster.records.past import RecordLog
     from cluster.state_store.mirror import Mirror
 
@@ -148,7 +148,7 @@ def serve_node(
         def do(act: Callable[[Now, bytes], Step]) -> None:
             driver.do(act)
 
-        channels = _ChannelWatcher(party, node, do, stack)
+        channels = MemberWatch(party, node, do, stack)
         looks = (
             _link_watch(roster, endpoints, on_link),
             _carrier_watch(party, node, keys, do, stack),
@@ -256,34 +256,6 @@ def _carrier_watch(
     return look
 
 
-class _ChannelWatcher:
-    """Starts the thread that watches channels once the node has a channel wallet, and exchanges news with it."""
-
-    def __init__(
-        self, party: Party, node: Node, do: Callable[[Callable[[Now, bytes], Step]], object], stack: ExitStack
-    ) -> None:
-        self._party, self._node, self._do, self._stack = party, node, do, stack
-        self._watch: ChannelWatch | None = None
-
-    @property
-    def trouble(self) -> str:
-        """Why the thread cannot see the chain or broadcast, or ""."""
-        return "" if self._watch is None else self._watch.trouble
-
-    def look(self) -> None:
-        """Call this between steps, so that nothing is broadcast before it is stored."""
-        if self._node.channels is None or not self._party.config.chain:
-            return
-        if self._watch is None:
-            from cluster.process import channel_watch
-
-            self._watch = channel_watch.ChannelWatch(self._party.datadir, self._party.config)
-            self._stack.callback(self._watch.close)
-        members = self._node.channels.members.values()
-        if self._watch.exchange([(member.membership.wallet, member.claiming) for member in members]):
-            self._do(self._node.tick)
-
-
 def follow_when_asked(node: Node, datadir: DataDir, stack: ExitStack, *, has_backend: bool) -> None:
     """Load the follower of block proofs once a profile says `use: filters`."""
     imports, is_loaded = LateImports(HOME, PACKAGES), False
@@ -306,7 +278,7 @@ def _open_invitation(node: Node, links: NodeLinks, request: Mapping[str, object]
     return open_invitation(node.members.sync, links, request)
 
 
-def _trouble(chain: ChainWatch | None, channels: _ChannelWatcher) -> dict[str, object]:
+def _trouble(chain: ChainWatch | None, channels: MemberWatch) -> dict[str, object]:
     """Return the `chain_trouble` status field if the chain backend is failing."""
     trouble = "" if chain is None else chain.trouble or channels.trouble
     return {"chain_trouble": trouble} if trouble else {}

@@ -21,7 +21,7 @@ from worlds.world import World
 
 from assent.cli.commands import run
 from assent.node import Coordinator, Node
-from cluster.admin import member_requests, requests
+from cluster.admin import channel_requests, member_requests, requests
 from cluster.admin.coordinator_handler import COORDINATOR_VERBS
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_message
@@ -43,7 +43,7 @@ OLDER = [
 ]
 STRUCTS = [
     value
-    for value in (vars(requests) | vars(member_requests)).values()
+    for value in (vars(requests) | vars(member_requests) | vars(channel_requests)).values()
     if isinstance(value, type) and issubclass(value, requests.Request) and value is not requests.Request
 ]
 PLAIN, WITH_PAYEES = Texts("text"), Texts("text", "base", ((b"digest", b"list"),))
@@ -133,6 +133,7 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         lambda: node.confirm_copy(bytes(32), b"ack"),
         lambda: node.use_addresses("vault", 1, 2, sign),
         lambda: node.thaw("", sign),
+        lambda: node.approve_exit("", bytes(32), sign),
         lambda: node.confirm_clock(sign),
         lambda: node.confirm_date(1, sign),
         lambda: node.end_quarantine(sign),

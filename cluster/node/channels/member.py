@@ -31,6 +31,8 @@ NOT_THE_HOST = "channel-not-the-host"
 AT_RISK = "channel-at-risk"
 """The code of the alarm for what keeps this member from watching or closing a channel."""
 
+_SUSPENDED = "this node's owner has suspended the host, so channels can only be closed by force"
+
 _OfAnyCoordinator = (
     orders.AskLog
     | orders.CatchUp
@@ -102,7 +104,7 @@ class Member:
             exiting=tuple(
                 channel_id for channel_id in approved if not self.claiming.has_commitment(channel_id)
             ),
-            trouble="" if fault is None else fault.reason,
+            trouble=(_SUSPENDED if self._is_host_suspended() else "") if fault is None else fault.reason,
         )
 
     def _given_up(self) -> Iterator[tuple[Fact, Verdict]]:
@@ -169,16 +171,19 @@ class Member:
                 return self.claiming.publish(order, turn)
 
     def _check_host(self, coordinator: bytes) -> None:
-        spec = channel_spec(self.membership.wallet.charter)
-        if spec is None or not coordinator.startswith(spec.host_prefix):
+        if not self._is_host(coordinator):
             raise Refusal(
                 NOT_THE_HOST, "only the coordinator that the wallet names as its host may ask for this"
             )
-        if self._judge.suspensions.fault(coordinator):
-            raise Refusal(
-                NOT_THE_HOST,
-                "this node's owner has suspended the host, so channels can only be closed by force",
-            )
+        if self._is_host_suspended():
+            raise Refusal(NOT_THE_HOST, _SUSPENDED)
+
+    def _is_host(self, identity: bytes) -> bool:
+        spec = channel_spec(self.membership.wallet.charter)
+        return spec is not None and identity.startswith(spec.host_prefix)
+
+    def _is_host_suspended(self) -> bool:
+        return any(map(self._is_host, self._judge.suspensions.keys))
 
     def _sign_close(self, order: orders.SignClose, turn: Turn) -> Reply:
         if order.peer_psig is None:  # the offer is ours, and so is its fee

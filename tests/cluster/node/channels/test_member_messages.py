@@ -80,7 +80,7 @@ def test_a_suspended_host_cannot_drive_the_log():
     suspend(HOST)
     assert member.send(encode(Orders(asked))) is None
     suspend(OTHER)  # with no coordinator left, a node listens to all of them again
-    assert is_only_for_the_host(member.batch(*asked))
+    assert is_only_for_the_host(member.batch(*asked)) and "suspended" in member.report().trouble
 
 
 def test_every_order_is_refused_on_mainnet():

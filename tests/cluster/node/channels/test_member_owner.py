@@ -8,9 +8,13 @@ from worlds.controlled import call, code_of
 
 from assent.cli.member_status import channel_lines
 from cluster.admin.channel_requests import ApproveExit
+from cluster.admin.evidence import EvidenceHandler
+from cluster.admin.node_handler import NodeHandler
+from cluster.admin.refusals import ListRefusals
 from cluster.admin.replies import NodeStatus
-from cluster.admin.requests import GetStatus
+from cluster.admin.requests import GetStatus, ListEvidence, ListSigned
 from cluster.channels import orders
+from cluster.messages.codec import encode
 from cluster.node.channels.continuity import RECORDS_LOST
 from cluster.node.channels.exits import NOT_APPROVED
 from cluster.node.owner_commands import QuarantineEnded
@@ -105,3 +109,15 @@ def test_the_audit_names_a_malformed_record():
     world = World().open()
     world.members[0].seat.disk.append(note(ChannelStateRecord(0, b"\xc1"), world.wallet.wallet_id))
     assert findings(world) == ["a record about channels is malformed"]
+
+
+def test_evidence_and_the_owners_lists_read_past_the_records_about_channels():
+    world = World().open()
+    member, roster = world.members[0], world.nodes.roster
+    member.open_exit(world.channel)
+    evidence = EvidenceHandler(lambda: member.seat.disk, roster, lambda wallet_id: None)
+    assert evidence.handle(ListEvidence().to_json())
+    judge = world.nodes.watch.judges[member.name]
+    handler = NodeHandler(member.node, encode(roster), judge, lambda: member.seat.disk)
+    for request in (ListRefusals(), ListSigned("channels")):
+        assert handler.handle(request.to_json(), world.nodes.now, world.nodes.entropy())[1] is None

@@ -145,6 +145,7 @@ def test_a_snapshot_keeps_one_state_and_few_entries():
     assert (kinds.count("channel-state"), kinds.count("channel-entry")) == (1, 2)
 
 
+@pytest.mark.slow
 def test_a_sleeper_catches_up_and_vouches_again():
     world = World(3, 4).open()
     world.commit(by=(0, 1, 2))

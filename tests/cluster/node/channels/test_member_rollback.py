@@ -130,6 +130,13 @@ def test_a_member_killed_before_it_wrote_the_anchor_goes_on_and_first_writes_it(
     assert member.acknowledge(entry) == ack and member.seat.anchor.head.height > height
 
 
+def test_the_anchor_covers_a_promise_even_if_the_start_is_doubted_in_the_same_commit():
+    member = World().members[0]
+    nodes = member.world.nodes
+    nodes.perform(member.name, member.node.damaged("a record is altered", nodes.now, nodes.entropy()))
+    assert not member.node.heads.settled and member.seat.anchor.head == member.node.head
+
+
 def test_a_start_without_the_anchor_does_no_harm_if_the_anchor_returns_before_it_is_rewritten():
     world = World().open()
     member = world.members[0]
