@@ -9,6 +9,7 @@ from cluster.members.statements import Edits
 from cluster.messages.codec import decode, encode
 from cluster.messages.members import Link, WalletProof
 from cluster.roster.roster import Roster, RosterError
+from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.charter import Charter, check_charter
 from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, read_wallet
@@ -25,7 +26,7 @@ def quorum_of(charter: Charter, roster: Roster) -> int:
     is_of_all = {m.identity for m in charter.members} == {node.identity for node in roster.nodes}
     return (
         min(majority(roster), max(2, charter.t))
-        if is_of_all and not charter.named_wallets
+        if is_of_all and not charter.named_wallets and not is_channel_wallet(charter)
         else majority(roster)
     )
 
@@ -66,6 +67,8 @@ def quorum_with(charter: Charter, parent: Epoch, edits: Edits) -> int | None:
     outside a wallet needs no more signatures than before they joined. Nor does removing some of a wallet's members
     raise the quorum for the others.
     """
+    if is_channel_wallet(charter):
+        return None  # release 9 could not verify the link
     members = {member.identity for member in charter.members}
     epochs = parent.line() if parent.nodes.present.keys() - members <= set(edits.removed) else (parent,)
     of_all = next((epoch for epoch in epochs if epoch.nodes.present.keys() == members), None)

@@ -1,5 +1,7 @@
 """`assent channel open` funds only a channel that it has verified, and only once; `close` gives coins back."""
 
+from pathlib import Path
+
 import pytest
 from msgspec.structs import replace
 from worlds.btcd import MINER
@@ -7,9 +9,14 @@ from worlds.nested import number, scalar
 from worlds.paper_host import PaperHost
 from worlds.paper_money import Pocket, a_home
 
+from assent._client.channels.cancelling import tidying
+from assent._client.channels.funding import withdraw
 from assent._client.channels.verifying import check_fundable
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
+from assent.cli.call import Call, PassphraseSource
+from assent.cli.money.paying import paying
+from assent.cli.output import Output
 from cluster.channels.orders import Refused as HostRefusal
 from cluster.channels.requests import CancelChannel, CloseChannel, FundChannel, OpenChannel, Phase
 from cluster.errors import Misbehaviour, Refused, Waiting
@@ -25,7 +32,7 @@ INTERRUPTED = 130
 
 @pytest.fixture(scope="module")
 def home(tmp_path_factory):
-    return a_home(tmp_path_factory.mktemp("channels"))
+    return a_home(tmp_path_factory.mktemp("channels"), coordinators=("coord", "spare"))
 
 
 @pytest.fixture
@@ -301,3 +308,24 @@ def test_an_upload_starts_again_where_the_host_says(host):
 def test_a_host_that_keeps_no_book_ends_the_upload(host):
     host._store = lambda piece: None
     assert code(host("deal", "--bits", "9", fails=Misbehaviour.exit_code)) == "channel-host-invalid"
+
+
+def test_without_the_host_another_coordinator_closes_but_only_by_force(host):
+    channel = host.open()
+    host.confirm()
+    host.is_away = True
+    assert code(host("close", channel["id"], "--fee", "2sat/vB", fails=7)) == "channel-host-unreachable"
+    assert host("close", channel["id"], "--force")["phase"] == "force-closing"
+
+
+def test_the_service_cancels_the_channel_of_a_funding_that_stops_later(host):
+    host.pocket.fault = Waiting("not signed yet", code="awaiting-approval")
+    host.open(fails=5)
+    call = Call(Output(as_json=True), Path("client"), None, PassphraseSource(Path("pass")))
+    with paying(call, "", wait_s=0, confirms=False) as command:
+        tidy = tidying(command.unlock(), command.wallet)
+        tidy()
+        assert not host.count(CancelChannel)
+        withdraw(command.wallet, host.log.proposal.channel[:16])
+        tidy()
+        assert host.count(CancelChannel) == 1

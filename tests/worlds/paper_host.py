@@ -43,11 +43,12 @@ class PaperHost:
         self.proposed, self.lie, self.refusal = {}, lambda status: status, None
         self.is_away = self.is_older = False
         roster = pocket.home.world.roster
+        self.host = roster.coordinators[0]
         client = SimpleNamespace(roster=roster, call_host=self._call, send_closes=self._unreachable)
         line = SimpleNamespace(client=client, send=lambda step: None, wait=lambda until, timeout_s: until())
         patch.setattr(ClientSession, "line", lambda session: nullcontext(line))
         patch.setattr("assent._client.channels.host_link.is_channel_wallet", lambda charter: True)
-        patch.setattr("assent._client.channels.host_link.host_of", lambda *_: roster.coordinators[0])
+        patch.setattr("assent._client.channels.host_link.host_of", lambda *_: self.host)
         for module in (
             "_client.channels.listing",
             "_client.channels.opening",
@@ -84,7 +85,7 @@ class PaperHost:
         [host] = call.coordinators
         if self.is_older:
             call.older.add(host)
-        if self.is_older or self.is_away:
+        if self.is_older or (self.is_away and host == self.host.identity):
             return
         asks = decode(call.payload, Request).asks
         self.before(asks)

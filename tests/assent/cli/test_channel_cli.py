@@ -1,7 +1,10 @@
 """The channel commands refuse bad input before they contact anybody, and the other commands ignore a channel wallet."""
 
 import json
+import os
+from contextlib import nullcontext
 from pathlib import Path
+from types import SimpleNamespace
 
 import click
 import pytest
@@ -9,6 +12,7 @@ from worlds.channel_keys import make_channel_wallet
 from worlds.homely import PASS, Home
 from worlds.paper_money import POLICY, a_home
 
+from assent._client.backups import export_backup
 from assent._client.channels.listing import dealing_key
 from assent._client.channels.peers import parse_peer
 from assent._client.channels.setup import choose_threshold
@@ -21,8 +25,11 @@ from cluster.channels.group import group_of
 from cluster.devices.host_call import HostCall
 from cluster.errors import UsageError
 from cluster.machine.turn import Topic
+from cluster.members.copies import open_backup
 from cluster.messages.codec import header_of
 from cluster.messages.kinds import NO_ID, Kind
+from cluster.node.recovering import recovery_records
+from cluster.storage.datadir import DataDir
 from lightning.dealing import Book
 
 NODE = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798"
@@ -210,3 +217,28 @@ def test_a_coordinator_of_release_9_is_sent_no_request(home, monkeypatch):
     assert world.run(lambda: not call.awaited)
     assert call.older == {world.client.coordinator}
     assert Kind.CHANNEL_REQUEST not in {header_of(sent.letter).kind for sent in world.seats["client"].said}
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("is_older", "expected"), [(True, "coordinator-too-old"), (False, "channel-host-unreachable")]
+)
+def test_set_up_proposes_nothing_to_an_older_or_silent_host(at_home, monkeypatch, is_older, expected):
+    def greet(call, *_):
+        call.older.update(call.coordinators if is_older else ())
+
+    line = SimpleNamespace(
+        client=SimpleNamespace(call_host=greet), send=lambda step: None, wait=lambda *_: False
+    )
+    monkeypatch.setattr(ClientSession, "line", lambda session: nullcontext(line))
+    assert at_home("channel", "setup", "--name", "second", *PASS, fails=7) == expected
+
+
+@pytest.mark.slow
+def test_a_member_recovers_its_share_from_the_seed_and_the_backup(home):
+    exported = export_backup(DataDir(home.datadir.root.parent / "client", "regtest"), "channels")
+    backup, wallet = open_backup(exported.content)
+    assert group_of(wallet) == group_of(home.channels)
+    keys, entry = home.world.keys["node0"], home.world.roster.nodes[0]
+    records = recovery_records([(backup, wallet)], keys, entry, at_ms=0, random=os.urandom)
+    assert [record.wallet_id for record in records if record.kind == "wallet"] == [wallet.wallet_id]

@@ -9,6 +9,8 @@ from worlds.policed import PolicedWorld
 from cluster.admin.facts import called
 from cluster.members.node_edits import node_edits
 from cluster.members.nodes import Exit
+from cluster.members.quorum import quorum_with
+from cluster.members.statements import NO_EDITS
 from cluster.messages.codec import BadMessage, encode
 from cluster.node.channel_keygen import check_proposal
 from cluster.node.owner_commands import MembersProposed, NothingToAnswer
@@ -154,3 +156,11 @@ def test_only_a_working_member_is_kept_and_only_while_there_are_channels(made, w
         return
     with pytest.raises(ValueError, match="assent channel close"):
         node.members.check(edits)
+
+
+@pytest.mark.slow
+def test_it_is_no_proof_in_a_roster_link_that_release_9_must_verify(made):
+    world, vault, channels = made
+    epoch = world.node("node0").members.board.history.current
+    assert quorum_with(vault.charter, epoch, NO_EDITS) == 3
+    assert quorum_with(channels.charter, epoch, NO_EDITS) is None
