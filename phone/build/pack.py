@@ -42,6 +42,8 @@ NOT_HERE = {
     "cluster.storage",
     "cluster.transport",
     "cluster.gateway",
+    "cluster.admin.channel_facts",
+    "cluster.node.channels",
     "zmq",
     "click",
 }

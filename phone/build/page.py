@@ -16,6 +16,9 @@ from cluster.joining.set_ups import READY_NAMES
 from phone.build.inputs import HERE, ROOT, BuildError, Inputs, cache, run, whole
 
 OURS = ("cluster", "curve", "frost", "musig2", "taproot", "policy")
+QUORUM_RULE = ("__init__.py", "group.py", "values.py")
+"""All that a phone has of `lightning`. It holds no channel, but checks the charter of a channel wallet."""
+
 PURE = (
     "bip39-slip39",
     "btclib",
@@ -96,6 +99,9 @@ def lay_out(inputs: Inputs, tree: Path) -> None:
     """Copy everything that Python might import into `tree`: our packages, the dependencies and the stand-ins."""
     for name in OURS:
         shutil.copytree(ROOT / name, tree / name, ignore=shutil.ignore_patterns("__pycache__", "shipped"))
+    (tree / "lightning").mkdir()
+    for name in QUORUM_RULE:
+        shutil.copy(ROOT / "lightning" / name, tree / "lightning")
     install(PURE, inputs.wheels, tree)
     shutil.copytree(
         HERE.parent / "standins", tree, ignore=shutil.ignore_patterns("__pycache__"), dirs_exist_ok=True
