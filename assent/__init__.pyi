@@ -1,6 +1,7 @@
 """Assent's Python API, as type checkers and editors see it. `_public.py` has the same names for the interpreter."""
 
 from assent._client.addresses import NewAddress
+from assent._client.channel_overview import Channel, ChannelEnding, ChannelMember, ChannelPhase, ChannelWallet
 from assent._client.dry_run import Forecast, Preview
 from assent._client.events import BackendLost, Broadcast
 from assent._client.holdings import Balance, HistoryEntry, Utxo
@@ -66,6 +67,11 @@ __all__ = [
     "Origin",
     "Role",
     "OnChain",
+    "ChannelWallet",
+    "Channel",
+    "ChannelMember",
+    "ChannelPhase",
+    "ChannelEnding",
     "WalletEvent",
     "EventType",
     "EventPayment",

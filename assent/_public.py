@@ -1,6 +1,7 @@
 """The names that `import assent` offers. `__init__.pyi` lists the same for type checkers. None is ever removed."""
 
 from assent._client.addresses import NewAddress
+from assent._client.channel_overview import Channel, ChannelEnding, ChannelMember, ChannelPhase, ChannelWallet
 from assent._client.dry_run import Forecast, Preview
 from assent._client.events import BackendLost, Broadcast
 from assent._client.holdings import Balance, HistoryEntry, Utxo
@@ -82,6 +83,11 @@ __all__ = [
     "Origin",
     "Role",
     "OnChain",
+    "ChannelWallet",
+    "Channel",
+    "ChannelMember",
+    "ChannelPhase",
+    "ChannelEnding",
     "WalletEvent",
     "EventType",
     "EventPayment",

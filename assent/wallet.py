@@ -10,8 +10,9 @@ from dataclasses import replace
 from typing import NoReturn, Self, TextIO
 
 from assent._calls import UnlockedKeys, check_seconds, check_type, locate, passphrase_required, with_outcome
-from assent._client import holdings
+from assent._client import channel_overview, holdings
 from assent._client.addresses import NewAddress, keyed_address, new_address
+from assent._client.channel_overview import Channel, ChannelWallet
 from assent._client.client_device import reject_node, reject_viewer
 from assent._client.dry_run import Preview
 from assent._client.export import csv_lines
@@ -158,6 +159,22 @@ class Wallet:
             raise TypeError(f"file must be an open text file, not {type(file).__name__}")
         with self._reading(sync) as wallet, closing(csv_lines(wallet, with_unpaid=with_unpaid)) as lines:
             file.writelines(lines)
+
+    def channels(self) -> tuple[ChannelWallet, ...]:
+        """Return this client's channel wallets with their Lightning channels, whichever wallet this is.
+
+        If there is one, this needs the passphrase, and raises PeerError if its host does not answer.
+        """
+        self._check_open()
+        return tuple(
+            channel_overview.fetch_channel_wallet(self._datadir, self._unlocked("see the channels"), name)
+            for name in channel_overview.stored_channel_wallets(self._datadir)
+        )
+
+    def channel(self, channel: str) -> Channel:
+        """Return the Lightning channel with this whole id, or raise UsageError (`unknown-channel`)."""
+        check_type(str, channel=channel)
+        return channel_overview.channel_with_id(self.channels(), channel)[1]
 
     # Receiving.
 
@@ -318,12 +335,12 @@ class Wallet:
         if self._closed.is_set():
             raise ValueError("this Wallet is closed")
 
-    def _unlocked(self) -> UnlockedKeys:
+    def _unlocked(self, action: str = "make or change payments") -> UnlockedKeys:
         keys = self._keys
         self._check_open()
         if keys is None:
             with opened(self._datadir, "client") as party:
-                reject_viewer(party, "make or change payments")
+                reject_viewer(party, action)
             raise passphrase_required("Wallet")
         return keys
 

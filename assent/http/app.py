@@ -102,6 +102,7 @@ class _Endpoint:
                 await _read_input(request, route),
                 wallet=path.get("name", ""),
                 payment=path.get("id", ""),
+                channel=path.get("channel", ""),
                 has_left=lambda: connection.is_closed,
                 check_token=lambda: self._handlers.authenticate(_bearer(request)),
             )

@@ -6,6 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from assent._client.channel_overview import Channel, ChannelWallet
 from assent._client.holdings import Balance, Utxo
 from assent._client.payment_state.event_log import WalletEvent
 from assent._client.payment_state.model import Status
@@ -22,6 +23,9 @@ __all__ = [
     "BalanceReply",
     "BumpRequest",
     "CancelRequest",
+    "ChannelId",
+    "ChannelList",
+    "ChannelReply",
     "CoinList",
     "ErrorReply",
     "EventList",
@@ -42,6 +46,7 @@ __all__ = [
 MAX_BODY_BYTES = 1_000_000
 
 PaymentId = Annotated[str, Meta(pattern="^[0-9a-f]{32}$", max_length=32)]
+ChannelId = Annotated[str, Meta(pattern="^[0-9a-f]{64}$", max_length=64)]
 _Key = Annotated[str, Meta(min_length=1, max_length=MAX_KEY_CHARS)]
 _Name = Annotated[str, Meta(max_length=MAX_NAME_CHARS)]
 _FeeRate = Annotated[float, Meta(ge=0.1, le=10_000)]  # the most that Bitcoin Core sends by default
@@ -122,6 +127,20 @@ class EventQuery(_Strict, frozen=True):
     after: Annotated[str, Meta(min_length=1, max_length=64)] | None = None
     wait: Annotated[int, Meta(ge=0, le=60)] = 0
     limit: Annotated[int, Meta(ge=1, le=1000)] = 100
+
+
+class ChannelList(Struct, frozen=True):
+    """The channel wallets that a token may use."""
+
+    wallets: tuple[ChannelWallet, ...]
+
+
+class ChannelReply(Struct, frozen=True):
+    """One channel, with the name of its wallet."""
+
+    wallet: str
+    channel: Channel
+    trusted: str
 
 
 class ErrorReply(Struct, frozen=True):

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from assent.http.channel_descriptions import CHANNEL_SCHEMAS
+
 __all__ = ["ERRORS", "EXAMPLES", "INTRODUCTION", "PUBLIC_NAMES", "SCHEMAS"]
 
 INTRODUCTION = (
@@ -16,7 +18,7 @@ ERRORS = {
     400: "The request is malformed, or has an unknown, repeated or mistyped field. It changed nothing.",
     401: "The token is missing, invalid or revoked.",
     403: "The token lacks the scope, or did not start this payment.",
-    404: "The token has no such wallet, or the wallet no such payment.",
+    404: "The token has no such wallet or channel, or the wallet no such payment.",
     408: "The request arrived too slowly. It changed nothing.",
     409: "The request contradicts an earlier one, or the payment's status. It changed nothing.",
     410: "The cursor is from before the wallet database was rebuilt. Catch up from the payments, and start again.",
@@ -25,7 +27,8 @@ ERRORS = {
     429: "Too many requests, or too many queued or unsigned payments. Repeat the request later.",
     431: "The headers are too large.",
     500: "An internal error. The request may have taken effect, so repeat it unchanged.",
-    503: "The service is busy or lacks its chain backend. The request may have taken effect, so repeat it unchanged.",
+    503: "The service is busy, or lacks its chain backend or a channel's host. The request may have taken effect, "
+    "so repeat it unchanged.",
 }
 
 PUBLIC_NAMES = {
@@ -303,6 +306,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "payment": "Set for the types that start with `payment.`.",
         "deposit": "Set for the types that start with `deposit.`.",
     },
+    **CHANNEL_SCHEMAS,
     "WalletList": {"": "The wallets that a token may use.", "wallets": "The wallets."},
     "assent._device.monitoring.readings.Role": {"": "One of a device's processes."},
     "cluster.records.payments.Role": {"": "What a transaction of a payment is for."},

@@ -17,6 +17,7 @@ import msgspec
 
 from assent._client import holdings
 from assent._client.addresses import address_for_key
+from assent._client.channel_overview import channel_with_id
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.export import csv_lines
 from assent._client.fees import Fee
@@ -35,6 +36,7 @@ from assent._client.tokens import TokenStore
 from assent._device.monitoring import Health, device_parties, health, metrics_text
 from assent.events import Progress
 from assent.http import bodies
+from assent.http.channels import ChannelReader
 from assent.http.intake import Intake
 from assent.http.openapi import openapi_document
 from assent.http.orders import fee_of, preview_order
@@ -66,7 +68,7 @@ class Call(Generic[_Input]):
 
     Attributes:
         given: the decoded body of a POST, or the decoded query of a GET.
-        wallet, payment: the name and the id in the path, or "".
+        wallet, payment, channel: the name and the ids in the path, or "".
         has_left: returns True once the caller's connection has closed.
         check_token: raises if the token has been revoked since the request arrived.
     """
@@ -75,6 +77,7 @@ class Call(Generic[_Input]):
     given: _Input
     wallet: str
     payment: str
+    channel: str
     has_left: Callable[[], bool]
     check_token: Callable[[], Awaitable[object]]
 
@@ -105,6 +108,7 @@ class Handlers:
         self._exports = [WalletThread(progress, datadir, "export", _MOST_SLOW) for _ in range(_MOST_EXPORTS)]
         self._free_exports = list(self._exports)
         self._intake = Intake(self._writes, self._authority)
+        self._channels = ChannelReader(datadir, keys)
         self._latest = Shared[str]()
         self._health, self._metrics = Shared[Health](_REUSE_READINGS_S), Shared[bytes](_REUSE_READINGS_S)
         self._document = b""
@@ -114,7 +118,8 @@ class Handlers:
         with_wallets = (self._writes, self._reads, self._coins, self._chain, *self._exports)
         for wallets in with_wallets:
             wallets.close()
-        stop_threads([self._checking, self._monitoring, *(wallets.thread for wallets in with_wallets)])
+        others = (self._checking, self._monitoring, self._channels.thread)
+        stop_threads([*others, *(wallets.thread for wallets in with_wallets)])
 
     async def authenticate(self, text: str) -> TokenRecord:
         """Return a token's record, or raise AuthenticationError."""
@@ -252,6 +257,15 @@ class Handlers:
         finally:
             wallets.thread.clean_up(end)  # only that thread may end the export's transaction
             self._free_exports.append(wallets)
+
+    async def list_channels(self, call: Call[bodies.Nothing]) -> Reply:
+        """Return the token's channel wallets with their channels."""
+        return Reply(bodies.ChannelList(await self._channels.wallets(call.token)))
+
+    async def get_channel(self, call: Call[bodies.Nothing]) -> Reply:
+        """Return one channel."""
+        wallet, channel = channel_with_id(await self._channels.wallets(call.token), call.channel)
+        return Reply(bodies.ChannelReply(wallet.wallet, channel, wallet.trusted))
 
     async def get_metrics(self, call: Call[bodies.Nothing]) -> Reply:
         """Return the metrics of this device's processes."""

@@ -127,16 +127,19 @@ def test_schemathesis_finds_no_server_error_and_no_reply_outside_the_schema(
     for route in ROUTES:
         operation = schema[route.path][route.method]
         path = {
-            name: value for name, value in (("name", client.wallet), ("id", ids[0])) if name in route.path
+            name: value
+            for name, value in (("name", client.wallet), ("id", ids[0]))
+            if f"{{{name}}}" in route.path
         }
+        path |= {"channel": "0" * 64} if "{channel}" in route.path else {}
         body = (
             {"body": example(route.body.__name__), "media_type": "application/json"}
             if route.method == "POST"
             else {}
         )
         check(route, operation.Case(path_parameters=path, **body))
-        assert max(statuses[route.name]) < 300, route.name
-        if route.method == "GET" and "{id}" not in route.path and not route.query.__struct_fields__:
+        assert max(statuses[route.name]) < 300 or "channel" in path, route.name  # this wallet has none
+        if route.method == "GET" and not {"id", "channel"} & set(path) and not route.query.__struct_fields__:
             continue
 
         @settings(
