@@ -17,6 +17,7 @@ from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Progress
 from assent.phone import reports
 from assent.phone.books import BooksParts
+from assent.phone.channels import channels_shown
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.tokens import Tokens
 from cluster.devices.client_wallets import Proposed
@@ -26,6 +27,7 @@ from cluster.messages.codec import encode
 from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.process.party import Party, opened
 from cluster.requests import wallet_payloads as payloads
+from cluster.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.requests.phone_requests import (
     Declined,
     DraftPayment,
@@ -112,6 +114,8 @@ class PhoneWalletService:
             return self._lane(sender, request.wallet_id)
         if isinstance(wish, payloads.GetPrice):
             return reports.price(self.datadir)
+        if isinstance(wish, GetChannels):
+            return self._channels(sender)
         with self._opened(request.wallet_id) as wallet:
             self._check_allowed(wallet, sender, wish)
             if isinstance(wish, payloads.GetBooks):
@@ -139,6 +143,15 @@ class PhoneWalletService:
             lane = lane_for_newcomer(party, entry, sender)
         used = KnownWallet.of(entry).wallet.next_indexes
         return payloads.LaneGiven(lane.slot, lane.count, lane.start, *used, entry.made_ms)
+
+    def _channels(self, sender: bytes) -> ChannelsShown:
+        """Show the channels to whoever may read any wallet, because a phone cannot be a member of a channel wallet."""
+        with opened(self.datadir, "client") as party:
+            charters = [entry.charter for entry in wallets_of_client(party).wallets.values()]
+        is_member = any(charter.participant(sender) is not None for charter in charters)
+        if not is_member and self.roster.role_of(sender) != "person":
+            return ChannelsShown(())
+        return channels_shown(self.datadir, self.keys)
 
     def _check_allowed(self, wallet: SyncedWallet, sender: bytes, wish: Wish) -> None:
         name, is_member = (

@@ -8,11 +8,13 @@ from functools import partial
 
 from assent._client.boards import barred_parties
 from assent.events import Progress
+from assent.phone.channels import channels_shown
 from assent.phone.wallet_service import PhoneWalletService
 from assent.service.events import ServiceTrouble
 from assent.service.tasks import TaskThread
 from cluster.errors import ClusterError, UsageError
 from cluster.keys.seed import Keys
+from cluster.messages.codec import encode
 from cluster.process.config import read_config
 from cluster.process.control_socket import Deferred, Request
 from cluster.process.party import opened
@@ -41,14 +43,17 @@ class DeviceRequests:
         return bool(self._waiting)
 
     def accept(self, request: Request) -> Deferred:
-        """Queue a request from the control socket. Raise UsageError if it is not a device's request."""
+        """Queue a request from the control socket. Raise UsageError if it is not a device's request.
+
+        The dashboard on this device asks for `channels` here, because it does not keep the keys that a host wants.
+        """
+        if request.get("do") == "channels":
+            return self._queue(lambda: encode(channels_shown(self._datadir, self._keys)))
         try:
             message = bytes.fromhex(str(request["errand"]))
         except (KeyError, ValueError):
             raise UsageError("the wallet service answers only the wallet requests of other devices") from None
-        reply = Deferred()
-        self._waiting[reply] = self._thread.submit(lambda: self._answer(message))
-        return reply
+        return self._queue(lambda: self._opened_service().answer(message))
 
     def deliver(self) -> None:
         """Pass on the answers that are ready, and drop the queued requests that nobody waits for."""
@@ -63,9 +68,14 @@ class DeviceRequests:
                 reply.answer({"answer": future.result().hex()})
             del self._waiting[reply]
 
-    def _answer(self, message: bytes) -> bytes:
+    def _queue(self, task: Callable[[], bytes]) -> Deferred:
+        reply = Deferred()
+        self._waiting[reply] = self._thread.submit(lambda: self._answer(task))
+        return reply
+
+    def _answer(self, task: Callable[[], bytes]) -> bytes:
         try:
-            return self._opened_service().answer(message)
+            return task()
         except ClusterError:
             raise
         except Exception as error:

@@ -88,6 +88,12 @@ class GetHoldings(_AboutWallet, frozen=True, tag="holdings"):
     fresh: bool = False
 
 
+class ListChannels(_AboutWallet, frozen=True, tag="channels"):
+    """Get the Lightning channels of all channel wallets. `wallet` is any that this device knows."""
+
+    fresh: bool = False
+
+
 class GetPayment(_AboutWallet, frozen=True, tag="payment"):
     """Get one payment."""
 
@@ -189,7 +195,7 @@ class Export(_Dated, frozen=True, tag="export-books"):
 Act = (
     State | GetCondition | Prove | Live | Lock | Ask | Pay | GetPrice | GetAlarms | DismissAlarm | GetHoldings
     | GetPayment | NewAddress | PaymentLink | ReadPayee | GetPayees | Draft | GetFees | DraftCancel | DraftBump
-    | GetBalances | GetHistory | Export
+    | GetBalances | GetHistory | Export | ListChannels
 )  # fmt: skip
 
 

@@ -32,6 +32,7 @@ from cluster.inputs.forms import error_reply
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
+from cluster.wallets.channel_wallet import meant
 
 __all__ = ["Dashboard"]
 
@@ -168,6 +169,8 @@ class Dashboard:
                 return holdings.payment(act.wallet, act.payment)
             case acts.GetPrice():
                 return holdings.price(fresh=act.fresh)
+            case acts.ListChannels():
+                return holdings.channels(act.wallet, fresh=act.fresh)
             case acts.GetAlarms():
                 return holdings.alarms()
             case acts.DismissAlarm():
@@ -201,7 +204,9 @@ class Dashboard:
         condition, wallets, matters, waiting = self._seat.condition(), [], [], 0
         with suppress(ClusterError):  # the condition says why
             listed: Any = self._seat.ask({"do": "wallets"}, None)["wallets"]
-            wallets = [wallet["name"] for wallet in listed if wallet["stage"] == "complete"]
+            wallets = _default_first(
+                {one["name"]: one["scheme"] for one in listed if one["stage"] == "complete"}
+            )
             pending: Any = self._seat.ask({"do": "pending"}, None)["pending"]
             opens: Any = self._seat.ask({"do": "open"}, None)["open"]
             matters, waiting = (
@@ -210,7 +215,8 @@ class Dashboard:
             )
         if not wallets and self._client is not None:
             with opened(self._client, "client") as party:
-                wallets = sorted(wallets_of_client(party).wallets)
+                entries = sorted(wallets_of_client(party).wallets.items())
+                wallets = _default_first({name: entry.charter.spec for name, entry in entries})
         devices = [(device.name, device.state, device.is_frozen) for device in condition.devices]
         state = json.encode([condition.line, condition.faults, devices, wallets, matters, waiting])
         stamp = hashlib.sha256(state).hexdigest()[:16]
@@ -222,3 +228,9 @@ class Dashboard:
             with suppress(ClusterError):  # the action itself does not depend on the clock's confirmation
                 self._node.confirm_date(act.shown_ms, owner.keys.identity().sign)
         return {"secret": proof}
+
+
+def _default_first(specs: dict[str, str]) -> list[str]:
+    """Return the wallets' names with the channel wallets last, because the page opens the first."""
+    ordinary = meant("", specs, lambda name: (name, specs[name]))
+    return [*ordinary, *(name for name in specs if name not in ordinary)]

@@ -23,6 +23,8 @@ from cluster.errors import ClusterError, PeerError
 from cluster.messages.codec import encode
 from cluster.phone.alarms import StoredAlarms
 from cluster.phone.first_device import OverviewRecord, overview_facts, payment_facts
+from cluster.phone.known_channels import KnownChannels
+from cluster.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.requests.phone_requests import MAX_HISTORY
 from cluster.requests.wallet_payloads import (
     GetOverview,
@@ -53,6 +55,7 @@ class Holdings:
     _overviews: dict[str, OverviewRecord] = field(default_factory=dict)
     _paid: dict[str, tuple[frozenset[str], Sequence[PaymentShown]]] = field(default_factory=dict)
     _price: PriceQuote | None = None
+    _channels: KnownChannels = field(default_factory=KnownChannels)
     _alarming: threading.Lock = field(default_factory=threading.Lock)
 
     def overview(self, name: str, *, fresh: bool) -> Facts:
@@ -91,6 +94,18 @@ class Holdings:
         if (price := self._price) is None:
             return {}
         return {"currency": price.currency, "per_btc": price.per_btc, "at_ms": price.at_s * 1000}
+
+    def channels(self, name: str, *, fresh: bool) -> Facts:
+        """Return the Lightning channels that were last fetched. With `fresh`, fetch them, naming any known wallet."""
+        if fresh:
+            try:
+                shown = ask(self.service, name, GetChannels(), ChannelsShown)
+            except PeerError as error:
+                if error.code != "upgrade-needed":
+                    raise
+                shown = ChannelsShown(())
+            self._channels.note(shown, time.time_ns() // 1_000_000)
+        return self._channels.facts()
 
     def alarms(self) -> Facts:
         """Return the alarms that are not dismissed, newest first."""

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from assent._calls import UnlockedKeys
 from assent._client import holdings
 from assent._client.addresses import NewAddress, new_address
+from assent._client.channel_overview import channel_wallet_ids, viewer_has_no_channels
 from assent._client.client_device import reject_viewer
 from assent._client.coordinator import require_coordinator
 from assent._client.payments.authority import Authority
@@ -25,13 +26,17 @@ from assent._client.wallets import require_complete, shown_wallet
 from assent.events import Progress, ignore
 from assent.phone import reports
 from assent.phone.books import BooksParts
+from assent.phone.channels import unanswered
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.reports import HERE
 from assent.ui.passphrase import Owner
 from cluster.devices.activity import ListedRequest
 from cluster.errors import ClusterError, UsageError
+from cluster.messages.codec import decode
+from cluster.process.control_socket import control_call
 from cluster.process.party import Party, opened
 from cluster.requests import wallet_payloads as payloads
+from cluster.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.requests.phone_requests import Result, Wish
 from cluster.storage.datadir import DataDir
 from cluster.wallets.wallet import Wallet
@@ -81,10 +86,26 @@ class OwnService:
 
     def call(self, name: str, wish: Wish, owner: Owner | None = None) -> tuple[bytes, Result]:
         """Answer a request. Errors are raised, and not returned."""
+        if isinstance(wish, GetChannels):
+            return self._channels()
         # The terminal shows how a long sync goes. The page says all that concerns a payment.
         progress = self.progress if isinstance(wish, payloads.GetOverview) else ignore
         with self._opened(name, progress) as (party, wallet):
             return party.part.identity, self._answer(party, wallet, wish, owner)
+
+    def _channels(self) -> tuple[bytes, ChannelsShown]:
+        """Have the running wallet service ask the hosts, which answer only a client with its keys."""
+        with opened(self.datadir, "client") as party:
+            identity, names = party.part.identity, channel_wallet_ids(wallets_of_client(party))
+            if party.is_viewer or not names:
+                return identity, unanswered(names, viewer_has_no_channels().code)
+        try:
+            answer = control_call(self.datadir.control_socket, {"do": "channels"})["answer"]
+        except UsageError:  # it was not restarted after an upgrade
+            return identity, unanswered(names, "upgrade-needed")
+        except ClusterError as error:
+            return identity, unanswered(names, error.code)
+        return identity, decode(bytes.fromhex(str(answer)), ChannelsShown)
 
     def _answer(self, party: Party, wallet: SyncedWallet, wish: Wish, owner: Owner | None) -> Result:
         match wish:

@@ -63,6 +63,7 @@ ACTS: dict[str, Callable[[Phone, Call], Awaitable[dict[str, object]]]] = {
     "alarms": lambda phone, call: phone.paying.alarms.shown(),
     "dismiss-alarm": lambda phone, call: phone.paying.alarms.dismiss(call["id"]),
     "price": lambda phone, call: phone.paying.price(fresh=call.get("fresh") is True),
+    "channels": lambda phone, call: phone.paying.channels(fresh=call.get("fresh") is True),
     "draft-cancel": lambda phone, call: phone.paying.draft_cancel(call["wallet"], call["payment"]),
     "payment": lambda phone, call: phone.paying.payment(call["wallet"], call["payment"]),
     "new-address": lambda phone, call: phone.paying.new_address(call["wallet"]),

@@ -32,7 +32,15 @@ from cluster.requests.wallet_payloads import (
 )
 from cluster.wallets.wallet import Wallet
 
-__all__ = ["Facts", "FirstDevice", "OlderRelease", "OverviewRecord", "overview_facts", "payment_facts"]
+__all__ = [
+    "Facts",
+    "FirstDevice",
+    "OlderRelease",
+    "OverviewRecord",
+    "fields_of",
+    "overview_facts",
+    "payment_facts",
+]
 
 HOLDINGS, OVERVIEW = "holdings/", "overview/"
 """The storage key prefixes for what a first device of release 3, or a later one, last said. The wallet id follows."""
@@ -161,7 +169,7 @@ def payment_facts(payment: PaymentShown) -> Facts:
     """Return a payment for the page, with the sum of its outputs and the fee of its current transaction."""
     fee_sats = next((attempt.fee_sats for attempt in payment.attempts if attempt.txid == payment.txid), 0)
     return {
-        **_fields(payment.with_json_stage()),
+        **fields_of(payment.with_json_stage()),
         "sent_sats": sum(output.sats for output in payment.outputs),
         "fee_sats": fee_sats,
     }
@@ -171,22 +179,22 @@ def overview_facts(cached: OverviewRecord) -> Facts:
     """Return a wallet's balance and history for the page."""
     said = cached.said
     payments = [payment_facts(payment) for payment in said.payments]
-    return {**_fields(said), **_fields(said.funds), "payments": payments, "at_ms": cached.at_ms}
+    return {**fields_of(said), **fields_of(said.funds), "payments": payments, "at_ms": cached.at_ms}
 
 
 def _holdings_facts(cached: HoldingsRecord) -> Facts:
     said = cached.said
-    history = [{**_fields(entry), "label": entry.words, "payment_id": ""} for entry in said.history]
+    history = [{**fields_of(entry), "label": entry.words, "payment_id": ""} for entry in said.history]
     funds = {"available_sats": said.ready_sats, "unconfirmed_sats": said.waiting_sats}
-    return {**_fields(said), **funds, "payments": [], "history": history, "at_ms": cached.at_ms}
+    return {**fields_of(said), **funds, "payments": [], "history": history, "at_ms": cached.at_ms}
 
 
-def _fields(payload: Struct) -> Facts:
+def fields_of(payload: Struct) -> Facts:
     """Return a payload as nested dicts. `to_builtins` would give lists, because payloads encode as arrays."""
 
     def plain(value: object) -> object:
         if isinstance(value, tuple):
             return [plain(item) for item in value]
-        return _fields(value) if isinstance(value, Struct) else value
+        return fields_of(value) if isinstance(value, Struct) else value
 
     return {name: plain(getattr(payload, name)) for name in payload.__struct_fields__}

@@ -17,6 +17,7 @@ from cluster.node.ticket import State
 from cluster.phone.drafting import Drafting, Shown
 from cluster.phone.first_device import Facts, OlderRelease, payment_facts
 from cluster.phone.host import Journal, PhoneHost
+from cluster.phone.known_channels import KnownChannels
 from cluster.phone.node import PhoneNode
 from cluster.phone.own_approvals import OwnApprovals
 from cluster.phone.own_payments import OwnPayments
@@ -24,6 +25,7 @@ from cluster.phone.own_requests import OwnRequests
 from cluster.phone.person import PhonePerson
 from cluster.records.journal import RequestRecord, read
 from cluster.records.log import Record
+from cluster.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.requests.phone_requests import Pay, PaymentAccepted
 from cluster.requests.psbt_id import psbt_id
 from cluster.requests.subject import Subject
@@ -64,6 +66,7 @@ class Paying(Drafting):
         """Create the actions. `carry` sends a request to the first device and returns its answer."""
         super().__init__(running, journal, world, carry)
         self._approvals = OwnApprovals(running, journal, world) if isinstance(running, PhoneNode) else None
+        self._channels = KnownChannels()
 
     async def holdings(self, name: str, *, fresh: bool) -> Facts:
         """Return a wallet's cached balance and history, or {} if none is cached. With `fresh`, fetch them first."""
@@ -125,6 +128,16 @@ class Paying(Drafting):
         if fresh and self.running.wallets:
             await self._first.refresh_price(self.running.wallets[0])
         return self._first.cached_price()
+
+    async def channels(self, *, fresh: bool) -> Facts:
+        """Return the Lightning channels that were last fetched. With `fresh`, fetch them first."""
+        if fresh and self.running.wallets:
+            try:
+                _, shown = await self._first.ask_newer(self.running.wallets[0], GetChannels(), ChannelsShown)
+            except OlderRelease:
+                shown = ChannelsShown(())
+            self._channels.note(shown, self.world.now().wall_ms)
+        return self._channels.facts()
 
     async def pay(self, draft_id: str, seed: Seed) -> Facts:
         """Approve the draft that the owner reviewed, and have the first device carry it out.

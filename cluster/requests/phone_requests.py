@@ -15,6 +15,7 @@ from nacl.signing import VerifyKey
 from cluster.errors import AuthenticationError, PeerError, Refused, error_of, one_line
 from cluster.messages.codec import Identity, decode, encode
 from cluster.messages.types import Bytes16, Bytes32, Bytes64, Count
+from cluster.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.requests.wallet_payloads import (
     MAX_SATS,
     Accepted,
@@ -77,7 +78,7 @@ class Pay(Payload, frozen=True, tag="pay"):
 
 OldWish = GetBalance | DraftPayment | Pay
 _Harmless = (
-    GetBalance | DraftPayment | GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice
+    GetBalance | DraftPayment | GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice | GetChannels
     | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
 )  # fmt: skip
 Wish = _Harmless | Pay | ConfirmDraft
@@ -139,7 +140,7 @@ class Declined(Payload, frozen=True, tag="declined"):
 
 
 Result = (
-    Holdings | PaymentDraft | PaymentAccepted | Declined | BooksPart | FeeQuotes | PriceShown
+    Holdings | PaymentDraft | PaymentAccepted | Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown
     | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed
 )  # fmt: skip
 Wanted = TypeVar("Wanted", bound=Result)

@@ -1,0 +1,206 @@
+"""Channels in the Python API, the HTTP API, the wallet service and the acts of the phone and the dashboard."""
+
+import subprocess
+import sys
+import threading
+from contextlib import closing, contextmanager
+from functools import partialmethod
+
+import pytest
+from msgspec.structs import replace
+from ui.test_acts import Page
+from worlds.homely import Home
+from worlds.http_api import PaperApi
+from worlds.pairings import raises_code
+from worlds.paper_money import POLICY, a_home
+from worlds.paper_service import ServedPocket
+from worlds.phone_app import PhoneApp
+from worlds.policed import PolicedWorld
+from worlds.shown_channels import ScriptedHost, add_channel_wallet
+
+import assent
+from assent._client.channels.listing import ChannelInfo
+from assent.events import ignore
+from assent.phone.channels import channels_shown
+from assent.service.devices import DeviceRequests
+from cluster.channels.requests import MAX_SHOWN, Phase
+from cluster.errors import AuthenticationError
+from cluster.messages.codec import decode, encode
+from cluster.process.control_socket import ControlServer
+from cluster.requests.channel_payloads import MAX_CHANNELS_SHOWN, ChannelsShown, GetChannels
+from cluster.requests.phone_requests import read_phone_request
+from cluster.wallets.channel_wallet import TRUSTED
+from lightning.views import Ending
+
+pytestmark = pytest.mark.slow
+
+SECRET = "correct horse"
+
+
+@contextmanager
+def with_channel_wallet():
+    """Give a home that is made in the block a channel wallet, as `channel_wallet`."""
+    lay_down = Home.lay_down_client
+
+    def add(home):
+        home.channel_wallet = add_channel_wallet(home)
+        lay_down(home)
+
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Home, "lay_down_client", add)
+        yield
+
+
+@pytest.fixture(scope="module")
+def home(tmp_path_factory):
+    with with_channel_wallet():
+        return a_home(tmp_path_factory.mktemp("channels"))
+
+
+@pytest.fixture
+def pocket(home, monkeypatch, capsys):
+    monkeypatch.setattr("assent.http.channels._REUSE_S", 0)
+    return ServedPocket(home, monkeypatch, capsys)
+
+
+@pytest.fixture
+def host(home, pocket, monkeypatch):
+    return ScriptedHost(home, home.channel_wallet, monkeypatch)
+
+
+def test_the_public_types_have_all_that_the_command_shows():
+    assert assent.Channel.__struct_fields__ == ChannelInfo.__struct_fields__
+    assert (list(assent.ChannelPhase), list(assent.ChannelEnding)) == (list(Phase), list(Ending))
+
+
+def test_the_default_wallet_shows_the_certified_channels_to_a_program_with_the_passphrase(host):
+    wallet = assent.Wallet.open("client", passphrase=SECRET)
+    [listed] = wallet.channels()
+    assert (wallet.name, listed.wallet, listed.must_stay_on, listed.trusted) == (
+        "vault",
+        "channels",
+        3,
+        TRUSTED,
+    )
+    assert [member.is_awake for member in listed.members] == [True, False, True]
+    channel = wallet.channel(host.id)
+    assert (channel.sats, channel.ours_sats, channel.confirmations) == (1_000_000, 200_000, 10)
+    assert channel.phase is assent.ChannelPhase.OPEN and (channel.trouble + channel.address).isprintable()
+    with raises_code(assent.UsageError, "unknown-channel"):
+        wallet.channel(host.id[:12])
+    with raises_code(assent.UsageError, "passphrase-required"):
+        assent.Wallet.open("client").channels()
+
+
+def test_a_token_sees_the_channels_of_its_own_wallets_only(home, pocket, host):
+    with PaperApi(pocket).running() as api:
+        reader, one = api.client("read"), f"/v1/channels/{host.id}"
+        [listed] = reader.get("/v1/channels")["wallets"]
+        assert (
+            listed["channels"] == [reader.get(one)["channel"]] and listed["channels"][0]["peer"] == host.peer
+        )
+        assert reader.get(one)["trusted"] == listed["trusted"] == TRUSTED
+        assert api.client("read", wallet="channels").get(one)["wallet"] == "channels"
+        assert reader.get("/v1/channels/%1b").error == (404, "unknown-channel")
+        calls, other, payer = host.calls, api.client("read", wallet="vault"), api.client("pay", "receive")
+        assert (other.get("/v1/channels")["wallets"], other.get(one).error) == ([], (404, "unknown-channel"))
+        assert {payer.get(path).error for path in ("/v1/channels", one)} == {(403, "missing-scope")}
+        assert host.calls == calls
+        host.status = replace(host.status, certificate=None)
+        assert reader.get(one).error == (503, "channel-host-invalid")
+        host.status = None
+        assert reader.get(one).error == (503, "channel-host-unreachable")
+
+
+def test_a_host_cannot_crowd_a_certified_channel_out_of_a_phones_list(home, pocket, host):
+    invented = tuple(replace(host.hosted, channel=bytes([n]) * 32) for n in range(MAX_SHOWN))
+    host.status = replace(host.status, channels=invented, tip=2**32 - 1)
+    shown = channels_shown(pocket.datadir, home.world.keys["client"])
+    [wallet] = decode(encode(shown), ChannelsShown).wallets
+    assert [channel.id for channel in wallet.channels if channel.is_certified] == [host.id]
+    assert (len(wallet.channels), wallet.left_out) == (MAX_CHANNELS_SHOWN, MAX_SHOWN + 1 - MAX_CHANNELS_SHOWN)
+
+
+@contextmanager
+def control_socket_of(pocket):
+    """Answer at the client's control socket as the wallet service does."""
+    devices, done = (
+        DeviceRequests(ignore, pocket.datadir, pocket.world.keys["client"], lambda: None),
+        threading.Event(),
+    )
+
+    def serve():
+        while not done.wait(0.005):
+            devices.deliver()
+            server.service()
+
+    with closing(ControlServer(pocket.datadir.control_socket, devices.accept)) as server:
+        thread = threading.Thread(target=serve)
+        thread.start()
+        try:
+            yield
+        finally:
+            done.set()
+            thread.join()
+
+
+def test_the_dashboard_opens_the_savings_and_gets_the_channels_from_the_running_service(pocket, host):
+    page = Page(pocket.datadir)
+
+    def fetched():
+        [wallet] = page("channels", wallet="vault", fresh=True)["wallets"]
+        return wallet["fault"], [channel["id"] for channel in wallet["channels"]]
+
+    assert page("condition")["wallets"] == ["vault", "channels"]
+    assert page("channels", wallet="vault") == {"wallets": []}
+    assert fetched() == ("not-running", [])
+    with control_socket_of(pocket):
+        assert fetched() == (None, [host.id])
+    assert fetched() == ("not-running", [host.id])
+
+
+@pytest.mark.parametrize("seat", ["tess", "node1"])
+def test_a_phone_that_is_no_member_sees_the_channels_unless_the_first_device_is_older(
+    tmp_path, monkeypatch, capsys, seat
+):
+    monkeypatch.setattr(PolicedWorld, "__init__", partialmethod(PolicedWorld.__init__, n=4))
+    with with_channel_wallet():
+        app = PhoneApp.make(tmp_path, monkeypatch, capsys, policy=POLICY, seat=seat)
+    home, honest = app.pocket.home, app.answer
+    host = ScriptedHost(home, home.channel_wallet, monkeypatch)
+    assert home.channel_wallet.charter.participant(app.world.seats[seat].identity.public) is None
+    assert app.act("channels", fresh=False) == {"wallets": []}
+    [wallet] = app.act("channels", fresh=True)["wallets"]
+    assert [(one["id"], one["phase"], one["ours_sats"]) for one in wallet["channels"]] == [
+        (host.id, "open", 200_000)
+    ]
+    host.status = None
+    assert app.act("channels", fresh=True)["wallets"] == [{**wallet, "fault": "channel-host-unreachable"}]
+
+    def release_9(question):
+        if isinstance(read_phone_request(question, app.world.roster)[1].wish, GetChannels):
+            raise AuthenticationError("the request is not signed by a device of this cluster")
+        return honest(question)
+
+    app.answer = release_9
+    assert app.act("channels", fresh=True) == {"wallets": []}
+
+
+WITHOUT = """
+import sys, pathlib, assent, assent.http.app, assent.service.serving
+from assent.phone.channels import channels_shown
+from assent.ui.dashboard import Dashboard
+from cluster.storage.datadir import DataDir
+client = DataDir(pathlib.Path("client").resolve(), "regtest")
+assert assent.Wallet.open("client").channels() == channels_shown(client, None).wallets == ()
+assert Dashboard(client, print).act({"act": "channels", "wallet": "", "fresh": True}) == {"reply": {"wallets": []}}
+print([name for name in sys.modules if name.startswith(("lightning", "cluster.channels", "assent._client.channels"))])
+"""
+
+
+def test_a_client_without_a_channel_wallet_shows_none_and_loads_no_channel_code(tmp_path):
+    a_home(tmp_path)
+    done = subprocess.run(
+        [sys.executable, "-c", WITHOUT], cwd=tmp_path, capture_output=True, text=True, check=False
+    )
+    assert (done.stdout, done.stderr) == ("[]\n", "")

@@ -1,0 +1,69 @@
+"""A client with a channel wallet beside its savings, and a host whose answers a test sets."""
+
+from __future__ import annotations
+
+from functools import cache
+
+from msgspec.structs import replace
+from worlds import channel_log
+from worlds.homely import Home
+
+from cluster.channels.group import group_of
+from cluster.channels.orders import Refused
+from cluster.channels.requests import HostedChannel, Phase, Status
+from cluster.wallets.channel_wallet import Fitness, spec_for_channels
+from cluster.wallets.wallet import Wallet
+from lightning.log.certificates import certificate_of, sign_ack
+from lightning.log.steps import Entry
+from lightning.values import encode
+from lightning.views import ChannelView
+
+HOSTILE = '<img src=x onerror="window.ran=1">”\u202e{text}\x1b[2J' + "x" * 150
+
+
+def add_channel_wallet(home: Home) -> Wallet:
+    """Make the channel wallet `channels` of the first three nodes that are no phone."""
+    world = home.world
+    names = [name for name in world.node_names if len(world.node_names) == 3 or name != "node1"]
+    members, charter = {world.seats[name].identity.public for name in names}, world.charter(1, "channels")
+    charter = replace(
+        charter,
+        spec=spec_for_channels(charter.spec, 1, world.roster.coordinators[0].identity),
+        members=tuple(member for member in charter.members if member.identity in members),
+    )
+    for name in names:
+        world.node(name).keygen.fitness = lambda: Fitness(stays_on=True, has_anchor=True, has_backend=True)
+    world.charter = lambda *_: charter
+    return world.make_wallet()
+
+
+@cache
+def _state():
+    return channel_log.World(2, 3).open().state
+
+
+class ScriptedHost:
+    """Answers every call with `status`, or not at all if that is None. It starts with one open channel."""
+
+    def __init__(self, home: Home, wallet: Wallet, patch) -> None:
+        group, state, entry = group_of(wallet), _state(), Entry(_state().height, None, ())
+        signers = {seat.identity.public: seat.identity.sign for seat in home.world.seats.values()}
+        acks = [
+            sign_ack(group, entry, state, i, bytes(32), (), signers[m]) for i, m in enumerate(group.members)
+        ]
+        [channel] = state.channels
+        self.id, self.peer, self.calls = channel.id.hex(), channel.proposal.peer.hex(), 0
+        self.hosted = HostedChannel(
+            channel.id, channel.proposal.peer, 1, we_fund=False, phase=Phase.OPEN, address=HOSTILE, is_connected=True,
+            view=ChannelView(channel.id, funding_height=101), trouble=Refused("peer-error", HOSTILE),
+        )  # fmt: skip
+        self.status = Status(
+            channel.proposal.peer, state, certificate_of(group, entry, state, acks), tip=110, awake=(0, 2),
+            channels=(self.hosted,),
+        )  # fmt: skip
+        patch.setattr("assent._client.channels.host_link.run_call", self._answer)
+
+    def _answer(self, _connection, call, _timeout_s) -> None:
+        self.calls += 1
+        if self.status is not None:
+            call.replies[call.coordinators[0]] = encode(self.status)
