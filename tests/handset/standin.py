@@ -75,6 +75,7 @@ class Worker:
             "holdings": lambda **_: {},
             "alarms": lambda: {"alarms": []},
             "payees": lambda **_: {"payees": []},
+            "channels": lambda **_: {"wallets": []},
             "price": lambda **_: {},
             "new-address": lambda **_: {"index": 0, "is_reserved": True},
             **(acts or {}),

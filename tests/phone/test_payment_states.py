@@ -1,17 +1,21 @@
 """The payment screen in every state that the first device reports, at three sizes, light and dark."""
 
 from contextlib import closing
+from inspect import getsource
 from typing import get_args
 
 import pytest
-from handset import reports
+from handset import channels, reports
 from handset.reports import ENTRIES, STATES
 from handset.viewer import Viewer
 from msgspec.structs import replace
 
+from assent._client.channel_overview import ChannelPhase
 from assent._client.payment_state.model import InvoiceStage
+from cluster.node.channels.funding_gate import FundingGate
 from cluster.records.payments import StopReason
 from cluster.requests.wallet_payloads import OutputShown, Status, VerdictShown
+from policy.profile.wording import sats
 
 pytestmark = pytest.mark.slow
 
@@ -93,3 +97,55 @@ def test_a_treasurers_refusal_and_a_device_that_is_off_are_named(at):
     at.phone.reads("because a treasurer did")
     opens(at, replace(reports.WAITING, approvals=(VerdictShown("home", "unreachable", None, ()),)), "Waiting")
     at.phone.reads("“home” is not connected")
+
+
+def test_channels_appear_only_with_a_channel_wallet_and_a_peers_text_stays_text(at, looked):
+    phone, at.worker.acts["holdings"] = at.phone, reports.holdings()
+    at.opens("home")
+    phone.at("home")
+    assert "channel" not in phone.text.lower()
+    assert {channel.phase for channel in channels.CHANNELS} > set(ChannelPhase)
+    at.worker.acts["channels"] = channels.channels(*channels.CHANNELS)
+    at.opens("home")
+    phone.reads("1 channel needs attention")
+    assert "800\u202f000\xa0sat" in phone.text and "no outsider has reviewed" in phone.text
+    looked(phone, "channels-home")
+    phone.press("Show")
+    phone.sees("Lightning channels")
+    for text in (
+        "3 of 4 (3 needed)",
+        "2 of 6",
+        "from block 2\u202f141",
+        "Not connected",
+        "the dealer",
+    ):
+        assert text in phone.text
+    assert '“<img src=x onerror="window.ran=1">"\\u{202e}{text}x' in phone.text
+    phone.run("document.querySelectorAll('details').forEach((one, at) => { one.open = at < 4; })")
+    looked(phone, "channels")
+    assert phone.run("[window.ran, document.querySelectorAll('main img').length]") == [None, 0]
+    at.worker.acts["channels"] = channels.channels(channels.OPEN, awake=2, fault="channel-host-unreachable")
+    at.opens("home")
+    phone.reads("coins are at risk")
+    phone.reads("may be out of date")
+
+
+def test_a_request_is_called_a_funding_on_its_nodes_word_or_as_the_first_devices_claim(
+    at, looked, monkeypatch
+):
+    txid = at.asks().subject.spend.txid_hex
+    assert "Lightning" not in at.phone.text
+    [request] = at.worker.ask({"do": "pending"})["pending"]
+    listed = channels.channels(replace(channels.OPEN, funding_txid=txid, sats=600_000))()["wallets"]
+    at.worker.acts["channels"] = lambda **_: {"wallets": [{**listed[0], "wallet": "savings"}]}
+    at.opens("approval", id=request["id"])
+    at.phone.reads("According to “home”, this funds a Lightning channel of 600\u202f000 sat")
+    looked(at.phone, "channel-funding")
+    start, ask = "FUNDS A LIGHTNING CHANNEL of ", at.worker.ask
+    assert start + "{sats(proposal.sats)} with node:{proposal.peer.hex()}" in getsource(FundingGate)
+    pending = {"pending": [{**request, "why": [f"{start}{sats(600_000)} with node:{channels.OPEN.peer}"]}]}
+    monkeypatch.setattr(
+        at.worker, "ask", lambda asked, **how: pending if asked["do"] == "pending" else ask(asked, **how)
+    )
+    at.opens("approval", id=request["id"])
+    at.phone.reads("600\u202f000 sat with the peer 02c6047f…c6047f94. This device has checked that.")

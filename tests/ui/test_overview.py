@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 from handset.browser import Browser, missing
+from handset.channels import CHANNELS, channels
 
 from assent.ui.server import DashboardServer, page_files
 
@@ -96,3 +97,24 @@ def test_a_new_link_opens_in_a_tab_that_needs_one_and_the_overview_says_what_is_
             page.picture(Path(folder) / "desk-stale-overview.png")
         page.press("History")
         page.reads("Refused")
+
+
+def test_channels_get_a_card_and_a_view_once_there_is_a_channel_wallet(monkeypatch):
+    with served() as (server, browser):
+        page = browser.phone(server.new_link(), width=1280, height=800)
+        page.reads("Treasurers: Approved by ann and ben")
+        assert "hannel" not in page.run("document.body.textContent")
+        monkeypatch.setitem(REPLIES, "channels", channels(*CHANNELS)())
+        page.press("Overview")
+        page.reads("3 of 4 (3 needed)")
+        for view, place in (("home", "Overview"), ("channels", "Channels")):
+            page.run(f"void document.querySelector('nav [data-to={view}]').click()")
+            page.at(view)
+            page.reads("no outsider has reviewed")
+            assert page.terminal_text() == []
+            for width, is_dark in ((390, True), (1280, False)):
+                page.resize(width, 800, dark=is_dark)
+                assert (page.misfits(), page.unfit()) == ([], []), f"{place} at {width}"
+                if folder := os.environ.get("ASSENT_PICTURES"):
+                    page.picture(Path(folder) / f"desk-channels-{view}-{width}.png")
+        assert "<img src=x" in page.text and page.run("document.querySelectorAll('main img').length") == 0

@@ -2,12 +2,14 @@
 import { choice, el } from "../dom.mjs";
 import { svg } from "../icons.mjs";
 import { t } from "../text.mjs";
+import { hasChannels } from "../views/channels.mjs";
 
 const PATHS = {
   home: "M4 4h7v9H4zM15 4h5v5h-5zM15 13h5v7h-5zM4 17h7v3H4z",
   history: "M9 6h11M9 12h11M9 18h11M4.5 6v.1M4.5 12v.1M4.5 18v.1",
   send: "M7 17L17 7M9 7h8v8",
   receive: "M17 7L7 17M15 17H7V9",
+  channels: "M13 3L5 14h6l-1 7 9-11h-6z",
   members: "M9 5a3.2 3.2 0 100 6.4A3.2 3.2 0 009 5zM3 20a6 5.5 0 0112 0M16 5.3a3.2 3.2 0 010 5.8M18 15a6 5.5 0 013 5",
   limits: "M4 18a9 9 0 1116 0M12 15l4-6",
   freeze: "M12 3v18M4.2 7.5l15.6 9M4.2 16.5l15.6-9",
@@ -22,6 +24,7 @@ function places(app) {
     wallet && ["history", "history"],
     wallet && may.send && ["send", "send"],
     wallet && may.receive && ["receive", "receive"],
+    hasChannels() && ["channels", "channels"],
     ["members", "members"],
     wallet && role === "node" && ["limits", "limits"],
     wallet && role !== "viewer" && ["freeze", "safety"],
@@ -55,7 +58,7 @@ let drawn;
 
 // The buttons are replaced only if others are needed, because that would lose a click or the keyboard focus.
 export function drawNavigation(app) {
-  const { line, wallets, waiting } = app.condition, nav = document.querySelector("nav"), wanted = JSON.stringify([line === "locked", wallets]);
+  const { line, wallets, waiting } = app.condition, nav = document.querySelector("nav"), wanted = JSON.stringify([line === "locked", wallets, hasChannels()]);
   if (wanted !== drawn) nav.replaceChildren(...(line === "locked" ? [] : entries(app)));
   drawn = wanted;
   nav.ariaLabel = t("desk.nav");

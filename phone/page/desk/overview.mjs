@@ -4,6 +4,7 @@ import { amount, banner, button, card, command, el, facts, icon, notice } from "
 import { has, t } from "../text.mjs";
 import { alarmBanner } from "../views/alarm.mjs";
 import { holdings, isKnown, sums } from "../views/balance.mjs";
+import { channelBanners, channelsCard, channelWallets } from "../views/channels.mjs";
 import { deviceTroubles } from "../views/devices.mjs";
 import { waitingBanner } from "../views/home.mjs";
 import { frozenBanner } from "../views/safety.mjs";
@@ -118,6 +119,7 @@ export async function overview(app) {
   const shown = status.wallets.find(({ name }) => name === wallet), held = wallet && (await holdings(app, wallet, 15_000));
   const known = held && booksOf(app, wallet, held), isPending = ({ id }) => pending.some((one) => one.id === id);
   const changes = status.policy_changes?.filter((one) => one.can?.length && !isPending(one)) ?? [];
+  const lightning = wallet ? await channelWallets(app, 30_000) : [];
   const to = (view) => () => app.go(view, { wallet });
   return {
     title: wallet || t("desk.nav.home"),
@@ -130,10 +132,11 @@ export async function overview(app) {
         members.changes.length > 0 && banner("wait", t("desk.members.changing"), t("desk.members.changing.text"), to("members")),
         frozen(app, status),
         deviceTroubles(app, { ...status, trouble: "" }),
+        channelBanners(app, lightning),
         !wallet && open && app.connection === "up" && notice("wait", t("home.no-wallet.lead"))),
       wallet && el("div", { class: "columns" },
         el("div", {}, balanceCard(app, held, known, await price(app)), await requestsCard(app, held, open, isPending), lastCard(app, wallet, known)),
-        el("div", {}, members.members && devicesCard(app, members, shown), status.policies?.length > 0 && (await budgetsCard(app)), monthCard(known))),
+        el("div", {}, members.members && devicesCard(app, members, shown), channelsCard(app, lightning), status.policies?.length > 0 && (await budgetsCard(app)), monthCard(known))),
     ],
     acts: [
       wallet && may.receive && button([icon("in"), t("home.receive")], to("receive"), "no"),

@@ -1,4 +1,5 @@
 // The English catalogue. An entry is a text with {placeholders}, or its plural forms by CLDR category.
+import channels from "./en/channels.mjs";
 import common from "./en/common.mjs";
 import desk from "./en/desk.mjs";
 import errors from "./en/errors.mjs";
@@ -9,4 +10,4 @@ import wallet from "./en/wallet.mjs";
 
 export const locale = "en-GB";
 
-export const texts = { ...common, ...desk, ...errors, ...joining, ...payments, ...settings, ...wallet };
+export const texts = { ...channels, ...common, ...desk, ...errors, ...joining, ...payments, ...settings, ...wallet };

@@ -4,6 +4,7 @@ import { Failure } from "../errors.mjs";
 import { t } from "../text.mjs";
 import { asker, short, until } from "../words.mjs";
 import { carry } from "./carry.mjs";
+import { fundingNote } from "./channels.mjs";
 import { remember } from "./payment-facts.mjs";
 import { awaitedRoles, whyAsked } from "./reasons.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
@@ -72,6 +73,7 @@ export async function approval(app, { id }, isOld) {
     small: true,
     body: [
       warnings(one),
+      await fundingNote(app, one),
       card(payees(one, requesterSays(one)), facts(feeRows(one)),
         el("p", { class: "match" }, el("small", {}, t("approval.match-words")), " ", el("b", {}, one.match_words))),
       await more(app, one),

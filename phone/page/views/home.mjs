@@ -7,6 +7,7 @@ import { asker, firstDevice, until } from "../words.mjs";
 import { alarmBanner } from "./alarm.mjs";
 import { balance, holdings, isKnown } from "./balance.mjs";
 import { tripRows } from "./carry.mjs";
+import { channelBanners, channelsCard, channelWallets } from "./channels.mjs";
 import { deviceTroubles } from "./devices.mjs";
 import { activity, activityList } from "./history.mjs";
 import { memberNews } from "./members.mjs";
@@ -16,7 +17,9 @@ import { keepCopy } from "./shares.mjs";
 
 const LAST_PAYMENTS = 4;
 
-export const chosenWallet = (wallets) => wallets.find((one) => one.name === localStorage.wallet) ?? wallets[0];
+const isForChannels = ({ scheme }) => / LN1 /.test(scheme);
+
+export const chosenWallet = (wallets) => wallets.find((one) => one.name === localStorage.wallet) ?? wallets.find((one) => !isForChannels(one)) ?? wallets[0];
 
 export function waitingBanner(app, one) {
   if (one.kind !== "request") return proposalBanner(app, one);
@@ -81,6 +84,7 @@ export async function home(app) {
   const wallet = chosenWallet(status.wallets), held = wallet?.stage === "complete" && (await holdings(app, wallet.name, 30_000));
   // An alarm may rest on the history of a wallet that is not shown.
   for (const other of status.wallets) if (other !== wallet && other.stage === "complete") await holdings(app, other.name, 300_000);
+  const lightning = held ? await channelWallets(app, 30_000) : [];
   const isPending = (one) => pending.some((known) => known.id === one.id);
   const changes = status.policy_changes?.filter((one) => one.can?.length && !isPending(one)) ?? [];
   return {
@@ -96,11 +100,13 @@ export async function home(app) {
         status.wallets.map((one) => frozenBanner(app, status, one)),
         offlineBanner(app, held),
         deviceTroubles(app, status),
+        channelBanners(app, lightning),
         !app.state.desk && upkeep(app, members),
         paperBanner(app),
         app.newer && banner("info", t("update.title"), t("update.banner"), () => app.go("update"))),
       app.state.trips?.length > 0 && rows(await tripRows(app)),
       held && [buttons(app, wallet.name), await lastPayments(app, wallet.name, held, open.filter((one) => one.wallet === wallet.name && !isPending(one)))],
+      channelsCard(app, lightning),
       otherWallets(app, status.wallets, wallet),
     ],
   };

@@ -1,6 +1,7 @@
 // The everyday views, by name. The phone and the dashboard share them.
 import { alarm } from "./alarm.mjs";
 import { approval, number } from "./approval.mjs";
+import { channels } from "./channels.mjs";
 import { history } from "./history.mjs";
 import { home } from "./home.mjs";
 import { payment } from "./payment.mjs";
@@ -10,4 +11,4 @@ import { review } from "./review.mjs";
 import { send } from "./send.mjs";
 import { settings, update } from "./settings.mjs";
 
-export const WALLET_VIEWS = { alarm, approval, bump, cancel, history, home, number, payment, receive, request, review, send, settings, update };
+export const WALLET_VIEWS = { alarm, approval, bump, cancel, channels, history, home, number, payment, receive, request, review, send, settings, update };

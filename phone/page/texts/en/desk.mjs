@@ -5,6 +5,7 @@ export default {
   "desk.nav.history": "History",
   "desk.nav.send": "Send",
   "desk.nav.receive": "Receive",
+  "desk.nav.channels": "Channels",
   "desk.nav.members": "Members",
   "desk.nav.limits": "Limits",
   "desk.nav.freeze": "Freeze",

@@ -42,6 +42,7 @@ export default {
   "error.not-own-payment": "This payment was started on another device, and can only be changed there.",
   "error.no-unconfirmed-payment": "This payment has been confirmed or has ended, so it can no longer be changed.",
   "error.bump-unverified": "This device did not sign the payment, so it cannot check a higher fee. Speed it up on {first}.",
+  "error.funding-not-replaceable": "This payment funds a Lightning channel, so it cannot be sped up or cancelled.",
   "error.already-paid": "This payment is paid already, so nothing was changed.",
   "error.too-many-payments": "Too many payments from this device are unfinished. Cancel some, or try again in an hour.",
 };

@@ -1,0 +1,170 @@
+// Lightning channels: a summary for the home view, and the view with each channel. Nothing here changes a channel.
+import { hideable, money } from "../amounts.mjs";
+import { address, banner, button, card, details, el, facts, notice } from "../dom.mjs";
+import { has, rich, t } from "../text.mjs";
+import { ago, firstDevice, grouped, length, names, quoted, short, visible } from "../words.mjs";
+import { claim } from "./spend.mjs";
+
+const FUNDED_DEPTH = 6, BLOCK_MS = 600_000;
+
+// Most clusters have no channel wallet, and an older first device takes long to say so.
+const WITHOUT_CHANNELS_MS = 300_000;
+
+const TONES = { open: "good", closed: "off", failed: "off" };
+
+// A member's own prompt starts with this line if its node has verified the funding.
+const FUNDING_LINE = /^FUNDS A LIGHTNING CHANNEL of ([\d_,]+) ?sat with node:([0-9a-f]{66})$/;
+
+let isKnown = false;
+
+export const hasChannels = () => isKnown;
+
+// Return the last known channel wallets at once, and refresh them in the background.
+export async function channelWallets(app, everyMs) {
+  const ask = (fresh) => app.phone.act("channels", { wallet: app.wallet ?? "", fresh });
+  const { wallets } = await ask(false).catch(() => ({ wallets: [] }));
+  isKnown = wallets.length > 0;
+  const unreached = app.chores.every(isKnown ? everyMs : WITHOUT_CHANNELS_MS, "channels", () => ask(true));
+  return wallets.map((wallet) => ({ ...wallet, unreached }));
+}
+
+const hasEnded = ({ phase }) => ["closed", "failed"].includes(phase);
+const awake = ({ members }) => members.filter((member) => member.is_awake).length;
+const sum = (channels, key) => channels.reduce((total, channel) => total + (channel[key] ?? 0), 0);
+const peerName = (peer) => `${peer.slice(0, 8)}…${peer.slice(-8)}`;
+
+function faultNotice({ fault, unreached, at_ms: at }) {
+  const text = unreached || (fault && t(has(`channels.fault.${fault}`) ? `channels.fault.${fault}` : "channels.fault"));
+  return text && notice(fault === "channel-host-invalid" ? "bad" : "warn", el("p", {}, text, at > 0 && [" ", t("channels.old")]));
+}
+
+function quorumTrouble(wallet) {
+  const { threshold, must_stay_on: needed } = wallet, isUnguarded = awake(wallet) < threshold && wallet.channels.some((one) => one.has_exit && !hasEnded(one));
+  if (awake(wallet) >= needed) return undefined;
+  if (isUnguarded) return ["bad", t("channels.too-few.unguarded", { threshold })];
+  return ["warn", awake(wallet) >= threshold && t("channels.too-few.can-close", { needed })];
+}
+
+// Only certified balances are added up, so that a host cannot invent any.
+function totals(wallet) {
+  const open = wallet.channels.filter((one) => one.is_certified && one.phase === "open"), returning = sum(wallet.channels, "waiting_sats");
+  return [
+    [t("channels.ours"), hideable(sum(open, "ours_sats"))],
+    [t("channels.returning"), returning > 0 && hideable(returning)],
+    [t("channels.members"), t("channels.members.count", { awake: awake(wallet), all: wallet.members.length, needed: wallet.must_stay_on })],
+  ];
+}
+
+// The warnings for the top of the home view.
+export function channelBanners(app, wallets) {
+  const open = () => app.go("channels");
+  return wallets.map((wallet) => {
+    const [kind, text] = quorumTrouble(wallet) ?? [], count = wallet.channels.filter((one) => one.trouble && !hasEnded(one)).length;
+    const isInUse = wallet.channels.some((one) => !hasEnded(one));
+    return [
+      kind && isInUse && banner(kind, t("channels.too-few"), text, open),
+      count > 0 && banner("warn", t("channels.troubled", { count }), t("channels.troubled.text"), open),
+    ];
+  });
+}
+
+export function channelsCard(app, wallets) {
+  const summary = (wallet) => [
+    wallet.at_ms > 0 && facts([[t("channels.wallet", { name: quoted(wallet.wallet) }), t("channels.live", { count: wallet.channels.filter((one) => !hasEnded(one)).length })], ...totals(wallet)]),
+    faultNotice(wallet),
+  ];
+  return wallets.length > 0 && card(
+    el("div", { class: "line to-channels" }, el("h2", {}, t("channels.title")), button(t("channels.all"), () => app.go("channels"), "link small")),
+    wallets.map(summary),
+    el("small", {}, t("channels.trusted")));
+}
+
+function phaseOf({ phase, confirmations }) {
+  const key = `channel.phase.${phase === "pending" && !confirmations ? "unmined" : phase}`;
+  return t(has(key) ? key : "channel.phase.unknown");
+}
+
+function comingBack({ waiting_sats: sats, sweep_height: from }, height) {
+  const left = height && from - height;
+  const when = from && t(left > 0 ? "channel.from-block.left" : "channel.from-block", { height: grouped(from), length: length(left * BLOCK_MS) });
+  return sats > 0 && [hideable(sats), when && el("span", { class: "soft" }, when)];
+}
+
+function confirmationRow({ phase, confirmations: count, closing_txid: closing, closing_confirmations: depth }) {
+  if (closing) return [t("channel.closing-confirmations"), grouped(depth)];
+  if (phase === "pending") return [t("channel.confirmations"), t("channel.confirmations.of", { count: Math.min(count, FUNDED_DEPTH), needed: FUNDED_DEPTH })];
+  return [t("channel.confirmations"), count > 0 && grouped(count)];
+}
+
+function more(channel) {
+  const blocks = channel.exit_delay_blocks, code = (text) => text && el("code", {}, text), isLive = !hasEnded(channel) && !channel.closing_txid;
+  return details(
+    address(channel.peer),
+    claim("channel.address", channel.address),
+    facts([
+      [t("channel.theirs"), isLive && channel.theirs_sats !== null && hideable(channel.theirs_sats)],
+      [t("channel.opener"), t(channel.we_fund ? "channel.opener.us" : "channel.opener.peer")],
+      [t("channel.exit"), isLive && channel.has_exit && blocks && t("channel.exit.delay", { blocks: grouped(blocks), length: length(blocks * BLOCK_MS) })],
+      [t("channel.id"), code(channel.id.length >= 16 && short(channel.id))],
+      [t("channel.funding-txid"), code(channel.funding_txid)],
+      [t("channel.closing-txid"), code(channel.closing_txid)],
+    ]));
+}
+
+function channelCard(channel, height) {
+  const { ending, trouble } = channel, isLive = !hasEnded(channel) && !channel.closing_txid;
+  return el("li", { class: "card channel" },
+    el("h3", { class: (channel.is_certified || hasEnded(channel)) && TONES[channel.phase] }, phaseOf(channel)),
+    has(`channel.ending.${ending}`) && el("p", {}, t(`channel.ending.${ending}`)),
+    !channel.is_certified && !hasEnded(channel) && el("p", {}, t("channel.uncertified")),
+    trouble && notice("warn", el("p", {}, rich("channel.trouble", { text: el("bdi", {}, quoted(trouble)) }))),
+    facts([
+      [t("channel.peer"), el("code", {}, peerName(channel.peer))],
+      [t("channel.capacity"), hideable(channel.sats)],
+      [t("channel.ours"), isLive && channel.ours_sats !== null && hideable(channel.ours_sats)],
+      [t("channels.returning"), comingBack(channel, height)],
+      [t("channel.returned"), channel.returned_sats > 0 && hideable(channel.returned_sats)],
+      confirmationRow(channel),
+      [t("channel.connection"), isLive && t(channel.is_connected ? "channel.connected" : "channel.disconnected")],
+    ]),
+    more(channel));
+}
+
+function walletCard(wallet) {
+  const [kind, text] = quorumTrouble(wallet) ?? [], asleep = wallet.members.filter((one) => !one.is_awake).map(({ name }) => visible(name));
+  return card(
+    el("div", { class: "line" }, el("h2", {}, t("channels.wallet", { name: quoted(wallet.wallet) })), wallet.at_ms > 0 && el("small", {}, t("channels.age", { ago: ago(wallet.at_ms) }))),
+    faultNotice(wallet),
+    kind && notice(kind, el("b", {}, t("channels.too-few")), text && el("p", {}, text)),
+    wallet.at_ms > 0 && facts([...totals(wallet), [t("channels.members.asleep"), names(asleep)]]),
+    wallet.members.map(({ name, trouble }) => trouble && el("p", { class: "claim" }, rich("channels.members.says", { name: visible(name), text: el("bdi", {}, quoted(trouble)) }))),
+    wallet.at_ms > 0 && !wallet.channels.length && el("p", { class: "soft" }, t("channels.none")));
+}
+
+export async function channels(app) {
+  const wallets = await channelWallets(app, 9_000);
+  return {
+    title: t("channels.title"),
+    lead: wallets.length ? t("channels.trusted") : t("channels.no-wallet"),
+    back: app.home,
+    body: [
+      wallets.map((wallet) => [
+        walletCard(wallet),
+        wallet.channels.length > 0 && el("ul", { class: "channels" }, wallet.channels.map((one) => channelCard(one, wallet.height))),
+        wallet.left_out > 0 && el("p", { class: "foot" }, t("channels.left-out", { count: wallet.left_out })),
+      ]),
+      wallets.length > 0 && el("p", { class: "foot" }, t("channels.source")),
+    ],
+  };
+}
+channels.live = true;
+
+// Say that a request funds a channel. Only a member's node can verify that. Anybody else has the word of the first
+// device, which may also have made the request.
+export async function fundingNote(app, request) {
+  const [, sats, peer] = request.why?.[0]?.match(FUNDING_LINE) ?? [];
+  if (peer) return notice("info", el("p", {}, t("channel.funds", { amount: money(Number(sats.replace(/\D/g, ""))), peer: peerName(peer) })));
+  const wallet = (await channelWallets(app, 9_000)).find((one) => one.wallet === request.wallet);
+  const funded = wallet?.channels.find((one) => one.is_certified && one.we_fund && one.funding_txid === request.txid && one.sats === request.sent_sats);
+  return funded && el("p", { class: "claim" }, t("channel.funds.reported", { first: firstDevice(), amount: money(funded.sats), peer: peerName(funded.peer) }));
+}
