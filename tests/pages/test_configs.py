@@ -33,6 +33,7 @@ NOTES = {
     "drawer limits.velocity": "and this one's",
     "couple-spare limits.velocity": "and this one's keeper",
     "enterprise/base deny[0].unless.days": "after a restart it waits for its peers' clocks, as it should",
+    "channels channels.dealers": "every channel needs a dealer",
     "subscription tiers[0].then": "that is what the tier is for",
 }
 """What lint has to note of the shipped files, and why it stays so."""
@@ -54,7 +55,7 @@ def wallet_of(name: str, profile: Profile) -> WalletFacts | None:
 def test_all_files_are_here() -> None:
     assert set(NAMES) == {
         *map(file_of, (*PERSONAL, *ENTERPRISE)), "enterprise/base", "inheritance", "intents", "shop", "subscription",
-        "invoices", *SET_UPS,
+        "invoices", "channels", *SET_UPS,
     }  # fmt: skip
 
 
