@@ -82,6 +82,8 @@ class ClaimLeader:
         self._heard_ms: dict[int, int] = {}
         self._attempts: dict[_Output, _Attempt] = {}
         self._last_served: dict[_Output, int] = {}
+        self._faulty: set[int] = set()
+        """The members that were silent or sent something invalid since they last signed. No liar can add another."""
 
     def report(self, member: int, claims: Iterable[Claim], now_ms: int) -> None:
         """Take the claims of a member's report in place of its earlier ones. Call it for empty reports too."""
@@ -149,9 +151,10 @@ class ClaimLeader:
     def _choose(self, output: _Output, wish: _Wish) -> tuple[int, ...]:
         """Return signers that are awake. Every set gets its turn, those first that failed least and see the duty."""
 
-        def rank(signers: tuple[int, ...]) -> tuple[int, int, int]:
+        def rank(signers: tuple[int, ...]) -> tuple[int, ...]:
             unaware = sum(output not in self._wishes[member] for member in signers)
-            return wish.tries[signers], sum(wish.failures[member] for member in signers), unaware
+            failures = sum(wish.failures[member] for member in signers)
+            return wish.tries[signers], len(self._faulty.intersection(signers)), failures, unaware
 
         return min(combinations(sorted(self._heard_ms), self._key.t), key=rank)
 
@@ -164,6 +167,7 @@ class ClaimLeader:
         silent = [member for member in attempt.signers if member not in attempt.replies]
         wrong = [member for member, reply in attempt.replies.items() if not isinstance(reply, expected)]
         if wrong or (silent and now_ms >= attempt.until_ms):
+            self._faulty.update(() if wrong else silent)
             return self._fail(attempt, wrong or silent, now_ms)
         if silent:
             return []
@@ -175,6 +179,7 @@ class ClaimLeader:
                 return self._ask(attempt, SignClaim(attempt.claim, attempt.nonces), now_ms, random)
             raw = self._combine(attempt, [reply for reply in replies if isinstance(reply, ClaimParts)])
         except InvalidContributionError as fault:
+            self._faulty.update(fault.culprits)
             return self._fail(attempt, fault.culprits, now_ms)
         except ValueError:
             return self._fail(attempt, attempt.signers, now_ms)
@@ -199,6 +204,7 @@ class ClaimLeader:
         output = attempt.claim.channel, attempt.claim.kind
         del self._attempts[output]
         attempt.wish.tries[attempt.signers] -= 1
+        self._faulty.difference_update(attempt.signers)
         for wishes in self._wishes.values():
             # A member with a higher bid need not wait, or a liar's cheap claims could hold it back for ever.
             if output in wishes and (wishes[output] is attempt.wish or wishes[output].claim == attempt.claim):

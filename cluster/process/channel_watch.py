@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import threading
 import time
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import closing
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
@@ -28,7 +28,7 @@ from lightning.sightings import Sight, WalletCoin
 from taproot import OutPoint, PublicWallet
 
 if TYPE_CHECKING:
-    from cluster.node.channels.claiming import Claiming, Errands
+    from cluster.node.channels.claiming import Claiming, ChainWork
     from cluster.wallets.wallet import Wallet
 
 __all__ = ["ChannelWatch"]
@@ -67,20 +67,18 @@ class _Followed:
 class ChannelWatch:
     """Runs a thread until `close` is called. The node's event loop calls `exchange` in each iteration."""
 
-    def __init__(self, datadir: DataDir, config: Config, connect: Callable[[], Source] | None = None) -> None:
-        """Start the thread. By default it connects to the chain backends that `config` names."""
-        self._datadir = datadir
-        self._connect = connect or (
-            lambda: connect_backends(datadir.headers_file, config.network, config.chain, config.socks)
-        )
+    def __init__(self, datadir: DataDir, config: Config) -> None:
+        """Start the thread, which connects to the chain backends that `config` names."""
+        self._datadir, self._config = datadir, config
         self._poll_s = REGTEST_POLL_S if config.network == "regtest" else POLL_S
         # Each of these mappings is written by one thread only, and replaced as a whole.
-        self._errands: Mapping[bytes, tuple[PublicWallet, Errands]] = {}
+        self._work: Mapping[bytes, tuple[PublicWallet, ChainWork]] = {}
         self._sights: Mapping[bytes, tuple[Sight, Now]] = {}
         self._given: dict[bytes, Sight] = {}
         self._followed: dict[bytes, _Followed] = {}
         self._source: Source | None = None
         self._rate: tuple[bytes, int] = (b"", 0)
+        self._rate_failure = ""
         self.trouble = ""
         """Why the last look at the chain failed or a transaction was not taken, or ""."""
         self._wake, self._closing = threading.Event(), threading.Event()
@@ -88,13 +86,13 @@ class ChannelWatch:
         self._thread.start()
 
     def exchange(self, members: Sequence[tuple[Wallet, Claiming]]) -> bool:
-        """Hand the members' errands to the thread, and its views to them. Return True if the node should tick.
+        """Hand the members' work to the thread, and its views to them. Return True if the node should tick.
 
         Call it only when the records of all steps so far are committed.
         """
-        errands = {wallet.wallet_id: (wallet.public, claiming.errands()) for wallet, claiming in members}
-        if errands != self._errands:
-            self._errands = errands
+        work = {wallet.wallet_id: (wallet.public, claiming.chain_work()) for wallet, claiming in members}
+        if work != self._work:
+            self._work = work
             self._wake.set()
         has_news = False
         for wallet, claiming in members:
@@ -115,7 +113,7 @@ class ChannelWatch:
             self._wake.clear()
             has_more = False
             try:
-                has_more = bool(self._errands) and self._poll()
+                has_more = bool(self._work) and self._poll()
             except Exception as fault:  # if the thread died, nobody would watch the channels
                 is_known = isinstance(fault, ChainFault | ClusterError)
                 unexpected = f"unexpected error while watching channels ({type(fault).__name__})"
@@ -124,6 +122,10 @@ class ChannelWatch:
             if not has_more:
                 self._wake.wait(self._poll_s)
         self._disconnect()
+
+    def _connect(self) -> Source:
+        config = self._config
+        return connect_backends(self._datadir.headers_file, config.network, config.chain, config.socks)
 
     def _disconnect(self) -> None:
         for followed in self._followed.values():
@@ -138,18 +140,18 @@ class ChannelWatch:
         source = self._source = self._source or self._connect()
         began, has_more = system_clock(), False
         tip = source.follow()
-        for wallet_id, (public, errands) in self._errands.items():
+        for wallet_id, (public, work) in self._work.items():
             followed = self._follow(wallet_id, public)
             try:
-                has_more |= followed.scan.step(source, tip.height, errands.watches)
+                has_more |= followed.scan.step(source, tip.height, work.watches)
                 self._sights = {
                     **self._sights,
-                    wallet_id: (self._sight(source, tip, followed, errands), began),
+                    wallet_id: (self._sight(source, tip, followed, work), began),
                 }
             finally:  # an exit must go out even if the backend cannot serve the scan
-                has_more |= _broadcast(source, tip, followed, errands)
+                has_more |= _broadcast(source, tip, followed, work)
         offers = (offer for followed in self._followed.values() for offer in followed.offers.values())
-        self.trouble = next((offer.failure for offer in offers if offer.failure), "")
+        self.trouble = next((offer.failure for offer in offers if offer.failure), self._rate_failure)
         return has_more
 
     def _follow(self, wallet_id: bytes, public: PublicWallet) -> _Followed:
@@ -160,11 +162,11 @@ class ChannelWatch:
             self._followed[wallet_id] = _Followed(scan, WalletDb(coins_file, replace(public)))
         return self._followed[wallet_id]
 
-    def _sight(self, source: Source, tip: Tip, followed: _Followed, errands: Errands) -> Sight:
+    def _sight(self, source: Source, tip: Tip, followed: _Followed, work: ChainWork) -> Sight:
         """Return the wallet's view, which is the same object as long as nothing has changed."""
-        version = followed.wallet_db.version(), errands.funding_inputs
+        version = followed.wallet_db.version(), work.funding_inputs
         if version != followed.coins_version:
-            followed.coins, followed.coins_version = _read_coins(followed.wallet_db, errands), version
+            followed.coins, followed.coins_version = _read_coins(followed.wallet_db, work), version
         sight = Sight(
             tip.height, self._feerate(source, tip), followed.scan.traces(tip.height), *followed.coins
         )
@@ -175,11 +177,14 @@ class ChannelWatch:
     def _feerate(self, source: Source, tip: Tip) -> int:
         """Return the recent blocks' rate in sat per 1,000 weight. It is asked for once for each tip."""
         if self._rate[0] != tip.hash:
-            self._rate = tip.hash, int(min(source.rate() * 250, _MAX_FEERATE))
+            try:
+                self._rate, self._rate_failure = (tip.hash, int(min(source.rate() * 250, _MAX_FEERATE))), ""
+            except ChainFault as fault:  # a claim at the last known rate is better than none
+                self._rate, self._rate_failure = (tip.hash, self._rate[1]), f"no fee rate for channels: {fault}"
         return self._rate[1]
 
 
-def _read_coins(wallet_db: WalletDb, errands: Errands) -> tuple[tuple[WalletCoin, ...], dict[bytes, int]]:
+def _read_coins(wallet_db: WalletDb, work: ChainWork) -> tuple[tuple[WalletCoin, ...], dict[bytes, int]]:
     """Return the confirmed, mature coins, and the height of each transaction that replaced our funding."""
     with wallet_db.reading():
         coins = tuple(
@@ -190,8 +195,8 @@ def _read_coins(wallet_db: WalletDb, errands: Errands) -> tuple[tuple[WalletCoin
         )
         conflicts = {
             watch.channel: min(heights)
-            for watch in errands.watches
-            if (heights := _conflicts(wallet_db, watch.terms.txid, errands.funding_inputs[watch.channel]))
+            for watch in work.watches
+            if (heights := _conflicts(wallet_db, watch.terms.txid, work.funding_inputs[watch.channel]))
         }
     return coins, conflicts
 
@@ -202,13 +207,13 @@ def _conflicts(wallet_db: WalletDb, funding_txid: bytes, inputs: Sequence[Outpoi
     return [wallet_db.scalar("SELECT height FROM tx WHERE txid = ?", txid) for txid in mined]
 
 
-def _broadcast(source: Source, tip: Tip, followed: _Followed, errands: Errands) -> bool:
+def _broadcast(source: Source, tip: Tip, followed: _Followed, work: ChainWork) -> bool:
     """Offer the transactions of the channel that has waited longest. Return True if another channel is due too.
 
     An offer may take seconds, so the chain is looked at again between two channels.
     """
     traces, now_s = followed.scan.traces(tip.height), time.monotonic()
-    wanted = {key: txs for key, held in errands.held.items() if (txs := unconfirmed(held, traces.get(key)))}
+    wanted = {key: txs for key, held in work.held.items() if (txs := unconfirmed(held, traces.get(key)))}
     offers = followed.offers = {key: offer for key, offer in followed.offers.items() if key in wanted}
     due = [key for key, txs in wanted.items() if _is_due(offers.get(key), tip, txs, now_s)]
     if due:

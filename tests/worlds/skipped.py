@@ -13,6 +13,7 @@ INPUTS = {
     "real chain data": r"real chain data",
     "BOLT 11 examples": r"ASSENT_BOLT11",
     "btcd or ElectrumX": r"needs (btcd|ElectrumX)",
+    "lnd's Taproot vectors": r"Taproot vectors",
     "lnd": r"needs lnd",
     "channel transcripts": r"needs the transcripts",
     "txoo": r"needs txoo",

@@ -43,7 +43,7 @@ class Kept(Value, frozen=True):
 
 
 @dataclass(frozen=True, slots=True)
-class Errands:
+class ChainWork:
     """What the node's chain thread does for one wallet. It is immutable, so that the thread can keep it.
 
     `funding_inputs` and `held` are by channel id.
@@ -76,18 +76,18 @@ class Claiming:
         self._confirmed: Now | None = None
         self._channels: tuple[Channel, ...] = ()
         self._outlook: Outlook | None = None
-        self._errands: Errands | None = None
+        self._work: ChainWork | None = None
 
     # The chain.
 
-    def errands(self) -> Errands:
+    def chain_work(self) -> ChainWork:
         """Return what to scan for and to broadcast. It is the same object until that changes."""
         self._refresh()
-        if self._errands is None:
+        if self._work is None:
             watches = (watch_of(self._membership.group, channel) for channel in self._channels)
             inputs = {channel.id: channel.funding_inputs for channel in self._channels}
-            self._errands = Errands(tuple(watch for watch in watches if watch), inputs, dict(self._held))
-        return self._errands
+            self._work = ChainWork(tuple(watch for watch in watches if watch), inputs, dict(self._held))
+        return self._work
 
     def see(self, sight: Sight, confirmed: Now) -> None:
         """Take the view that the chain backend confirmed at that time. The same object again only renews it."""
@@ -231,7 +231,7 @@ class Claiming:
 
     def _refresh(self) -> None:
         if self._channels is not self._membership.channels:
-            self._channels, self._outlook, self._errands = self._membership.channels, None, None
+            self._channels, self._outlook, self._work = self._membership.channels, None, None
             self._held = {key: held for key, held in self._held.items() if not self._is_gone(key)}
 
     def _is_gone(self, channel_id: bytes) -> bool:
@@ -251,7 +251,7 @@ class Claiming:
             self._children.add(kept.confirmed_child)
         if kept.held is not None:
             self._held[kept.held.channel] = publishing.keep(self._held.get(kept.held.channel, ()), kept.held)
-            self._outlook = self._errands = None
+            self._outlook = self._work = None
 
     def needs(self, entry: Body) -> bool:
         """Return False for a transaction that was replaced or whose channel is resolved."""

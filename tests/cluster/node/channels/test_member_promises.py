@@ -243,4 +243,4 @@ def test_members_report_a_funding_and_keep_a_published_exit():
     member.ask(orders.Publish(channel.id, tx.to_bytes()), OTHER)
     snapshot_and_restart(world, member)
     assert member.report().exiting == ()
-    assert [held.tx.txid() for held in member.member.claiming.errands().held[channel.id]] == [tx.txid()]
+    assert [held.tx.txid() for held in member.member.claiming.chain_work().held[channel.id]] == [tx.txid()]
