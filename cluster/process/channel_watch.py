@@ -28,7 +28,7 @@ from lightning.sightings import Sight, WalletCoin
 from taproot import OutPoint, PublicWallet
 
 if TYPE_CHECKING:
-    from cluster.node.channels.claiming import Claiming, ChainWork
+    from cluster.node.channels.claiming import ChainWork, Claiming
     from cluster.wallets.wallet import Wallet
 
 __all__ = ["ChannelWatch"]
@@ -180,7 +180,10 @@ class ChannelWatch:
             try:
                 self._rate, self._rate_failure = (tip.hash, int(min(source.rate() * 250, _MAX_FEERATE))), ""
             except ChainFault as fault:  # a claim at the last known rate is better than none
-                self._rate, self._rate_failure = (tip.hash, self._rate[1]), f"no fee rate for channels: {fault}"
+                self._rate, self._rate_failure = (
+                    (tip.hash, self._rate[1]),
+                    f"no fee rate for channels: {fault}",
+                )
         return self._rate[1]
 
 
