@@ -91,7 +91,7 @@ class Handlers:
         # Heartbeats prove their freshness by their echoes, so their expiry is not checked.
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, late=(Kind.BEATS,))
         self._vault, self._judge = vault, judge
-        self.keygen = KeygenHandler(roster, self.me, boot_id, vault, judge.suspensions)
+        self.keygen = KeygenHandler(roster, self.me, boot_id, vault, judge)
         self.beats = BeatHandler(roster, self.me, judge, self.keygen.wallets)
         wallets, self._log = self.keygen.wallets, records
         self.heads = HeadHandler(
@@ -146,7 +146,6 @@ class Handlers:
     def _connect(self) -> None:
         """Give handlers what they need of those that are built after them."""
         self.members.check = self.dealing.check
-        self.keygen.profiles = self._judge.profiles
         self.keygen.fitness = lambda: Fitness(
             self.members.counts_delays, not self.heads.anchor_fault, self.chain.has_backend
         )

@@ -10,8 +10,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.judge.profiles import Profiles
-from cluster.judge.suspensions import NOT_A_MEMBER, SUSPENDED, Suspensions
+from cluster.judge.judgement import Judge
+from cluster.judge.suspensions import NOT_A_MEMBER, SUSPENDED
 from cluster.machine.step import ApprovalPrompt
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
@@ -56,11 +56,9 @@ from taproot import check_own_descriptor
 class KeygenHandler:
     """Handles a node's key generation, and owns its wallets."""
 
-    def __init__(
-        self, roster: Roster, me: bytes, boot_id: bytes, vault: Vault, suspensions: Suspensions
-    ) -> None:
+    def __init__(self, roster: Roster, me: bytes, boot_id: bytes, vault: Vault, judge: Judge) -> None:
         self._roster = roster
-        self._suspensions = suspensions
+        self._suspensions, self._profiles = judge.suspensions, judge.profiles
         self._me = me
         self._boot_id = boot_id
         self._vault = vault
@@ -71,7 +69,6 @@ class KeygenHandler:
             stays_on=True, has_anchor=True, has_backend=True
         )
         """Returns what this node has of the things that a member of a channel wallet needs."""
-        self.profiles: Profiles | None = None
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the proposed wallets and their key generation progress from a new or replayed log record."""
@@ -259,10 +256,10 @@ class KeygenHandler:
         sealed = self._vault.seal(plan.charter.wallet_id, recovery_data, turn.random())
         self._plans.just_made = wallet
         turn.store(WalletRecord(turn.now.wall_ms, plan.exact, sealed), plan.charter.wallet_id)
-        if is_channel_wallet(plan.charter) and self.profiles is not None:
+        if is_channel_wallet(plan.charter):
             from cluster.node.channel_keygen import store_first_policy
 
-            store_first_policy(plan, self._roster, self.profiles, turn)
+            store_first_policy(plan, self._roster, self._profiles, turn)
         turn.ask(self.question(plan))
 
     def _finish(
@@ -339,10 +336,10 @@ class KeygenHandler:
     def question(self, plan: WalletProposal) -> ApprovalPrompt:
         """Return the owner's prompt for a wallet proposal: approve it or, once the key exists, back it up."""
         policy: tuple[str, ...] = ()
-        if is_channel_wallet(plan.charter) and self.profiles is not None:
+        if is_channel_wallet(plan.charter):
             from cluster.node.channel_keygen import policy_lines
 
-            policy = policy_lines(plan, self._roster, self.profiles)
+            policy = policy_lines(plan, self._roster, self._profiles)
         return prompt_for(plan, self._roster, self.wallets, self._suspensions.keys, policy)
 
     @property

@@ -244,6 +244,9 @@ def test_the_list_has_what_the_members_certified_whatever_the_host_says(host):
         "sats": SATS,
         "phase": "pending",
     }
+    host.confirm()
+    host.change(phase=Phase.FAILED)
+    assert host("show", channel["id"])["phase"] == "open"
     host.channels.clear()
     assert [listed["id"] for listed in host("list")["channels"]] == [channel["id"]]
     assert code(host("show", channel["id"][:2], fails=2)) == "ambiguous-id"

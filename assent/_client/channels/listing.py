@@ -42,6 +42,7 @@ _PHASES = {
     Stage.CLOSED: Phase.CLOSED,
     Stage.ABANDONED: Phase.FAILED,
 }
+_ENDING = (Phase.CLOSING, Phase.FORCE_CLOSING, Phase.CLOSED)
 _MIN_PREFIX = 4
 
 
@@ -229,7 +230,9 @@ def _channel_info(hosted: HostedChannel, status: Status) -> ChannelInfo:
 def _as_certified(info: ChannelInfo, channel: Channel) -> ChannelInfo:
     proposal, terms = channel.proposal, channel.terms
     info = replace(info, peer=proposal.peer.hex(), sats=proposal.sats, we_fund=proposal.we_fund)
-    if info.phase is Phase.OPEN:  # the host alone must not make a channel look funded
+    # The host alone must make a channel look neither funded nor unfunded.
+    is_denied = channel.stage is Stage.FUNDED and info.phase not in _ENDING
+    if info.phase is Phase.OPEN or is_denied:
         info = replace(info, phase=_PHASES[channel.stage])
     if terms is not None:
         txid, delay = terms.txid[::-1].hex(), terms.theirs.limits.delay
