@@ -3,6 +3,8 @@
 import pytest
 from worlds.channel_chain import Parties, Watchers
 
+from chain.source import NotTaken
+from cluster.process import channel_watch
 from cluster.process.channel_scan import BATCH_BLOCKS, ChannelScan
 from lightning.log.state import Stage
 from lightning.views import ClaimKind
@@ -81,3 +83,29 @@ def test_blocks_that_are_pruned_abandon_nothing_and_the_owner_hears_of_it(partie
     world.chain.stored_from = 100
     world.mine(empty=2_100)
     assert (world.facts(), len(world.report().warnings)) == ([], 1)
+
+
+def test_a_held_transaction_is_offered_at_each_block_and_sooner_if_it_was_refused(world, monkeypatch):
+    ours, offered = world.parties.commitment(world.channel, is_ours=True), []
+    world.publish(ours)
+    followed, world.chain.offer = channel_watch._Followed(world.scan, None), offered.append
+
+    def count_after_two_polls():
+        for _ in range(2):
+            work = world.members[0].claiming.chain_work()
+            channel_watch._broadcast(world.chain, world.chain.follow(), followed, work)
+        return len(offered)
+
+    def refuse(raw):
+        offered.append(raw)
+        raise NotTaken("no")
+
+    monkeypatch.setattr(channel_watch, "RETRY_S", 0)
+    assert (count_after_two_polls(), offered) == (1, [ours.to_bytes()])
+    world.mine(empty=1)
+    assert count_after_two_polls() == 2
+    world.chain.offer = refuse
+    world.mine(empty=1)
+    assert count_after_two_polls() == 4
+    world.mine(ours)
+    assert count_after_two_polls() == 4
