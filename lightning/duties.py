@@ -75,9 +75,10 @@ class Standing:
         """Return the summary for the member's report."""
         funding = self._trace.funding
         funding_height = funding.height if funding is not None and is_agreed_coin(self._trace) else 0
+        is_wrong_coin = funding is not None and not is_agreed_coin(self._trace)
         tx = self._closing.tx if self._closing else self._expected()
         if tx is None:
-            return ChannelView(self._channel.id, funding_height)
+            return ChannelView(self._channel.id, funding_height, is_wrong_coin=is_wrong_coin)
         reading = self._reading or read_spend(self._group, self._channel, tx, 0)
         waiting = self._waiting() if self._closing else reading.duties
         returned_sats = self._paid_directly(tx) if self._closing else 0
@@ -91,6 +92,7 @@ class Standing:
             sum(duty.secured_sats for duty in waiting) + (0 if self._closing else self._paid_directly(tx)),
             max((duty.first_height for duty in waiting), default=0) if self._closing else 0,
             min(returned_sats, self._terms.sats),
+            is_wrong_coin,
         )
 
     def _expected(self) -> Tx | None:

@@ -36,6 +36,8 @@ class ChannelView(Value, frozen=True):
     waiting_sats: Sats = 0
     sweep_height: U32 = 0
     returned_sats: Sats = 0
+    is_wrong_coin: bool = False
+    """True if the funding transaction is in a block, but its coin is not the agreed one (`policy-channel-funded`)."""
 
 
 class ClaimKind(StrEnum):

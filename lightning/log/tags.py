@@ -18,6 +18,12 @@ class Tag(StrEnum):
     """A step names a known channel at the right stage, and the wallet stays within its size limits."""
     ONCE = "policy-channel-once"
     """No channel id, book, key index or funding coin serves twice."""
+    SAFE_TYPE = "policy-channel-safe-type"
+    """A channel is of the final simple Taproot type, without zero-conf. Members build no other transactions."""
+
+    FUNDED = "policy-channel-funded"
+    """The funding coin has exactly the channel's script and amount, and is no coinbase."""
+
     TERMS = "policy-channel-terms"
     """Both sides' limits lie within the approved bounds, and the peer's keys are valid and none of ours."""
     DELAY = "policy-channel-contest-delay-range"

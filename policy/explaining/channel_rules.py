@@ -54,6 +54,14 @@ AT_THE_VERDICT = {
         "Peers open at most `accept.count` channels in `accept.window`, and a member approves 64 an hour at most.",
         "wait, or raise `channels.accept.count`",
     ),
+    "policy-channel-safe-type": Rule(
+        "A channel is of the final simple Taproot type, without zero-conf. Members build no other kind.",
+        "have the peer open a private channel of the type `taproot`, without zero-conf",
+    ),
+    "policy-channel-funded": Rule(
+        "A channel opens only if its funding coin has exactly the agreed script and amount, and is no coinbase.",
+        "the peer is faulty or hostile; nothing of ours is in the channel, and it is given up after 2,016 blocks",
+    ),
     "policy-channel-contest-delay-range": Rule(
         "After a forced close, the peer's coins wait at least `peer_delay` blocks, and ours at most `our_delay`.",
         _OTHER_TERMS,

@@ -54,12 +54,14 @@ def is_stated(world, named, mined, depth=6):
 
 def test_the_agreed_coin_is_funded_at_6_blocks(world):
     assert is_stated(world, funding(world), [funding(world)])
+    assert not world.report().views[0].is_wrong_coin
 
 
 @pytest.mark.parametrize("trick", ["amount", "script", "coinbase"])
 def test_no_member_takes_another_coin_for_the_funding(world, trick):
     assert not is_stated(world, funding(world, trick), [funding(world, trick)])
-    assert world.report().views[0].funding_height == 0
+    (view,) = world.report().views
+    assert (view.funding_height, view.is_wrong_coin) == (0, True)
 
 
 @pytest.mark.parametrize("trick", ["amount", "script", "coinbase"])
