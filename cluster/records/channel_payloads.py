@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from cluster.records.channels import ChannelEntryRecord, ChannelOpenedRecord, ChannelStateRecord
 from cluster.records.log import Body
-from lightning.log.events import Acknowledged, Certified, CloseSigned, Event, LockOpened, SecretShown
+from lightning.log.events import Acknowledged, Certified, CloseSigned, Event, LockOpened
 from lightning.values import Bytes32, Value, decode, encode
 
 
@@ -15,7 +15,7 @@ class ExitApproved(Value, frozen=True, tag="exit-approved"):
 
 
 class _Promise(Value, frozen=True):
-    made: ExitApproved | LockOpened | CloseSigned | SecretShown
+    made: ExitApproved | LockOpened | CloseSigned
 
 
 def record_of(event: Event | ExitApproved, at_ms: int) -> Body:

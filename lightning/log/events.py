@@ -48,11 +48,4 @@ class CloseSigned(Value, frozen=True, tag="close-signed"):
     channel: Bytes32
 
 
-class SecretShown(Value, frozen=True, tag="secret-shown"):
-    """The member saw the secret of our commitment `number`, which is therefore revoked."""
-
-    channel: Bytes32
-    number: U63
-
-
-Event = Acknowledged | Certified | LockOpened | CloseSigned | SecretShown
+Event = Acknowledged | Certified | LockOpened | CloseSigned

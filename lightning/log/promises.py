@@ -15,7 +15,7 @@ from lightning.book import Lock
 from lightning.group import Group
 from lightning.log import commitments, validator
 from lightning.log.certificates import Signer, check_certified, sign_ack, state_hash
-from lightning.log.events import Acknowledged, Certified, CloseSigned, Event, LockOpened, SecretShown
+from lightning.log.events import Acknowledged, Certified, CloseSigned, Event, LockOpened
 from lightning.log.mutual import CloseSession, Offer, close_session
 from lightning.log.state import Channel, OurCommitment, State
 from lightning.log.steps import Certificate, Entry, Offered, Step
@@ -35,7 +35,6 @@ class Promises(Value, frozen=True):
     last: Acknowledged | None = None
     opened: tuple[LockOpened, ...] = ()
     closing: tuple[Bytes32, ...] = ()
-    shown: tuple[SecretShown, ...] = ()
     nonces: tuple[tuple[Bytes32, U63], ...] = ()
     """For each channel, the last exit lock for which the member made a nonce."""
 
@@ -55,8 +54,6 @@ class Promises(Value, frozen=True):
                 return self if event in self.opened else replace(self, opened=(*self.opened, event))
             case CloseSigned(channel=channel_id):
                 return replace(self, closing=tuple(dict.fromkeys((*self.closing, channel_id))))
-            case SecretShown():
-                return self if event in self.shown else replace(self, shown=(*self.shown, event))
 
     def current(self, channel_id: bytes) -> Channel | None:
         """Return the newest version of a channel that the member has acknowledged or seen certified."""
@@ -74,7 +71,6 @@ class Promises(Value, frozen=True):
             self,
             opened=tuple(opened for opened in self.opened if self.current(opened.channel.id)),
             closing=tuple(filter(self.current, self.closing)),
-            shown=tuple(shown for shown in self.shown if self.current(shown.channel)),
             nonces=tuple(made for made in self.nonces if self.current(made[0])),
         )
 
@@ -233,7 +229,6 @@ def exit_to_open(
         if (channel := state.channel(channel_id)) is not None:
             choices.append(LockOpened(channel, promises.state, entry))
     chosen = choose_lock([choice for choice in choices if choice.channel.ours])
-    check_not_shown(promises, chosen)
     # A repeat returns the stored event, so that there is nothing new to store.
     same = (o for o in promises.opened if o.channel.id == channel_id and o.commitment == chosen.commitment)
     return next(same, chosen)
@@ -251,24 +246,6 @@ def check_first_certified(certified: Channel) -> None:
 def choose_lock(choices: Sequence[LockOpened]) -> LockOpened:
     """Return the first choice with the highest lock. The member may have vouched against every lower one."""
     return max(choices, key=lambda choice: lock_number(choice.commitment))
-
-
-def check_not_shown(promises: Promises, chosen: LockOpened) -> None:
-    """Raise Refusal if the member knows that the commitment is revoked."""
-    number = chosen.commitment.number
-    if any(shown.channel == chosen.channel.id and shown.number >= number for shown in promises.shown):
-        raise Refusal(
-            Tag.EXIT_CURRENT, f"commitment {number} is revoked, and this member lacks the newer ones"
-        )
-
-
-def secret_shown(promises: Promises, channel_id: bytes, secret: bytes) -> SecretShown:
-    """Return the event for the secret of one of our commitments that the member takes to be live."""
-    for channel in (promises.state.channel(channel_id), promises.current(channel_id)):
-        for ours in channel.ours if channel else ():
-            if commitments.is_secret_of(secret, ours.secret_lock[:33]):
-                return SecretShown(channel_id, ours.number)
-    raise Refusal(Tag.PREVIOUS_REVOKED, "this is not the secret of a commitment that this member holds")
 
 
 def _entries_on_top(group: Group, promises: Promises, shown: Entry | None) -> list[tuple[Entry, State]]:

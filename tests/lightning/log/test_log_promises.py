@@ -151,16 +151,6 @@ def test_members_on_rival_entries_agree_on_an_exit(world):
     assert world.exit_tx(newest, world.exit_openings(newest, (0, 1, 2), entry))
 
 
-def test_a_member_never_exits_with_a_commitment_whose_secret_it_was_shown(world):
-    sleeper, first = world.members[3], world.channel.ours[0]
-    world.commit(world.take(), by=(0, 1, 2))
-    assert tag_of(promises.secret_shown, sleeper.promises, world.channel.id, fresh()) == Tag.PREVIOUS_REVOKED
-    sleeper.store(promises.secret_shown(sleeper.promises, world.channel.id, world.secret(first)))
-    assert tag_of(sleeper.open_exit, world.channel) == Tag.EXIT_CURRENT
-    world.tell([3])
-    assert sleeper.open_exit(world.channel)[0].number == 1
-
-
 @pytest.mark.parametrize(("t", "n"), [(2, 3), (3, 4)])
 def test_every_quorum_exits_after_a_restart(t, n):
     world = World(t, n).open()
