@@ -35,6 +35,7 @@ from cluster.records.journal import ApproverReplyRecord
 from cluster.records.log import Body
 from cluster.requests.approvals import check_person_about, read_person
 from cluster.roster.roster import Roster
+from cluster.wallets.channel_wallet import channel_spec
 
 MAX_REPLIES = 16
 """The maximum number of replies per approver and request. Beyond it, only a change to a rejection is accepted."""
@@ -92,14 +93,16 @@ class PeopleHandler:
             if header.wallet_id in self._wallets.listed(whole=True):
                 turn.reply(message, Kind.WALLET_SHOWN, self._wallets.shown(header.wallet_id))
         else:
-            turn.send(Kind.OPEN_LIST, header.sender, self._list())
+            turn.send(Kind.OPEN_LIST, header.sender, self._list(header.sender))
 
-    def _list(self) -> OpenList:
+    def _list(self, approver: bytes) -> OpenList:
         # An approver would report a former client's request as a forgery.
         jobs = [job for job in self._jobs.whole.values() if not self._roster.has_left(job.client)]
         jobs.sort(key=lambda job: (job.state != State.OPEN, -job.made_at_ms))
+        is_older = self._presence.lacks_channels(approver)
+        jobs = [job for job in jobs if not is_older or channel_spec(job.subject.wallet.charter) is None]
         return OpenList(
-            self._wallets.listed(whole=True),
+            self._wallets.listed(whole=True, hides_channels=is_older),
             tuple(
                 OpenRequest(job.subject.request_id, job.subject.wallet.wallet_id, job.state)
                 for job in jobs[:MAX_LISTED]

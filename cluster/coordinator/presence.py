@@ -100,6 +100,10 @@ class Presence:
         """Return True if the peer's latest `Hello` said that it knows channel wallets and their messages."""
         return reads_channels(self._revisions.get(who, b""))
 
+    def lacks_channels(self, who: bytes) -> bool:
+        """Return True if the peer has greeted as a release that would report a channel wallet as invalid."""
+        return who in self._revisions and not self.reads_channels(who)
+
     def hello(self, who: bytes) -> Hello | None:
         """Return the peer's latest `Hello` since it started, or None."""
         seen = self._seen.get(who)
