@@ -48,7 +48,7 @@ class ChannelWorkers:
         if channel is None:
             if hosted.id in wallet.records.notes and not note.opening and not note.ended:
                 view = note.view
-                was_funded = view is not None and (view.funding_height > 0 or view.ending is not None)
+                was_funded = view is not None and view.ending is not None and not view.is_wrong_coin
                 ended = Phase.CLOSED if was_funded else Phase.FAILED
                 hosted.amend(
                     ended=ended, exit_nonces=(), closing=None, forcing=None, mutual_tx=b"", exit_tx=b""
@@ -145,8 +145,14 @@ def _fact_due(hosted: Hosted, channel: Channel) -> Action | None:
     for kind in _FACTS.get(channel.stage, ()):
         fact = Fact(hosted.id, kind)
         if len(verdicts := wallet.members.verdicts(fact)) >= wallet.group.w:
-            return partial(wallet.log.commit, Seen(fact, verdicts))
+            return partial(_see, hosted, Seen(fact, verdicts))
     return partial(_abandon, hosted) if hosted.note.is_cancelled and channel.stage is Stage.FUNDING else None
+
+
+def _see(hosted: Hosted, seen: Seen) -> Job[None]:
+    if seen.fact.kind is FactKind.FUNDED:
+        hosted.amend(is_cancelled=False, trouble=None)
+    return hosted.wallet.log.commit(seen)
 
 
 def _abandon(hosted: Hosted) -> Job[None]:

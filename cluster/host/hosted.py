@@ -77,6 +77,8 @@ class Hosted:
     fund: Fund | None = None
     renames: int = 0
     """How often new signers were named since the last `take`."""
+    troubled_at_ms: int | None = None
+    """When the note got its `trouble`, if that was in this run."""
     published: dict[int, bytes] = field(default_factory=dict)
     """The signed close that each member has confirmed."""
 
@@ -137,6 +139,8 @@ class Hosted:
     def amend(self, **changes: object) -> None:
         """Store the note with these fields changed, unless it is already stored so."""
         note = replace(self.note, **changes)
+        if changes.get("trouble"):
+            self.troubled_at_ms = self.wallet.context.now_ms
         if note != self.wallet.records.notes.get(self.id):
             store(self.wallet.context.turn, self.wallet.group.wallet_id, note)
 

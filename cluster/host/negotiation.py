@@ -8,7 +8,7 @@ from cluster.host import signing
 from cluster.host.hosted import Hosted
 from cluster.host.jobs import Job
 from cluster.host.peers import Connection, SignerNonces, Talk
-from cluster.host.troubles import Trouble, Violation, shown
+from cluster.host.troubles import Trouble, Violation, blaming_peer, shown
 from lightning.bolt3 import wire_channel_id
 from lightning.log.mutual import is_closing_script
 from lightning.log.opening import check_peer
@@ -70,13 +70,11 @@ def side_of(hosted: Hosted, proposal: Proposal, terms: Terms) -> Side:
         bits = sorted(feature_bits(terms.channel_type or b""))[:8]
         raise Violation(
             f"the peer's channel type has the bits {bits}, and only simple Taproot (bit 80 alone) is supported",
-            Tag.TERMS,
+            Tag.SAFE_TYPE,
         )
     side = Side(wire.keys_of(terms), wire.limits_of(terms))
-    try:
+    with blaming_peer():
         check_peer(hosted.wallet.group, proposal, side, terms.first_point)
-    except Refusal as refusal:
-        raise Violation(refusal.reason, refusal.tag) from None
     return side
 
 

@@ -20,7 +20,7 @@ from cluster.host.hosted import Hosted
 from cluster.host.jobs import Job
 from cluster.host.peers import SignerNonces
 from cluster.host.rounds import Answers
-from cluster.host.troubles import Trouble, Violation
+from cluster.host.troubles import Trouble, Violation, blaming_peer
 from frost.errors import InvalidContributionError
 from frost.locks import unlock
 from frost.nested import NestedSession
@@ -140,10 +140,8 @@ def offer_of(
 def presign(hosted: Hosted, offered: Offered, nonces: SignerNonces, *before: Step) -> Job[Take]:
     """Return the `take` of a commitment. Raise Violation, before a nonce is used, if the peer's part is wrong."""
     wallet = hosted.wallet
-    try:
+    with blaming_peer():
         session = check_offered(wallet.group, apply_steps(wallet.group, wallet.log.begun(), before), offered)
-    except Refusal as refusal:
-        raise Violation(refusal.reason, refusal.tag) from None
     presignature, _ = yield from sign_funding(hosted, Draft(before, offered, nonces.nonces), session, nonces)
     return Take(offered, presignature, hosted.next_signers())
 

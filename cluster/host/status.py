@@ -18,6 +18,14 @@ from lightning.values import Refusal
 from lightning.views import Ending
 from lightning.wire.messages import keys_of
 
+_WRONG_COIN = Refusal(
+    Tag.FUNDED,
+    "the funding coin has another script or amount than agreed, or is a coinbase; the channel cannot open",
+)
+
+_RECENT_MS = 60_000
+"""How long the refusal of a request is shown in place of any other trouble, for the client that waits for it."""
+
 
 def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> Status:
     """Return the certified state, and the host's own account of everything else."""
@@ -99,6 +107,8 @@ def _failure(note: Note) -> Refused:
         return note.trouble
     if note.is_cancelled:
         return shown(Refusal(Trouble.CANCELLED, "the channel was cancelled before it was funded"))
+    if note.view is not None and note.view.is_wrong_coin:
+        return shown(_WRONG_COIN)
     return shown(Refusal(Trouble.EXPIRED, "the funding transaction never confirmed"))
 
 
@@ -106,17 +116,24 @@ def _trouble(workers: ChannelWorkers, phase: Phase) -> Refused | None:
     hosted = workers.hosted
     if phase is Phase.FAILED:
         return _failure(hosted.note)
-    if phase in {Phase.NEGOTIATING, Phase.NEEDS_FUNDING, Phase.CLOSED}:
+    if phase in {Phase.NEGOTIATING, Phase.NEEDS_FUNDING}:
+        is_stalled = hosted.wallet.context.is_settled and not hosted.wallet.log.is_working
+        return shown(hosted.wallet.log.obstacle()) if is_stalled and hosted.wallet.log.leads else None
+    if phase is Phase.CLOSED:
         return None
+    if hosted.note.view is not None and hosted.note.view.is_wrong_coin:
+        return shown(_WRONG_COIN)
     if hosted.is_exiting or phase is Phase.FORCE_CLOSING:
         is_unpublished = hosted.note.exit_tx and not hosted.published
         refusal = workers.publish.trouble if is_unpublished else None
         refusal = refusal or (None if phase is Phase.FORCE_CLOSING else workers.exit.trouble)
         return None if refusal is None else shown(refusal)
-    if hosted.note.trouble is not None or not hosted.wallet.log.leads:
+    at_ms, now_ms = hosted.troubled_at_ms, hosted.wallet.context.now_ms
+    is_recent = hosted.note.trouble is not None and at_ms is not None and now_ms - at_ms < _RECENT_MS
+    if is_recent or not hosted.wallet.log.leads:
         return hosted.note.trouble
     refusal = _obstacle(workers) or _advice(hosted, phase)
-    return None if refusal is None else shown(refusal)
+    return hosted.note.trouble if refusal is None else shown(refusal)
 
 
 def _obstacle(workers: ChannelWorkers) -> Refusal | None:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from enum import StrEnum
 
 from cluster.channels.orders import Refused
@@ -44,6 +46,15 @@ class Violation(Refusal):
 
     def __init__(self, reason: str, tag: str = Trouble.PEER_VIOLATION) -> None:
         super().__init__(tag, reason)
+
+
+@contextmanager
+def blaming_peer() -> Iterator[None]:
+    """Turn the validator's refusal of what the peer sent into a `Violation`."""
+    try:
+        yield
+    except Refusal as refusal:
+        raise Violation(refusal.reason, refusal.tag) from None
 
 
 def shown(refusal: Refusal) -> Refused:

@@ -13,11 +13,11 @@ from cluster.host import signing
 from cluster.host.hosted import Hosted
 from cluster.host.jobs import Action, Job
 from cluster.host.peers import Talk
-from cluster.host.troubles import MUST_CLOSE_REASON, Trouble, Violation
+from cluster.host.troubles import MUST_CLOSE_REASON, Trouble, Violation, blaming_peer
 from lightning.bolt3 import shachain
 from lightning.log import queries
 from lightning.log.sessions import terms_of, verification_nonce
-from lightning.log.state import Add, Fail, SetFee, Stage, Update
+from lightning.log.state import Add, Channel, Fail, SetFee, Stage, Update
 from lightning.log.steps import Rename, Revoked, Sign, Step
 from lightning.log.updates import live_balances, without_replaced_fees
 from lightning.log.validator import known_channel
@@ -45,11 +45,14 @@ def owed(hosted: Hosted, talk: Talk) -> Action | None:
 
 def sign_due(hosted: Hosted, talk: Talk) -> Action | None:
     """Return the action that adds the peer's next commitment, with a failure for each of its HTLCs."""
-    channel = hosted.channel
+    steps = _sign_steps(hosted, hosted.channel) if talk.is_live else ()
+    return partial(_commit, hosted, *steps) if steps else None
+
+
+def _sign_steps(hosted: Hosted, channel: Channel) -> tuple[Sign, ...]:
     point = hosted.note.second_point if channel.theirs[-1].number == 0 else None
-    if not talk.is_live or not queries.is_sign_due(channel) or not (point or channel.their_next_point):
-        return None
-    return partial(_commit, hosted, Sign(hosted.id, queries.fails_due(channel), point))
+    is_due = queries.is_sign_due(channel) and (point or channel.their_next_point)
+    return (Sign(hosted.id, queries.fails_due(channel), point),) if is_due else ()
 
 
 def take_reestablish(hosted: Hosted, talk: Talk, message: wire.ChannelReestablish) -> None:
@@ -108,7 +111,10 @@ def take_commitment(hosted: Hosted, talk: Talk, message: wire.CommitmentSigned) 
         raise
     except Refusal:
         return (yield from _replace_signers(hosted, talk))
-    yield from _commit(hosted, take)
+    # In one entry, the point of the peer's commitment 1 is in the log before the peer stops repeating it.
+    with blaming_peer():
+        taken = known_channel(wallet.log.try_out(take), hosted.id)
+    yield from _commit(hosted, take, *_sign_steps(hosted, taken))
     talk.updates, talk.our_nonce, hosted.renames = [], b"", 0
 
 
@@ -119,12 +125,10 @@ def take_revocation(hosted: Hosted, talk: Talk, message: wire.RevokeAndAck) -> J
     talk.their_nonce = nonce
 
 
-def _commit(hosted: Hosted, step: Step) -> Job[None]:
-    """Certify a step that follows from the peer's messages, so that only the peer can have made it invalid."""
-    try:
-        yield from hosted.wallet.log.commit(step)
-    except Refusal as refusal:
-        raise Violation(refusal.reason, refusal.tag) from None
+def _commit(hosted: Hosted, *steps: Step) -> Job[None]:
+    """Certify steps that follow from the peer's messages, so that only the peer can have made them invalid."""
+    with blaming_peer():
+        yield from hosted.wallet.log.commit(*steps)
 
 
 def _replace_signers(hosted: Hosted, talk: Talk) -> Job[None]:
