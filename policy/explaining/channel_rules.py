@@ -89,7 +89,7 @@ AT_THE_VERDICT = {
         "broadcast the funding transaction and wait for it, or use other coins",
     ),
     "policy-channel-abandoned": Rule(
-        "A member never signs the funding of a channel that it gave up, and never gives up one that it signed.",
+        "A member never signs the funding of a channel that was given up, and never gives up one that it signed.",
         "open another channel, or close this one once it is funded",
     ),
     "policy-mutual-fee-range": Rule(
@@ -151,9 +151,7 @@ IN_THE_LOG = {
         "A secret is released only if enough members vouched that its commitment cannot be published.",
         "close the channel",
     ),
-    "policy-exit-current": Rule(
-        "A member never opens an exit lock before its current one, or that of a revoked commitment.", _HOST
-    ),
+    "policy-exit-current": Rule("A member never opens an exit lock before its current one.", _HOST),
     "policy-mutual-no-pending-htlcs": Rule(
         "A mutual close needs a certified state without HTLCs or pending updates.", "wait, or close by force"
     ),

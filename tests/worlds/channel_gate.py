@@ -177,9 +177,9 @@ class GateWorld(PolicedWorld):
 
     # A channel that we fund, step by step. The methods concern the one that was begun last.
 
-    def begin(self, judges=None, **changes):
+    def begin(self, judges=None, dealer="client", **changes):
         """Enter a new channel into the log, and let its peer accept it."""
-        self.book = _book(self.group.key, self.seats["client"].identity, len(self.state.used_indexes))
+        self.book = _book(self.group.key, self.seats[dealer].identity, len(self.state.used_indexes))
         self.opening = proposal = self.proposal(book=self.book.header, **changes)
         verdicts = tuple(self.order(name, self.ask(proposal)).verdict for name in judges or self.node_names)
         self.commit(Open(proposal, verdicts, self._named(0)))

@@ -14,6 +14,7 @@ from cluster.machine.turn import Turn
 from cluster.node.channels.decisions import Decisions, SignedSpend
 from cluster.node.channels.membership import Membership
 from cluster.requests.subject import Subject
+from lightning.bolt3 import wire_channel_id
 from lightning.bolt3.commitment import funding_output
 from lightning.log.state import Channel, Stage
 from lightning.views import ChannelView
@@ -38,6 +39,12 @@ Views = Callable[[bytes], ChannelView | None]
 _NO_VIEW = Reason(
     CHAIN_FRESH, 0, "this member's chain backend has not reported the wallet's coins", Outcome.WAIT
 )
+_GIVEN_UP = Reason(
+    tags.ABANDONED,
+    0,
+    "the channel was given up, so its funding is never signed; open another",
+    Outcome.REFUSE,
+)
 
 
 class FundingGate:
@@ -54,7 +61,7 @@ class FundingGate:
     def check(self, subject: Subject) -> Gated:
         """Return what the wallet's channels demand of a spend."""
         spend, channel = subject.spend, self._funded_by(subject.spend)
-        reasons = [*self._other_fundings(spend)]
+        reasons = [*self._other_fundings(spend), *self._former_funding(spend)]
         if channel is not None:
             reasons += [*self._exit_is_signed(channel), *self._is_approved(channel, subject)]
             reasons += self._shape(channel, spend)
@@ -107,12 +114,26 @@ class FundingGate:
         is_spent = view is not None and 0 < view.closing_height <= self.tip - FINAL_BLOCKS + 1
         if channel.terms is None or channel.stage is Stage.CLOSED or is_spent:
             return False
+        # Nobody could close it, so a host and a peer would bind the wallet for good with a coin of their own.
+        if not self._has_exit(channel):
+            return False
         if channel.stage is Stage.FUNDED or self.is_mined(channel):
             return True
         if channel.stage is Stage.ABANDONED or self._is_overdue(channel):
             return False
         # Any t members include an honest one of the w that signed our funding.
         return not channel.terms.we_fund or channel.terms.txid in self._decisions.signed
+
+    def holds_coins(self, channel: Channel) -> bool:
+        """Return True until all that a channel has, or soon may have, is back in the wallet."""
+        view = self._views(channel.id)
+        if self.needs_exit(channel):
+            return True
+        if view is None:
+            return self._has_exit(channel) and channel.stage is not Stage.ABANDONED
+        if view.closing_height:
+            return view.waiting_sats > 0
+        return channel.proposal.we_fund and self._has_exit(channel) and not self._is_given_up(channel)
 
     def free_coins_sats(self, wallet: WalletOnChain, without: frozenset[OutPoint] = frozenset()) -> list[int]:
         """Return the amounts of the confirmed coins, and of the change of fundings, that no signed spend uses."""
@@ -136,6 +157,10 @@ class FundingGate:
             spend for spend in self._possible(wallet) if not wallet.coins.keys().isdisjoint(_coins(spend))
         ]
 
+    def _has_exit(self, channel: Channel) -> bool:
+        certified = self._membership.state.channel(channel.id)
+        return certified is not None and certified.terms == channel.terms and bool(certified.ours)
+
     def _is_overdue(self, channel: Channel) -> bool:
         return self.tip >= channel.proposal.birth_height + OVERDUE_BLOCKS
 
@@ -147,8 +172,7 @@ class FundingGate:
 
     def _exit_is_signed(self, channel: Channel) -> Iterator[Reason]:
         """Wait for a certified, pre-signed commitment. Without it, the peer could keep the coins locked for ever."""
-        certified = self._membership.state.channel(channel.id)
-        if certified is None or certified.terms != channel.terms or not certified.ours:
+        if not self._has_exit(channel):
             text = "the channel has no certified commitment with which we could close it"
             yield Reason(tags.COUNTERSIGNED, 0, text, Outcome.WAIT)
 
@@ -161,10 +185,12 @@ class FundingGate:
             yield _refusal(tags.REQUEST, "this member has no record that it approved the channel")
         elif approved.client != subject.client:
             yield _refusal(tags.REQUEST, "another client asked for the channel; fund it from that one")
-        if self._is_given_up(channel):
+        if self._judge.suspensions.fault(channel.proposal.book.dealer, membership.wallet_id):
             yield _refusal(
-                tags.ABANDONED, "the channel was given up, so its funding is never signed; open another"
+                tags.DEALER, "the dealer of the channel's book is suspended or removed; open another"
             )
+        if self._is_given_up(channel):
+            yield _GIVEN_UP
 
     def _is_given_up(self, channel: Channel) -> bool:
         return (
@@ -204,6 +230,13 @@ class FundingGate:
             ):
                 text = "it spends a coin of a signed funding transaction, which is never replaced; use other coins"
                 yield _refusal(tags.FUNDING_KEPT, text)
+
+    def _former_funding(self, spend: Spend) -> Iterator[Reason]:
+        """Refuse the funding of a channel that has left the log. It would pass for a payment, and have no exit."""
+        membership = self._membership
+        coin_ids = {wire_channel_id(spend.txid, output.index) for output in spend.outputs_to_others}
+        if self._funded_by(spend) is None and not coin_ids.isdisjoint(membership.newest.used_ids):
+            yield _GIVEN_UP
 
     def _exit_coins(self, exits: list[Channel], spend: Spend, *, is_funding: bool) -> Iterator[Reason]:
         wallet = self.on_chain

@@ -24,7 +24,6 @@ from cluster.peers.heads import HeadHandler
 from cluster.records.clocks import ClockRecord
 from cluster.records.log import Body
 from cluster.roster.roster import Roster, digest
-from lightning.log.state import Stage
 from lightning.values import encode
 
 REPORT_EVERY_MS = 5_000
@@ -62,8 +61,9 @@ class ChannelHandler:
 
     def has_channels(self, wallet_id: bytes) -> bool:
         """Return False if the wallet has no channel that holds coins, or soon may."""
-        channels = self.members[wallet_id].membership.channels if wallet_id in self.members else ()
-        return any(channel.terms is not None and channel.stage is not Stage.ABANDONED for channel in channels)
+        member = self.members.get(wallet_id)
+        # The member's own view decides, or a host that stops the log would block changes of the roster for good.
+        return member is not None and any(map(member.judging.gate.holds_coins, member.membership.channels))
 
     def is_claim(self, wallet_id: bytes, spent: Spent, turn: Turn) -> bool:
         """Return True if a confirmed spend of a wallet's coins only paid for one of our commitments."""
