@@ -43,6 +43,10 @@ def keep(held: Sequence[Held], new: Held) -> tuple[Held, ...]:
     if any(old.tx.txid() == new.tx.txid() for old in held):
         return tuple(held)
     closes = [old for old in (*held, new) if old.kind is None and not commitment.is_marked(old.tx)]
+    fees = [close.tx.fee_sats() for close in closes if close is not new]
+    # Each version is stored for good, so a peer must not get another for each further satoshi.
+    if new in closes and len(fees) >= MAX_CLOSES and 4 * new.tx.fee_sats() < 5 * min(fees):
+        return tuple(held)
     dropped = sorted(closes, key=lambda close: -close.tx.fee_sats())[MAX_CLOSES:]
     return tuple(old for old in (*held, new) if old not in dropped)
 

@@ -232,6 +232,14 @@ def test_versions_that_cannot_replace_the_held_claim_are_not_stored(world):
     assert len(world.members[0].records) == 1
 
 
+def test_a_peer_cannot_fill_the_disk_with_closes_that_each_pay_a_little_more(world):
+    channel = world.fund()
+    for fee_sats in (*range(500, 520), 625):
+        world.publish(world.parties.close(channel, fee_sats))
+    assert len(world.members[0].records) == MAX_CLOSES + 1
+    assert [tx.fee_sats() for tx in world.broadcast()] == [501, 502, 503, 625]
+
+
 def test_many_closes_displace_no_commitment_and_a_restart_from_the_needed_records_loses_nothing(world):
     channel, member = world.fund(), world.members[0]
     world.publish(world.parties.commitment(channel, is_ours=True))
