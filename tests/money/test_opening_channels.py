@@ -14,9 +14,11 @@ from assent._client.channels.funding import withdraw
 from assent._client.channels.verifying import check_fundable
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
+from assent._client.payments import driver
 from assent.cli.call import Call, PassphraseSource
 from assent.cli.money.paying import paying
 from assent.cli.output import Output
+from cluster.admin.request_details import named_payments, requester_says
 from cluster.channels.orders import Refused as HostRefusal
 from cluster.channels.requests import CancelChannel, CloseChannel, FundChannel, OpenChannel, Phase
 from cluster.errors import Misbehaviour, Refused, Waiting
@@ -78,6 +80,15 @@ def test_the_certified_transaction_is_broadcast(host):
     assert "dealer" in host.pocket.said
     [funding] = host.pocket.node.pool.values()
     assert host.pocket.own(host.log.proposal.closing_index, 1) not in dict(funding.pays)
+
+
+def test_approvers_are_told_that_the_payment_funds_a_channel(host, monkeypatch):
+    subjects, read = [], driver.read_payment
+    monkeypatch.setattr(driver, "read_payment", lambda *args: subjects.append(read(*args)) or subjects[-1])
+    host.open()
+    subject = subjects[-1]
+    assert requester_says(subject).note == f"funds a channel with {host.peer.hex()}"
+    assert [payment.unverified_name for payment in named_payments(subject)] == ["channel"]
 
 
 @pytest.mark.parametrize("moment", ["before", "after"])
