@@ -78,7 +78,7 @@ class Pricing:
                 return None
             if duty.source.output.sats + sum(coin.sats for coin in coins) - fee_sats >= DUST_SATS:
                 outpoints = tuple(coin.outpoint for coin in coins)
-                return Claim(duty.channel, duty.kind, duty.source.spend.txid, fee_sats, outpoints)
+                return Claim(duty.channel, duty.kind, duty.source.spend.txid, fee_sats, outpoints, duty.point)
         return None
 
     def lacks_coins(self) -> bool:

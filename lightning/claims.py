@@ -58,6 +58,8 @@ class Duty(Struct, frozen=True):
     first_height: int = 0
     deadline: int = 0
     parent: Tx | None = None
+    point: bytes | None = None
+    """The per-commitment point, if the output is our delayed one."""
 
 
 class _EncodedSource(Value, frozen=True):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from frost.locks import lock_point
 from lightning import keys
@@ -45,13 +46,20 @@ class Reading(Struct, frozen=True):
 class Standing:
     """One channel in a member's view. `published` are the signed spends of the funding coin that it holds."""
 
-    def __init__(self, group: Group, channel: Channel, sight: Sight, published: Sequence[Tx] = ()) -> None:
-        """Raise KeyError unless `sight` has a trace of the channel."""
+    def __init__(
+        self,
+        group: Group,
+        channel: Channel,
+        sight: Sight,
+        published: Sequence[Tx] = (),
+        point: bytes | None = None,
+    ) -> None:
+        """Raise KeyError unless `sight` has a trace of the channel. `point` is as for `read_spend`."""
         self._group, self._channel, self._sight, self._published = group, channel, sight, published
         self._trace = sight.traces[channel.id]
         self._terms, self._closing = self._trace.watch.terms, self._trace.closing
         closing = self._closing
-        self._reading = read_spend(group, channel, closing.tx, closing.height) if closing else None
+        self._reading = read_spend(group, channel, closing.tx, closing.height, point) if closing else None
 
     def duties(self) -> list[Duty]:
         """Return the outputs that a transaction in the next block can take, or should pay for."""
@@ -178,8 +186,11 @@ def is_anchor_child(group: Group, channel: Channel, tx: Tx, leaving_sats: int) -
     return any(duty.source.spend == tx.inputs[0] and leaving_sats <= most_fee_sats(duty) for duty in duties)
 
 
-def read_spend(group: Group, channel: Channel, tx: Tx, height: int) -> Reading:
-    """Recognise a spend of the funding coin in the block at `height`."""
+def read_spend(group: Group, channel: Channel, tx: Tx, height: int, point: bytes | None = None) -> Reading:
+    """Recognise a spend of the funding coin in the block at `height`.
+
+    `point` is a per-commitment point of ours that the channel may lack.
+    """
     terms = _terms(channel)
     # Our output is the same in every commitment of the peer, so it is found even if the commitment is not.
     duties = tuple(_to_remote_duty(group, channel, tx, height))
@@ -187,13 +198,22 @@ def read_spend(group: Group, channel: Channel, tx: Tx, height: int) -> Reading:
     if number is None:
         return Reading(Ending.MUTUAL, duties)
     if ours := our_commitment(channel, tx.txid()):
-        return Reading(Ending.OURS, tuple(_delayed_duty(group, channel, ours, height)))
+        return Reading(Ending.OURS, tuple(_delayed_duty(group, channel, tx, ours.point, height)))
+    if point is not None and has_delayed_output(terms, tx, point):
+        return Reading(Ending.OURS, tuple(_delayed_duty(group, channel, tx, point, height)))
     if tx.find(scripts.to_remote_of(terms.theirs.keys.payment).script) is not None:
         return Reading(Ending.OURS, duties, is_known=False)
     if (secret := shachain.secret(channel.their_secrets, number)) is not None:
-        return Reading(Ending.REVOKED, (*duties, *_justice_duty(group, channel, tx, height, secret)))
+        duties += tuple(_justice_duty(group, channel, tx, height, secret))
+        # Without either output, it may be a commitment of ours that has the same number.
+        return Reading(Ending.REVOKED, duties, is_known=bool(duties))
     theirs = (commitment.build(terms, t.balances, t.number, t.point, is_ours=False) for t in channel.theirs)
     return Reading(Ending.THEIRS, duties, is_known=any(built.tx.txid() == tx.txid() for built in theirs))
+
+
+def has_delayed_output(terms: Terms, tx: Tx, point: bytes) -> bool:
+    """Return True if `tx` pays our delayed key for this per-commitment point. Raise ValueError if that is no point."""
+    return tx.find(commitment.trees(terms, point, is_ours=True).to_local.script) is not None
 
 
 def _terms(channel: Channel) -> Terms:
@@ -225,11 +245,13 @@ def _to_remote_duty(group: Group, channel: Channel, tx: Tx, height: int) -> Iter
         yield from _sweep(channel, ClaimKind.TO_REMOTE, source, height + 1)
 
 
-def _delayed_duty(group: Group, channel: Channel, ours: Commitment, height: int) -> Iterator[Duty]:
+def _delayed_duty(group: Group, channel: Channel, tx: Tx, point: bytes, height: int) -> Iterator[Duty]:
     delay = _terms(channel).theirs.limits.delay
-    path = keys.state_path(group, Role.DELAYED, channel.proposal.index, ours.point)
-    for source in _source(ours.tx, ours.trees.to_local, path, delay, 0):
-        yield from _sweep(channel, ClaimKind.DELAYED, source, height + delay)
+    tree = commitment.trees(_terms(channel), point, is_ours=True).to_local
+    path = keys.state_path(group, Role.DELAYED, channel.proposal.index, point)
+    for source in _source(tx, tree, path, delay, 0):
+        for duty in _sweep(channel, ClaimKind.DELAYED, source, height + delay):
+            yield replace(duty, point=point)
 
 
 def _justice_duty(group: Group, channel: Channel, tx: Tx, height: int, secret: bytes) -> Iterator[Duty]:
@@ -242,7 +264,7 @@ def _justice_duty(group: Group, channel: Channel, tx: Tx, height: int, secret: b
 
 def _anchor_duty(group: Group, channel: Channel, ours: Commitment) -> Iterator[Duty]:
     path = keys.state_path(group, Role.DELAYED, channel.proposal.index, ours.point)
-    for main in _delayed_duty(group, channel, ours, 0):
+    for main in _delayed_duty(group, channel, ours.tx, ours.point, 0):
         for source in _source(ours.tx, ours.trees.local_anchor, path, REPLACEABLE, None):
             parent = ours.tx.witnessed((bytes(64),))
             yield Duty(channel.id, ClaimKind.ANCHOR, source, main.secured_sats, parent=parent)

@@ -7,7 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from lightning.values import U32, Bytes32, Sats, Value
+from lightning.values import U32, Bytes32, Bytes33, Sats, Value
 
 MAX_FEE_COINS = 3
 """The most wallet coins that pay for one commitment."""
@@ -57,3 +57,5 @@ class Claim(Value, frozen=True):
     txid: Bytes32
     fee_sats: Sats
     fee_coins: Annotated[tuple[tuple[Bytes32, U32], ...], Meta(max_length=MAX_FEE_COINS)] = ()
+    point: Bytes33 | None = None
+    """For our delayed output, the per-commitment point. It lets a member that lacks the commitment find the output."""

@@ -23,7 +23,7 @@ from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import Held, Pricing
 from lightning.claims import ClaimTag, ClaimTx
-from lightning.duties import is_anchor_child
+from lightning.duties import has_delayed_output, is_anchor_child
 from lightning.log.state import Channel
 from lightning.sightings import Sight, Watch, watch_of
 from lightning.values import Refusal, Value, decode, encode
@@ -72,6 +72,8 @@ class Claiming:
         self._is_reserved, self._is_chain_doubted = is_reserved, is_chain_doubted
         self._held: dict[bytes, tuple[Held, ...]] = {}
         self._children: set[bytes] = set()
+        self._points: dict[bytes, bytes] = {}
+        """By channel, the per-commitment point of our mined commitment, as a claim has shown it."""
         self._sight: Sight | None = None
         self._confirmed: Now | None = None
         self._channels: tuple[Channel, ...] = ()
@@ -177,7 +179,16 @@ class Claiming:
             self._store(Kept(new), turn)
         return Done()
 
+    def _learn_point(self, claim: Claim) -> None:
+        """Note a point that fits the mined commitment. A host can get one published that a single member knows."""
+        trace = self._sight.traces.get(claim.channel) if self._sight else None
+        if trace is None or trace.closing is None or claim.point == self._points.get(claim.channel):
+            return
+        if claim.point is not None and has_delayed_output(trace.watch.terms, trace.closing.tx, claim.point):
+            self._points[claim.channel], self._outlook = claim.point, None
+
     def _approved(self, claim: Claim) -> ClaimTx:
+        self._learn_point(claim)
         outlook = self._outlook_of(claim.channel)
         pricings = outlook.pricings(claim.channel)
         pricing = next(
@@ -226,7 +237,9 @@ class Claiming:
     def _look(self) -> Outlook | None:
         self._refresh()
         if self._outlook is None and self._sight is not None:
-            self._outlook = Outlook(self._membership, self._sight, self._held, self._is_reserved)
+            self._outlook = Outlook(
+                self._membership, self._sight, self._held, self._points, self._is_reserved
+            )
         return self._outlook
 
     def _refresh(self) -> None:

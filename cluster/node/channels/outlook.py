@@ -38,6 +38,7 @@ class Outlook:
         membership: Membership,
         sight: Sight,
         held: Mapping[bytes, Sequence[Held]],
+        points: Mapping[bytes, bytes],
         is_reserved: Callable[[Outpoint], bool],
     ) -> None:
         self.sight = sight
@@ -48,7 +49,8 @@ class Outlook:
             # A rival entry may have given the channel another funding coin since the scan.
             if trace is not None and trace.watch == watch_of(membership.group, channel):
                 published = [item.tx for item in held.get(channel.id, ()) if item.kind is None]
-                self._standings[channel.id] = Standing(membership.group, channel, sight, published)
+                point = points.get(channel.id)
+                self._standings[channel.id] = Standing(membership.group, channel, sight, published, point)
         self._pricings = {key: list(map(self._pricing, it.duties())) for key, it in self._standings.items()}
 
     def covers(self, channel_id: bytes) -> bool:
