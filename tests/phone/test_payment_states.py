@@ -110,10 +110,10 @@ def test_channels_appear_only_with_a_channel_wallet_and_a_peers_text_stays_text(
     phone.reads("1 channel needs attention")
     assert "800\u202f000\xa0sat" in phone.text and "no outsider has reviewed" in phone.text
     looked(phone, "channels-home")
-    phone.press("Show")
+    phone.press("See all")
     phone.sees("Lightning channels")
     for text in (
-        "3 of 4 (3 needed)",
+        "3 of 4 (3\xa0needed)",
         "2 of 6",
         "from block 2\u202f141",
         "Not connected",

@@ -1,7 +1,7 @@
 // Lightning channels. {first} is the first device's name, and the host is the coordinator that talks to the peers.
 export default {
   "channels.title": "Lightning channels",
-  "channels.all": "Show",
+  "channels.all": "See all",
   "channels.none": "There is no channel yet.",
   "channels.no-wallet": "There is no wallet for Lightning channels.",
   "channels.wallet": "Wallet {name}",
@@ -16,7 +16,7 @@ export default {
   "channels.source": "The members vouch for each channel’s peer, capacity and balances. All else is what the host, which talks to the peers, reports.",
 
   "channels.members": "Members awake",
-  "channels.members.count": "{awake} of {all} ({needed} needed)",
+  "channels.members.count": "{awake} of {all} ({needed}\u00a0needed)",
   "channels.members.asleep": "Not answering",
   "channels.members.says": "{name}: {text}",
   "channels.too-few": "Too few members are awake",
