@@ -9,6 +9,7 @@ from functools import partialmethod
 import pytest
 from msgspec.structs import replace
 from ui.test_acts import Page
+from worlds.channels import NODE_ID, Shelf
 from worlds.homely import Home
 from worlds.http_api import PaperApi
 from worlds.pairings import raises_code
@@ -204,3 +205,11 @@ def test_a_client_without_a_channel_wallet_shows_none_and_loads_no_channel_code(
         [sys.executable, "-c", WITHOUT], cwd=tmp_path, capture_output=True, text=True, check=False
     )
     assert (done.stdout, done.stderr) == ("[]\n", "")
+
+
+def test_a_real_host_answers_with_its_members(home, pocket):
+    home.world.seats["coord"].machine.host.attach(NODE_ID, "127.0.0.1:9735", Shelf())
+    home.world.run(ms=2_000)
+    [listed] = assent.Wallet.open("client", passphrase=SECRET).channels()
+    assert (listed.node_id, listed.listens, listed.channels) == (NODE_ID.hex(), "127.0.0.1:9735", ())
+    assert [member.name for member in listed.members] == ["node0", "node1", "node2"]
