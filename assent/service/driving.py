@@ -9,7 +9,7 @@ from assent._client.records import wallets_of_client
 from assent._client.service_config import ServiceConfig, service_file
 from assent._client.session import ClientSession
 from assent._client.stamps import file_id, file_stamp
-from assent._client.state import KnownWallet, open_wallet
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Event, Progress
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
@@ -18,6 +18,7 @@ from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
+from cluster.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["drive_wallet"]
 
@@ -79,7 +80,19 @@ def _drive_until_outdated(
         client = ClientSession(progress, party, keys, wallets_of_client(party))
         with open_wallet(report, datadir, KnownWallet.of(client.book.of_wallet(wallet_id)), party) as wallet:
             database = file_id(datadir.coins_file(wallet_id))
+            tidy = _tidying(client, wallet)
             worker = WalletWorker(client, wallet, requests, settings)
             while worker.has_work() or service_file(datadir).exists():
                 time.sleep(_BUSY_LOOK_EVERY_S if worker.step() else _LOOK_EVERY_S)
+                tidy()
                 check_files()
+            tidy()  # `has_work` may have just found that a funding has expired
+
+
+def _tidying(client: ClientSession, wallet: SyncedWallet) -> Callable[[], None]:
+    """Return what cancels the channel of each newly stopped funding. For any other wallet it does nothing."""
+    if not is_channel_wallet(wallet.known.wallet.charter):
+        return lambda: None
+    from assent._client.channels.cancelling import tidying
+
+    return tidying(client, wallet)
