@@ -94,6 +94,7 @@ def serve_coordinator(
     optional gateway and notifier.
     """
     from cluster.admin.coordinator_handler import CoordinatorHandler
+    from cluster.process.channel_host import ChannelHost
     from cluster.process.prover_thread import ProverThread
     from cluster.process.relay import Relay, RelayingLinks
     from cluster.process.service_calls import ServiceCalls, call_service
@@ -126,25 +127,28 @@ def serve_coordinator(
         memory = CommitPipeline(party.store, on_record)
         calls = stack.enter_context(closing(ServiceCalls(coordinator, partial(call_service, party.datadir))))
         prover = stack.enter_context(closing(ProverThread(coordinator, party.datadir, calls.wake)))
+        channels = stack.enter_context(closing(ChannelHost(coordinator, party, keys, calls.wake, on_notice)))
         notify: Callable[[], None] = (lambda: None) if services is None else _notifying(coordinator, services)
         look_at_nodes = _reach_watch(coordinator, on_reach)
 
         def on_carried() -> None:
             memory.tell()
             calls.start_new()
+            channels.carry_out()
 
         def on_turn() -> None:
             calls.deliver(driver.do)
             prover.deliver(driver.do)
             if oracles is not None:
                 oracles.deliver(coordinator, driver.do)
+            channels.deliver(driver.do)
             notify()
             look_at_nodes()
 
         driver = Driver(
             coordinator,
             memory,
-            BothLinks(links, calls if oracles is None else BothLinks(calls, oracles)),
+            BothLinks(BothLinks(links, channels), calls if oracles is None else BothLinks(calls, oracles)),
             on_carried=on_carried,
             on_notice=on_notice,
             on_turn=on_turn,

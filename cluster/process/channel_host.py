@@ -1,0 +1,106 @@
+"""Gives a coordinator's host its sockets and books, from the turn in which a channel wallet first names it.
+
+Every coordinator loads this module, so it imports channel code only then.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+from cluster.coordinator.coordinator import Coordinator
+from cluster.keys.seed import Keys
+from cluster.machine.step import Notice, Now, Step
+from cluster.machine.turn import Turn
+from cluster.messages.kinds import NO_ID
+from cluster.process.party import Party
+from cluster.transport import Arrived
+
+if TYPE_CHECKING:
+    from cluster.host.ports import PeerEvent, PeerSide
+    from cluster.process.peer_links import PeerLinks
+
+Do = Callable[[Callable[[Now, bytes], Step]], object]
+
+
+class ChannelHost:
+    """Joins the host to `PeerLinks`. It has the methods of `Links` only so that a peer's bytes wake the event loop."""
+
+    def __init__(
+        self,
+        coordinator: Coordinator,
+        party: Party,
+        keys: Keys,
+        wake: Callable[[], None],
+        on_notice: Callable[[Notice], None],
+    ) -> None:
+        self._coordinator, self._party, self._keys = coordinator, party, keys
+        self._wake, self._on_notice = wake, on_notice
+        self._links: PeerLinks | None = None
+
+    def deliver(self, do: Do) -> None:
+        """Tell the host what has happened on its connections. Call this at every turn. `do` is `Driver.do`."""
+        host: PeerSide | None = self._coordinator.host
+        if host is None or (self._links is None and not host.is_named):
+            return
+        links = self._links or self._attach(host, do)
+        if events := links.events():
+            do(partial(self._coordinator.visited, partial(_tell, host, events)))
+        links.want(host.wanted())
+
+    def carry_out(self) -> None:
+        """Do what the host has queued. Call this only when the records of all steps so far are committed."""
+        host: PeerSide | None = self._coordinator.host
+        if host is not None and self._links is not None:
+            self._links.carry_out(host.take_actions())
+            self._links.want(host.wanted())
+
+    def pollables(self) -> list[int]:
+        """Return the descriptors that become readable when a peer sends or calls."""
+        return [] if self._links is None else self._links.pollables()
+
+    def receive(self) -> list[Arrived]:
+        """Return no messages: no member is connected here."""
+        return []
+
+    def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
+        """Return False: no member is connected here."""
+        return False
+
+    def close(self) -> None:
+        """Close all connections to peers."""
+        if self._links is not None:
+            self._links.close()
+
+    def _attach(self, host: PeerSide, do: Do) -> PeerLinks:
+        from cluster.process.book_files import BookFiles
+        from cluster.process.peer_links import PeerLinks
+
+        config, identity = self._party.config, self._keys.lightning_key()
+        self._links = links = PeerLinks(config.network, identity, config.socks, self._wake)
+        listens = self._listen(links, config.lightning_listen)
+        host.attach(identity.point().to_bytes(), listens, BookFiles(self._party.datadir.books_dir))
+        do(self._coordinator.tick)
+        return links
+
+    def _listen(self, links: PeerLinks, address: str) -> str:
+        """Return the address at which peers are accepted, or "". A failure must not stop the other wallets."""
+        try:
+            if address:
+                links.listen(address)
+        except OSError as error:
+            reason = os.strerror(error.errno or 0).lower()
+            text = (
+                f"cannot listen for Lightning peers at {address} ({reason}); "
+                "correct `lightning_listen` in config.yaml, and restart"
+            )
+            self._on_notice(Notice(NO_ID, "", text, "cannot-listen"))
+            return ""
+        return address
+
+
+def _tell(host: PeerSide, events: Sequence[PeerEvent], turn: Turn) -> None:
+    for event in events:
+        host.handle(event, turn)
