@@ -106,17 +106,17 @@ class _WalletBooks:
         for directory in (self._directory.parent, self._directory):
             directory.mkdir(mode=0o700, exist_ok=True)
             fsync_directory(directory.parent)
-        self._check_room(header)
+        self._check_space(header)
         return Indexer(header, self._group.network, self._group.key)
 
-    def _check_room(self, header: BookHeader) -> None:
+    def _check_space(self, header: BookHeader) -> None:
         coming = [locks_size(header), *(locks_size(upload.header) for upload in self._uploads.values())]
         sizes = [*coming, *(book.size for book in self.books.values() if book.header.id != header.id)]
         if len(sizes) > MAX_FILES or sum(sizes) > MAX_BYTES:
             limit = f"{MAX_FILES} books or {MAX_BYTES >> 30} GiB"
             raise Refusal(BOOK_TAG, f"the host keeps at most {limit} for a wallet; use those that it has")
         if shutil.disk_usage(self._directory).free < sum(coming) + SPARE_BYTES:
-            raise Refusal(BOOK_TAG, "the host's disk has no room for the book; free some space there")
+            raise Refusal(BOOK_TAG, "the host's disk is too full for the book; free some space there")
 
     def _append(self, upload: Indexer, data: bytes) -> None:
         book_id, index = upload.header.id, upload.add(data)

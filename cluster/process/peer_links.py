@@ -140,13 +140,13 @@ class PeerLinks:
                 return
             self._calls.spend(1)
             source = _source_of(address[0])
-            if self._make_room(source):
+            if self._admits(source):
                 session = self._session(None, now_s)
                 self._open[next(_numbers)] = PeerSocket(connection, session, now_s, None, source)
             else:
                 connection.close()
 
-    def _make_room(self, source: str) -> bool:
+    def _admits(self, source: str) -> bool:
         callers = {number: link for number, link in self._open.items() if link.dialled is None}
         if source and sum(link.source == source for link in callers.values()) >= MAX_CALLERS_PER_SOURCE:
             return False

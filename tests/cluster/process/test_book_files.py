@@ -151,5 +151,5 @@ def test_a_full_or_unusable_disk_is_a_refusal(tmp_path, monkeypatch):
     with pytest.raises(Refusal, match="cannot store"):
         upload(BookFiles(tmp_path / "file"), *dealt())
     monkeypatch.setattr("shutil.disk_usage", lambda path: SimpleNamespace(free=book_files.SPARE_BYTES))
-    with pytest.raises(Refusal, match="no room"):
+    with pytest.raises(Refusal, match="too full"):
         upload(BookFiles(tmp_path), *dealt())
