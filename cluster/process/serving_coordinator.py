@@ -161,8 +161,7 @@ def serve_coordinator(
         )
 
         def counters() -> dict[str, object]:
-            counted = endpoint.counters
-            traffic = {name: getattr(counted, name) for name in counted.__slots__}
+            traffic = {name: getattr(endpoint.counters, name) for name in endpoint.counters.__slots__}
             asked = {} if oracles is None else {"oracle_links": oracles.status()}
             return {"traffic": traffic, **asked, **({} if gateway is None else {"door": gateway.facts()})}
 
