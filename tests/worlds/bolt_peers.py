@@ -16,7 +16,7 @@ from lightning.wire.messages import Init, encode_message
 from lightning.wire.noise import Handshake
 from lightning.wire.session import Session
 
-TRANSCRIPTS = Path(__file__).resolve().parents[3] / "shared" / "channels" / "data"
+TRANSCRIPTS = Path(__file__).parents[1] / "lightning" / "transcripts"
 SAMPLES = Path(__file__).parents[1] / "lightning" / "wire" / "samples.json"
 INIT = encode_message(Init(b"", feature_vector(OUR_FEATURES)))
 
@@ -28,7 +28,7 @@ def samples() -> dict[str, bytes]:
 
 
 def transcribed() -> list[bytes]:
-    """Return every message of the recorded conversations with lnd, or none if they are not beside the clone."""
+    """Return every message of the recorded conversations with lnd."""
     lines = (
         json.loads(line) for file in TRANSCRIPTS.glob("*.jsonl") for line in file.read_text().splitlines()
     )

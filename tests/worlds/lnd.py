@@ -164,22 +164,61 @@ class Lnd:
     def connect(self, peer: Lnd) -> None:
         """Connect to a peer and wait until both nodes are synced."""
         self("POST", "/v1/peers", addr={"pubkey": peer.key, "host": f"127.0.0.1:{peer.port}"}, perm=True)
-        until("both are connected", lambda: self._knows(peer) and peer._knows(self))
+        until("both are connected", lambda: self.is_connected(peer.key) and peer.is_connected(self.key))
         self.catch_up()
         peer.catch_up()
 
-    def _knows(self, peer: Lnd) -> bool:
-        return any(one["pub_key"] == peer.key for one in self("GET", "/v1/peers")["peers"])
-
     def open_channel(self, peer: Lnd, sats: int) -> None:
         """Open a channel funded by the faucet, and wait until it can route payments."""
-        confirm(self.btcd, self.btcd.give(self.address(), 2 * sats))
-        until("lnd has coins", lambda: int(self("GET", "/v1/balance/blockchain")["confirmed_balance"]) > sats)
+        self.fund(2 * sats)
         self.connect(peer)
-        terms = {"local_funding_amount": sats, "private": True, "sat_per_vbyte": 2}
-        point = self("POST", "/v1/channels", node_pubkey=bytes.fromhex(peer.key), **terms)
-        confirm(self.btcd, txid_of(point["funding_txid_bytes"]))
+        confirm(self.btcd, self.begin_channel(peer.key, sats))
         self.await_channel(peer)
+
+    def fund(self, sats: int) -> None:
+        """Give lnd's wallet a confirmed coin from the faucet."""
+        confirm(self.btcd, self.btcd.give(self.address(), sats))
+        until(
+            "lnd has coins", lambda: int(self("GET", "/v1/balance/blockchain")["confirmed_balance"]) >= sats
+        )
+
+    def begin_channel(self, key: str, sats: int, **more: object) -> str:
+        """Open a private channel to a connected node, and return the txid of the published funding transaction."""
+        terms = {"local_funding_amount": sats, "private": True, "sat_per_vbyte": 2, **more}
+        return txid_of(
+            self("POST", "/v1/channels", node_pubkey=bytes.fromhex(key), **terms)["funding_txid_bytes"]
+        )
+
+    def is_connected(self, key: str) -> bool:
+        """Return True if the node with this key is connected."""
+        return any(peer["pub_key"] == key for peer in self("GET", "/v1/peers")["peers"])
+
+    def channel(self, funding_txid: str) -> Any:
+        """Return the active channel with this funding transaction, or None."""
+        active = (channel for channel in self.channels() if channel["active"])
+        return next(
+            (channel for channel in active if channel["channel_point"].startswith(funding_txid)), None
+        )
+
+    def close_channel(self, funding_txid: str, *, force: bool = False) -> None:
+        """Begin to close a channel, and wait until lnd has published a transaction for that."""
+        point = self.channel(funding_txid)["channel_point"].replace(":", "/")
+        options = "force=true" if force else "sat_per_vbyte=3"
+        with closing(self.stream("DELETE", f"/v1/channels/{point}?{options}")) as updates:
+            next(update for update in updates if "close_pending" in update)
+
+    def send_htlc(self, funding_txid: str, sats: int) -> Any:
+        """Offer the channel's peer an HTLC with a random hash, and return the finished attempt."""
+        channel = self.channel(funding_txid)
+        self.catch_up()
+        hop = {
+            "hop_pubkeys": [bytes.fromhex(channel["remote_pubkey"])],
+            "outgoing_chan_id": channel["chan_id"],
+        }
+        route = until(
+            "lnd has a route", lambda: self("POST", "/v2/router/route", amt_msat=1000 * sats, **hop)
+        )
+        return self("POST", "/v2/router/route/send", payment_hash=os.urandom(32), **route)
 
     def await_channel(self, peer: Lnd) -> None:
         """Wait until the peer can be paid. Payments fail while a channel is "active" but not yet in the graph."""

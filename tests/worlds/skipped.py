@@ -15,7 +15,6 @@ INPUTS = {
     "btcd or ElectrumX": r"needs (btcd|ElectrumX)",
     "lnd's Taproot vectors": r"Taproot vectors",
     "lnd": r"needs lnd",
-    "channel transcripts": r"needs the transcripts",
     "txoo": r"needs txoo",
     "Prometheus": r"needs Prometheus",
     "QR libraries": r"peers/qr",

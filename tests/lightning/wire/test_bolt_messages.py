@@ -2,7 +2,7 @@
 
 import pytest
 from msgspec.structs import replace
-from worlds.bolt_peers import TRANSCRIPTS, samples, transcribed
+from worlds.bolt_peers import samples, transcribed
 
 from lightning.terms import Limits
 from lightning.values import decode, encode
@@ -23,8 +23,8 @@ def test_a_real_message_keeps_its_bytes(name):
 
 
 def test_every_message_of_whole_conversations_with_lnd_keeps_its_bytes():
-    if not (conversations := transcribed()):
-        pytest.skip(f"needs the transcripts in {TRANSCRIPTS}")
+    conversations = transcribed()
+    assert len(conversations) > 100
     assert [encode_message(decode_message(data)) for data in conversations] == conversations
 
 
