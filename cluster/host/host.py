@@ -23,6 +23,7 @@ from cluster.roster.roster import Roster
 from cluster.wallets.channel_wallet import channel_spec
 from cluster.wallets.frost import FrostKey
 from cluster.wallets.wallet import Wallet
+from lightning.group import certifying_quorum
 from lightning.values import Refusal, decode, encode
 
 BUSY_POLL_MS, IDLE_POLL_MS = 250, 1_000
@@ -51,17 +52,24 @@ class Host:
         spec = channel_spec(wallet.charter)
         if spec is not None and isinstance(wallet.key, FrostKey) and wallet.wallet_id not in self.wallets:
             group = group_of(wallet)
+            try:
+                certifying_quorum(group.t, group.n, group.f)
+            except (
+                ValueError
+            ):  # resharing has left a shape that holds no channels; its coins can still be spent
+                return
             leads = self._context.identity.startswith(spec.host_prefix) and group.network != "mainnet"
             key = wallet.key.threshold_key
             self.wallets[wallet.wallet_id] = HostedWallet(group, key, self._context, self._peers, leads)
 
     def apply(self, payload: bytes, wallet_id: bytes) -> None:
         """Take the payload of a new or replayed record."""
-        self.wallets[wallet_id].parts.records.apply(payload)
+        if wallet_id in self.wallets:
+            self.wallets[wallet_id].parts.records.apply(payload)
 
     def needs(self, payload: bytes, wallet_id: bytes) -> bool:
         """Return True if a start must replay the record with this payload."""
-        return self.wallets[wallet_id].parts.records.needs(payload)
+        return wallet_id not in self.wallets or self.wallets[wallet_id].parts.records.needs(payload)
 
     def carry(self, message: Message, turn: Turn) -> None:
         """Take a client's request or a member's replies. Raise BadMessage if the payload is malformed."""

@@ -121,7 +121,11 @@ class LogLeader:
     def held_entries(self, logs: Iterable[Log]) -> list[Entry]:
         """Return the valid entries on top of the newest state that members hold, the most widely held first."""
         held = Counter(log.pending for log in logs if log.pending is not None)
-        return [entry for entry, _ in held.most_common() if self._is_next(entry)]
+        return [
+            entry
+            for entry, holders in held.most_common()
+            if self._is_next(entry) and (holders > self._group.f or not self._hides_vouches(entry))
+        ]
 
     # The worker.
 
@@ -177,6 +181,11 @@ class LogLeader:
     def _rank(self, certificate: Certificate) -> tuple[int, int]:
         channels, w = self._records.state.channels, self._group.w
         return certificate.height, -sum(vouches(certificate, channel.id) < w for channel in channels)
+
+    def _hides_vouches(self, entry: Entry) -> bool:
+        """Return True if the entry would force a channel to close, as one that a hostile member made up might."""
+        ours, theirs = self._records.certificate, entry.certificate
+        return ours is not None and theirs is not None and self._rank(theirs) < self._rank(ours)
 
     def _is_next(self, entry: Entry) -> bool:
         try:

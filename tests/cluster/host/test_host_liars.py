@@ -12,6 +12,7 @@ from cluster.channels.requests import Phase
 from curve import Point
 from lightning.log.certificates import sign_ack, vouches
 from lightning.log.state import State
+from lightning.log.steps import Entry
 from lightning.log.validator import apply
 from lightning.views import ChannelView, Ending
 
@@ -95,6 +96,23 @@ def test_a_certificate_waits_for_a_slow_member_who_vouches():
     cluster.wait(lambda: len(cluster.channel.ours) == 2)
     certificate = cluster.hosted().parts.records.certificate
     assert (len(certificate.acks), vouches(certificate, cluster.channel_id)) == (4, 3)
+    cluster.wait(lambda: cluster.peer.is_quiet)
+
+
+def test_a_made_up_entry_that_hides_a_vouch_is_not_completed_after_a_start():
+    cluster = Cluster(3, 4).accept()
+    cluster.peer.add(5_000_000)
+    records, sign = cluster.hosted().parts.records, cluster.seats["node0"].identity.sign
+    cluster.wait(lambda: records.pending)
+    entry = records.pending
+    cluster.wait(lambda: len(cluster.channel.ours) == 2)
+    state = records.state
+    listing = sign_ack(cluster.group, entry, state, 0, bytes(32), [cluster.channel_id], sign)
+    acks = (listing, *[ack for ack in records.certificate.acks if ack.member][:2])
+    made_up = Entry(state.height + 1, replace(records.certificate, acks=acks))
+    assert apply(cluster.group, state, made_up).channels[0].must_close
+    lying(cluster, lambda reply: replace(reply, pending=made_up) if isinstance(reply, orders.Log) else reply)
+    cluster.restart(HOST)
     cluster.wait(lambda: cluster.peer.is_quiet)
 
 

@@ -140,6 +140,15 @@ def test_a_close_that_members_refuse_sends_no_shutdown():
     assert not any(isinstance(message, wire.Shutdown) for message in cluster.peer.heard)
 
 
+def test_a_wallet_reshared_to_a_shape_without_a_quorum_does_not_stop_the_coordinator(monkeypatch):
+    cluster, group_of = Cluster().accept(), host_module.group_of
+    monkeypatch.setattr(host_module, "group_of", lambda wallet: replace(group_of(wallet), t=3))
+    cluster.restart(HOST)
+    cluster.run(ms=6_000)
+    cluster.snapshot(HOST)
+    assert not cluster.coordinator.host.is_named
+
+
 def test_mainnet_is_refused(monkeypatch):
     cluster, group_of = Cluster(), host_module.group_of
     monkeypatch.setattr(host_module, "group_of", lambda wallet: replace(group_of(wallet), network="mainnet"))
