@@ -78,8 +78,10 @@ class ChannelWorkers:
         if not hosted.needs_peer or hosted.is_exiting or not channel.theirs:
             return None
         talk = hosted.talk
-        if (action := closing.approval_due(hosted)) or talk is None or talk.trouble is not None:
+        if (action := closing.approval_due(hosted)) or talk is None:
             return action
+        if talk.trouble is not None:
+            return closing.retry_due(hosted, talk)
         action = updates.owed(hosted, talk) or _reading_due(hosted, talk)
         action = action or updates.sign_due(hosted, talk) or closing.close_due(hosted, talk)
         return None if action is None else partial(_talking, talk, action)

@@ -24,6 +24,7 @@ from lightning.log.tags import Tag
 from lightning.values import Refusal
 from lightning.wire import messages as wire
 
+_FIRST_RETRY_MS, _MAX_DOUBLINGS = 2_000, 8
 _KEY_HASH_SCRIPT_BYTES = 22
 _KEY_HASH_DUST_SATS, _WITNESS_DUST_SATS = 294, 330
 
@@ -46,6 +47,27 @@ def close_due(hosted: Hosted, talk: Talk) -> Action | None:
     if closing is None or close.their_script is None or close.offer is not None:
         return None
     return partial(_offer, hosted, talk, closing, close.their_script)
+
+
+def is_retried(hosted: Hosted, talk: Talk) -> bool:
+    """Return True if the peer's error holds up a close that a client waits for."""
+    is_error = talk.trouble is not None and talk.trouble.tag == Trouble.PEER_ERROR
+    is_unsigned = hosted.note.is_shut_down and not hosted.note.mutual_tx
+    return is_error and (hosted.note.closing is not None or is_unsigned)
+
+
+def retry_due(hosted: Hosted, talk: Talk) -> Action | None:
+    """Return the action that reconnects after the peer's error, and so sends `shutdown` again.
+
+    lnd answers `shutdown` with an error for a moment after `channel_ready`.
+    """
+    if not is_retried(hosted, talk):
+        return None
+    now_ms = hosted.wallet.context.now_ms
+    if talk.close.retry_at_ms is None:
+        talk.close.retry_at_ms = now_ms + (_FIRST_RETRY_MS << min(hosted.close_errors, _MAX_DOUBLINGS))
+        hosted.close_errors += 1
+    return talk.connection.hang_up if now_ms >= talk.close.retry_at_ms else None
 
 
 def take_shutdown(hosted: Hosted, talk: Talk, message: wire.Shutdown) -> None:

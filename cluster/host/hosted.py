@@ -77,6 +77,8 @@ class Hosted:
     fund: Fund | None = None
     renames: int = 0
     """How often new signers were named since the last `take`."""
+    close_errors: int = 0
+    """On how many connections the peer has answered a close with an error."""
     troubled_at_ms: int | None = None
     """When the note got its `trouble`, if that was in this run."""
     published: dict[int, bytes] = field(default_factory=dict)

@@ -56,6 +56,7 @@ class CloseTalk:
     offer: tuple[CloseSession, bytes] | None = None
     """Our unanswered offer, and our partial signature of it."""
     fee_sats: int = 0
+    retry_at_ms: int | None = None
 
 
 @dataclass(slots=True)

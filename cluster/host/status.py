@@ -7,6 +7,7 @@ from collections.abc import Mapping
 from cluster.channels.orders import Refused
 from cluster.channels.requests import MAX_BOOKS, MAX_SHOWN, HostedChannel, Phase, Status
 from cluster.host.channel import ChannelWorkers
+from cluster.host.closing import is_retried
 from cluster.host.hosted import Hosted, WalletParts
 from cluster.host.opening import unreachable
 from cluster.host.records import Note
@@ -147,6 +148,8 @@ def _obstacle(workers: ChannelWorkers) -> Refusal | None:
     if talk is None:
         is_known = hosted.note.peer in wallet.peers.failures or not hosted.note.address
         return unreachable(hosted) if is_known else None
+    if is_retried(hosted, talk) and hosted.close_errors <= 1:
+        return None
     # One failure is usually mended by other signers within a second.
     return talk.trouble or (workers.main.trouble if workers.main.failures > 1 else None) or talk.warning
 

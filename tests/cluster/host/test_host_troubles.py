@@ -140,6 +140,19 @@ def test_a_close_that_members_refuse_sends_no_shutdown():
     assert not any(isinstance(message, wire.Shutdown) for message in cluster.peer.heard)
 
 
+def test_a_close_is_tried_again_ever_more_slowly_after_the_peers_error():
+    cluster = Cluster().open()
+    peer, first = cluster.peer, cluster.connection
+    peer._on_Shutdown = lambda _: peer.outbox.append(wire.Error(peer.id, b"edge not found"))
+    cluster.close()
+    cluster.wait_for(lambda shown: shown.trouble and "edge not found" in shown.trouble.reason)
+    assert cluster.connection == first + 1
+    cluster.run(ms=40_000)
+    assert cluster.connection == first + 4
+    del peer._on_Shutdown
+    assert cluster.finish().view.closing_height
+
+
 def test_a_wallet_reshared_to_a_shape_without_a_quorum_does_not_stop_the_coordinator(monkeypatch):
     cluster, group_of = Cluster().accept(), host_module.group_of
     monkeypatch.setattr(host_module, "group_of", lambda wallet: replace(group_of(wallet), t=3))
