@@ -20,6 +20,7 @@ from cluster.members.holders import targets_of
 from cluster.members.nodes import Exit
 from cluster.members.statements import NO_EDITS, Edits, NodeEdits
 from cluster.roster.roster import NodeEntry
+from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.charter import Charter
 from cluster.wallets.parties import membership_of
 from policy.linting.losses import Abilities, Can, Membership, Signer, abilities
@@ -49,6 +50,9 @@ def check_effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: i
         before, after = (_membership(board, charter, e, known) for e in (NO_EDITS, edits))
         if before != after and before.profiles and (harm := harm_of(before, after, now_ms)):
             cannot_pay, why = harm
+            # A channel wallet gets no successor nodes, so it would keep a thief in all other wallets for good.
+            if is_channel_wallet(charter) and (edits.lost or edits.stolen or not cannot_pay):
+                continue
             raise Refused(
                 f"after this change, wallet {charter.name} {why}; {_advice(charter, edits)}",
                 code="no-way-to-pay" if cannot_pay else "no-way-to-change",
@@ -58,6 +62,8 @@ def check_effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: i
 def _advice(first: Charter, edits: Edits) -> str:
     if not isinstance(edits, NodeEdits):
         return "replace the member instead, or only suspend it (`assent member suspend`)"
+    if is_channel_wallet(first):
+        return "it gets no new shares, so change its policies first (`assent policy set`)"
     if any(wallet.origin.describes(first) for wallet in edits.wallets):
         return "replace a node instead of removing it, choose another threshold, or change the policies first"
     return "it gets no new shares, so first move its coins (`assent wallet move`), and suspend the node meanwhile"

@@ -13,6 +13,7 @@ from cluster.members.effective import current_charter
 from cluster.members.holders import LIMIT, key_holders, targets_of
 from cluster.members.nodes import Exit
 from cluster.members.statements import Edits, NewNode, NodeEdits
+from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.origin import Origin, resharing_obstacle
 
 if TYPE_CHECKING:
@@ -107,6 +108,8 @@ def _left_out(board: Board, edits: Edits) -> Iterator[WalletLeftOut]:
             "too few of its holders are left" if left < charter.t else ""
         ):
             do = f"it keeps its old keys until you run `assent wallet move --wallet {first.name}`"
+            if is_channel_wallet(first):
+                do = "for other members, empty it and make another with `assent channel setup`"
         else:
             why = "the change does not name it"
             do = (

@@ -1,12 +1,18 @@
 """Each node checks a proposed channel wallet itself, and never lets its key or members change under its channels."""
 
+from contextlib import nullcontext
+
 import pytest
 from msgspec.structs import replace
 from worlds.channel_keys import channel_charter, equip, make_channel_wallet
+from worlds.nodes import OPEN
 from worlds.paper_money import POLICY
 from worlds.policed import PolicedWorld
 
 from cluster.admin.facts import called
+from cluster.admin.member_effects import check_effects
+from cluster.admin.node_changes import node_change
+from cluster.errors import Refused
 from cluster.members.node_edits import node_edits
 from cluster.members.nodes import Exit
 from cluster.members.quorum import quorum_with
@@ -16,6 +22,7 @@ from cluster.node.channel_keygen import check_proposal
 from cluster.node.owner_commands import MembersProposed, NothingToAnswer
 from cluster.records.log import NO_WALLET, Anchored
 from cluster.roster.roster import digest
+from cluster.settings.files import profile_of_text
 from cluster.wallets.channel_wallet import TRUSTED, Fitness, channel_spec
 from cluster.wallets.charter import LeafPlan
 from cluster.wallets.origin import origin_of
@@ -164,3 +171,27 @@ def test_it_is_no_proof_in_a_roster_link_that_release_9_must_verify(made):
     epoch = world.node("node0").members.board.history.current
     assert quorum_with(vault.charter, epoch, NO_EDITS) == 3
     assert quorum_with(channels.charter, epoch, NO_EDITS) is None
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("way", "quorum", "is_refused"),
+    [
+        (Exit.STOLEN, "{nodes: 3}", False),
+        (Exit.RETIRED, "{nodes: 3}", False),
+        (Exit.STOLEN, "{roles: [role3]}", False),
+        (Exit.RETIRED, "{roles: [role3]}", True),
+    ],
+)
+def test_its_policy_does_not_keep_a_stolen_node_in_the_other_wallets(made, way, quorum, is_refused):
+    world, vault, _ = made
+    board, leaving = world.node("node0").members.board, {world.seats["node3"].identity.public: way}
+    edits = node_edits(board, world.now.wall_ms, [origin_of(vault)], leaving=leaving)
+    text = OPEN.replace("approve}", f"approve, quorum: {quorum}}}")
+    profile = profile_of_text(text.replace("{cooldown", "{nodes: [role3], cooldown"))
+    with pytest.raises(Refused) if is_refused else nullcontext():
+        check_effects(
+            board, edits, {"channels": dict.fromkeys(world.node_names, profile)}, now_ms=world.now.wall_ms
+        )
+    [left_out] = node_change(board, edits).left_out
+    assert "assent channel setup" in left_out.do
