@@ -332,6 +332,26 @@ def test_without_the_host_another_coordinator_closes_but_only_by_force(host):
     assert host("close", channel["id"], "--force")["phase"] == "force-closing"
 
 
+def test_a_host_whose_answers_are_invalid_does_not_stop_a_forced_close(host):
+    channel = host.open()
+    host.confirm()
+    lies = iter([lambda status: replace(status, certificate=None)])
+    host.lie = lambda status: next(lies, lambda status: status)(status)
+    assert host("close", channel["id"], "--force")["phase"] == "force-closing"
+
+
+@pytest.mark.parametrize(
+    ("options", "tag", "exit_code"),
+    [(("--force",), "members-asleep", 5), (("--fee", "200sat/vB"), "policy-mutual-fee", 4)],
+)
+def test_an_earlier_close_that_is_not_mined_does_not_hide_that_the_next_fails(host, options, tag, exit_code):
+    channel = host.open()
+    host.confirm()
+    host("close", channel["id"], "--fee", "1sat/vB")
+    host._obey = lambda asks, _: host.change(trouble=HostRefusal(tag, "the reason"))
+    assert "the reason" in host("close", channel["id"], *options, fails=exit_code)["error"]["text"]
+
+
 def test_the_service_cancels_the_channel_of_a_funding_that_stops_later(host):
     host.pocket.fault = Waiting("not signed yet", code="awaiting-approval")
     host.open(fails=5)

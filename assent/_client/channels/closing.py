@@ -20,7 +20,7 @@ from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.channels.orders import Refused as HostRefusal
 from cluster.channels.requests import CancelChannel, CloseChannel, Phase, Request, Status
-from cluster.errors import ClusterError, PeerError, UsageError, Waiting
+from cluster.errors import ClusterError, Misbehaviour, PeerError, UsageError, Waiting
 from cluster.wallets.channel_wallet import channel_spec
 
 __all__ = ["Closing", "close_channel"]
@@ -75,15 +75,15 @@ def close_channel(client: ClientSession, wallet: SyncedWallet, closing: Closing)
 
 
 def _close_anywhere(link: HostLink, wallet: SyncedWallet, closing: Closing) -> ChannelInfo:
-    """Ask the host or, for a forced close while the host is away, the first other coordinator that answers."""
+    """Ask the host or, for a forced close while the host fails, the first other coordinator that answers."""
     try:
         status = link.ask()
-    except PeerError:
+    except (PeerError, Misbehaviour):
         spec = channel_spec(link.wallet.charter)
         for entry in link.roster.coordinators if closing.force else ():
             if spec is not None and entry.identity.startswith(spec.host_prefix):
                 continue
-            with suppress(PeerError):
+            with suppress(PeerError, Misbehaviour):
                 other = replace(link, stand_in=entry)
                 return _close(other, other.ask(), wallet, closing)
         raise
@@ -107,12 +107,19 @@ def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closin
     if info.phase is not Phase.FORCE_CLOSING and not info.closing_confirmations:
         status = _request(link, wallet, info, closing)
     follower = Follower(link, channel_id, status, wallet.progress, frozenset({Phase.OPEN, Phase.PENDING}))
-    info = follower.until(_is_decided, max(deadline, time.monotonic() + FIRST_ANSWER_S))
-    if not _is_published(info):
-        raise _unpublished(info, closing)
-    return follower.until(
-        lambda info: bool(info.closing_confirmations) or info.phase is Phase.CLOSED, deadline
+    return _follow(follower, closing, deadline)
+
+
+def _follow(follower: Follower, closing: Closing, deadline: float) -> ChannelInfo:
+    info = follower.until(
+        lambda info: _is_published(info, closing) or _is_refused(info),
+        max(deadline, time.monotonic() + FIRST_ANSWER_S),
     )
+    if _is_published(info, closing):
+        info = follower.until(lambda info: _is_mined(info) or _is_refused(info), deadline)
+    if _is_refused(info) or not _is_published(info, closing):
+        raise _unpublished(info, closing)
+    return info
 
 
 def _request(link: HostLink, wallet: SyncedWallet, info: ChannelInfo, closing: Closing) -> Status:
@@ -173,12 +180,19 @@ def _withdraw_held(wallet: SyncedWallet, prefix: str) -> str:
     return named[0].short_id if len(named) == 1 and withdraw(wallet, named[0].id) else ""
 
 
-def _is_published(info: ChannelInfo) -> bool:
-    return info.closing_txid is not None or info.phase in {Phase.FORCE_CLOSING, Phase.CLOSED}
+def _is_mined(info: ChannelInfo) -> bool:
+    return bool(info.closing_confirmations) or info.phase is Phase.CLOSED
 
 
-def _is_decided(info: ChannelInfo) -> bool:
-    return _is_published(info) or info.trouble_code.startswith("policy-")
+def _is_published(info: ChannelInfo, closing: Closing) -> bool:
+    # A mutual close may never be mined, so it does not answer a request to close by force.
+    is_agreed = info.closing_txid is not None and not closing.force
+    return is_agreed or _is_mined(info) or info.phase is Phase.FORCE_CLOSING
+
+
+def _is_refused(info: ChannelInfo) -> bool:
+    is_over = _is_mined(info) or info.phase is Phase.FORCE_CLOSING
+    return not is_over and info.trouble_code.startswith("policy-")
 
 
 def _is_pending(info: ChannelInfo) -> UsageError:
@@ -190,7 +204,7 @@ def _is_pending(info: ChannelInfo) -> UsageError:
 
 
 def _unpublished(info: ChannelInfo, closing: Closing) -> ClusterError:
-    if _is_decided(info):
+    if _is_refused(info):
         return refusal_error(HostRefusal(info.trouble_code, info.trouble), _NOT_CLOSED)
     other = "" if closing.force else "; if the peer stays away, add --force"
     return Waiting(
