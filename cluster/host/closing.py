@@ -25,6 +25,10 @@ from lightning.values import Refusal
 from lightning.wire import messages as wire
 
 _FIRST_RETRY_MS, _MAX_DOUBLINGS = 2_000, 8
+
+_LAG_BLOCKS = 2
+"""How far the members' tip may be behind the peer's."""
+
 _KEY_HASH_SCRIPT_BYTES = 22
 _KEY_HASH_DUST_SATS, _WITNESS_DUST_SATS = 294, 330
 
@@ -94,7 +98,9 @@ def take_offer(hosted: Hosted, talk: Talk, message: wire.ClosingComplete) -> Job
     except Refusal:
         talk.connection.hang_up()
         raise
-    hosted.amend(mutual_tx=session.signed(psig, offer.peer_psig or b"").to_bytes())
+    # The peer broadcasts its own offers. Further ones would fill the disk, and late ones displace a close of ours.
+    if not hosted.note.mutual_tx and offer.locktime <= hosted.wallet.members.tip() + _LAG_BLOCKS:
+        hosted.amend(mutual_tx=session.signed(psig, offer.peer_psig or b"").to_bytes())
     close.their_script = message.closer_script
     try:
         nonce = yield from _new_closee_nonce(hosted, talk)

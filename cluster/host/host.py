@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from typing import TypeVar
 
 from cluster.channels.group import group_of
@@ -13,12 +13,13 @@ from cluster.host.context import Context
 from cluster.host.negotiation import decline
 from cluster.host.peers import Connection, Peers
 from cluster.host.ports import Books, PeerAction, PeerEvent
-from cluster.host.troubles import Trouble
+from cluster.host.troubles import Trouble, unexpected
 from cluster.host.wallet import HostedWallet
+from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import BadMessage, Message
-from cluster.messages.kinds import Kind
+from cluster.messages.kinds import NO_ID, Kind
 from cluster.roster.roster import Roster
 from cluster.wallets.channel_wallet import channel_spec
 from cluster.wallets.frost import FrostKey
@@ -44,6 +45,7 @@ class Host:
         self.wallets: dict[bytes, HostedWallet] = {}
         self._wanted: dict[bytes, str] = {}
         self._due_ms = self._offer_at_ms = 0
+        self._reported: set[str] = set()
 
     # For the coordinator.
 
@@ -51,6 +53,10 @@ class Host:
         """Serve a channel wallet. On mainnet this coordinator never acts as its host."""
         spec = channel_spec(wallet.charter)
         if spec is not None and isinstance(wallet.key, FrostKey) and wallet.wallet_id not in self.wallets:
+            try:
+                certifying_quorum(wallet.charter.t, wallet.charter.n, spec.f)
+            except ValueError:
+                return  # honest nodes make no such wallet, but one hostile node can make and offer it alone
             group = group_of(wallet)
             try:
                 certifying_quorum(group.t, group.n, group.f)
@@ -79,11 +85,15 @@ class Host:
         self._context.enter(turn)
         self._due_ms = 0
         if header.kind is Kind.CHANNEL_REQUEST:
-            if (status := wallet.answer(_read(message, Request), message)) is not None:
-                with suppress(ValueError):  # too large; the client reports that the host is silent
-                    turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(encode(status)))
+            request = _read(message, Request)
+            with self._contained():
+                if (status := wallet.answer(request, message)) is not None:
+                    with suppress(ValueError):  # too large; the client reports that the host is silent
+                        turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(encode(status)))
         elif header.sender in (members := wallet.parts.group.members):
-            wallet.take_replies(members.index(header.sender), header.session_id, _read(message, Replies))
+            replies = _read(message, Replies)
+            with self._contained():
+                wallet.take_replies(members.index(header.sender), header.session_id, replies)
 
     def tick(self, turn: Turn) -> int:
         """Do all that is due, and return the time of the next turn."""
@@ -91,9 +101,15 @@ class Host:
         if now_ms >= self._due_ms:
             self._context.enter(turn)
             for connection in self._peers.connections():
-                self._take_offers(connection)
-            dues = [due for wallet in self.wallets.values() if (due := wallet.run()) is not None]
-            self._keep_connections()
+                with self._contained():
+                    self._take_offers(connection)
+            dues = []
+            for wallet in self.wallets.values():
+                with self._contained():
+                    if (due := wallet.run()) is not None:
+                        dues.append(due)
+            with self._contained():
+                self._keep_connections()
             is_busy = any(wallet.is_busy for wallet in self.wallets.values())
             self._due_ms = max(now_ms + 1, min([now_ms + (BUSY_POLL_MS if is_busy else IDLE_POLL_MS), *dues]))
         return self._due_ms
@@ -126,6 +142,16 @@ class Host:
         return actions
 
     # Internals.
+
+    @contextmanager
+    def _contained(self) -> Iterator[None]:
+        """Report an unexpected error once and go on, since the coordinator also serves the other wallets."""
+        try:
+            yield
+        except Exception as fault:
+            if (reason := unexpected(fault).reason) not in self._reported:
+                self._reported.add(reason)
+                self._context.turn.notify(Notice(NO_ID, "", reason, Trouble.FAULT.value))
 
     def _take_offers(self, connection: Connection) -> None:
         context = self._context

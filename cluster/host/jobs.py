@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Generator
 from typing import TypeVar
 
+from cluster.host.troubles import unexpected
 from lightning.values import Refusal
 
 _T = TypeVar("_T")
@@ -58,10 +59,16 @@ class Worker:
                 if self._job is not None and next(self._job, True) is None:
                     break
             except Refusal as refusal:
-                self._pause_ms = min(max(2 * self._pause_ms, FIRST_PAUSE_MS), LONGEST_PAUSE_MS)
-                self._job, self._resume_at_ms = None, now_ms + self._pause_ms
-                self.trouble, self.failures = refusal, self.failures + 1
+                self._pause(refusal, now_ms)
                 return True
+            except Exception as fault:  # the pause lets the other workers run in the next turns
+                self._pause(unexpected(fault), now_ms)
+                raise
             has_moved, self._job, self._pause_ms = True, None, 0
             self.trouble, self.failures = None, 0
         return has_moved
+
+    def _pause(self, trouble: Refusal, now_ms: int) -> None:
+        self._pause_ms = min(max(2 * self._pause_ms, FIRST_PAUSE_MS), LONGEST_PAUSE_MS)
+        self._job, self._resume_at_ms = None, now_ms + self._pause_ms
+        self.trouble, self.failures = trouble, self.failures + 1

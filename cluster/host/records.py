@@ -88,7 +88,9 @@ class Stored(Value, frozen=True):
 
 def store(turn: Turn, wallet_id: bytes, item: Proposed | Reached | Note) -> None:
     """Store an item. The coordinator hands the record to `HostRecords.apply` at once."""
-    turn.store(ChannelHostRecord(turn.now.wall_ms, encode(Stored(item))), wallet_id)
+    payload = encode(Stored(item))
+    decode(payload, Stored)  # a record with a field out of bounds would stop every later start
+    turn.store(ChannelHostRecord(turn.now.wall_ms, payload), wallet_id)
 
 
 class HostRecords:

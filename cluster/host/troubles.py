@@ -32,6 +32,7 @@ class Trouble(StrEnum):
     EXPIRED = "channel-expired"
     INTERRUPTED = "channel-interrupted"
     MUST_CLOSE = "channel-must-close"
+    FAULT = "channel-host-fault"
     MEMBERS_ASLEEP = "members-asleep"
     MEMBER_FAULT = "member-fault"
     PEER_UNREACHABLE = "peer-unreachable"
@@ -55,6 +56,15 @@ def blaming_peer() -> Iterator[None]:
         yield
     except Refusal as refusal:
         raise Violation(refusal.reason, refusal.tag) from None
+
+
+def unexpected(fault: Exception) -> Refusal:
+    """Return the refusal for an error of the host's own code. It leaves out the text, which may be a peer's."""
+    return Refusal(
+        Trouble.FAULT,
+        f"the channel host met an unexpected {type(fault).__name__}; please report it, and close a channel that "
+        "does not proceed with --force",
+    )
 
 
 def shown(refusal: Refusal) -> Refused:

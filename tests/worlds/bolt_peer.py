@@ -103,14 +103,14 @@ class BoltPeer:
         self.is_shut_down, self._closee = True, self._nonce(fresh())
         self.outbox.append(wire.Shutdown(self.id, SCRIPT, self._closee.pubnonce))
 
-    def offer_close(self, fee_sats=300):
-        tx = self._closing(fee_sats, 0, we_pay=True)
+    def offer_close(self, fee_sats=300, locktime=0):
+        tx = self._closing(fee_sats, locktime, we_pay=True)
         if tx is not None:
             nonce = self._nonce(fresh())
             session, psig = self._partial(tx.digest(), nonce, self._their_closee_nonce)
             self._close_offer = tx, session, psig
             label = "closer_and_closee" if len(tx.outputs) == 2 else "closer_only"
-            offer = self.id, SCRIPT, self._their_script, fee_sats, 0
+            offer = self.id, SCRIPT, self._their_script, fee_sats, locktime
             self.outbox.append(wire.ClosingComplete(*offer, **{label: (psig, nonce.pubnonce)}))
 
     def commitment_tx(self):

@@ -27,6 +27,7 @@ from cluster.channels.requests import (
 )
 from cluster.host import ports
 from cluster.host.records import Proposed, Stored
+from cluster.host.troubles import Trouble
 from cluster.judge.chain_report import ChainReport, WalletOnChain
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import open_message, seal_message
@@ -133,7 +134,10 @@ class Cluster(Nodes):
     """`tamper(member, order, reply)` returns what a member replies instead, or None for silence.
 
     `on_message(sender, addressee)` is called before each message about channels arrives.
+    An unexpected error in the host fails the test, unless `faults` is a list.
     """
+
+    faults = None
 
     def __init__(self, t=2, n=3, *, books=1, spare=False, chain=None, node_id=NODE_ID):
         self.is_built, self.books, self.node_id = False, Shelf(), node_id
@@ -192,6 +196,10 @@ class Cluster(Nodes):
     def perform(self, name, step):
         for record in step.store if name == HOST and self.is_built else ():
             self._check_record(read(record))
+        faults = [notice for notice in step.notify if notice.code == Trouble.FAULT]
+        if faults:
+            assert self.faults is not None, faults
+            self.faults += faults
         super().perform(name, step)
         host = getattr(self.seats[HOST].machine, "host", None)
         if name == HOST and self.is_built and host is not None and host is not self._attached:

@@ -127,6 +127,10 @@ class FundingGate:
     def holds_coins(self, channel: Channel) -> bool:
         """Return True until all that a channel has, or soon may have, is back in the wallet."""
         view = self._views(channel.id)
+        # Any peer can offer a channel that it never funds, and no owner can close that.
+        is_unseen = view is not None and not self.is_mined(channel)
+        if is_unseen and channel.stage is Stage.FUNDING and not channel.proposal.we_fund:
+            return False
         if self.needs_exit(channel):
             return True
         if view is None:
