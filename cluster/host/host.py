@@ -53,17 +53,11 @@ class Host:
         """Serve a channel wallet. On mainnet this coordinator never acts as its host."""
         spec = channel_spec(wallet.charter)
         if spec is not None and isinstance(wallet.key, FrostKey) and wallet.wallet_id not in self.wallets:
-            try:
-                certifying_quorum(wallet.charter.t, wallet.charter.n, spec.f)
-            except ValueError:
-                return  # honest nodes make no such wallet, but one hostile node can make and offer it alone
             group = group_of(wallet)
             try:
                 certifying_quorum(group.t, group.n, group.f)
-            except (
-                ValueError
-            ):  # resharing has left a shape that holds no channels; its coins can still be spent
-                return
+            except ValueError:
+                return  # honest nodes make no such wallet, but one hostile node can make and offer it alone
             leads = self._context.identity.startswith(spec.host_prefix) and group.network != "mainnet"
             key = wallet.key.threshold_key
             self.wallets[wallet.wallet_id] = HostedWallet(group, key, self._context, self._peers, leads)

@@ -5,7 +5,7 @@ from contextlib import nullcontext
 import pytest
 from msgspec.structs import replace
 from worlds.channel_keys import channel_charter, equip, make_channel_wallet
-from worlds.nodes import OPEN
+from worlds.nodes import OPEN, started
 from worlds.paper_money import POLICY
 from worlds.policed import PolicedWorld
 
@@ -195,3 +195,19 @@ def test_its_policy_does_not_keep_a_stolen_node_in_the_other_wallets(made, way, 
         )
     [left_out] = node_change(board, edits).left_out
     assert "assent channel setup" in left_out.do
+
+
+@pytest.mark.slow
+def test_the_other_wallets_outlive_all_of_its_members():
+    world = started()
+    make_channel_wallet(world)
+    seats = list(world.node_names)
+    for number, old in enumerate(tuple(seats)):
+        world.stop(old)
+        seats.remove(old)
+        successor = world.new_node(f"new{number}", replaces=old)
+        world.change_nodes(world.node_edits(seats[0], successor, **{old: Exit.STOLEN}), OPEN, *seats)
+        seats.append(f"new{number}")
+        assert world.is_final(seats[-1], world.wallet)
+    assert world.holders("new2", world.wallet) == (2, tuple(seats))
+    assert world.signers(world.wallet, "new0") == {"new1", "new2"}
