@@ -143,6 +143,8 @@ def test_only_a_certified_close_lets_a_repeat_open_another(host):
     assert code(host.open(fails=7)) == "channel-forgotten"
     assert host.count(OpenChannel) == 1
     host.lie = lambda status: status
+    host.change(phase=Phase.CLOSED)
+    assert (code(host.open(fails=4)), host.count(OpenChannel)) == ("channel-ended", 1)
     host.log.commit(host.log.seen(FactKind.CLOSED))
     assert host.open()["id"] != first["id"]
 

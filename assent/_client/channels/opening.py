@@ -74,7 +74,14 @@ def open_channel(command: PaymentCommand, opening: Opening) -> ChannelInfo:
     _pay(command, payment)
     with host_link(command.unlock(), wallet.known.wallet) as link:
         follower = Follower(link, funding.channel_id(payment.id), link.ask(), wallet.progress)
-        return follower.until(lambda info: info.phase is not Phase.PENDING, deadline)
+        info = follower.until(lambda info: info.phase is not Phase.PENDING, deadline)
+    if info.phase in {Phase.CLOSING, Phase.FORCE_CLOSING, Phase.CLOSED, Phase.FAILED}:
+        raise Refused(
+            f"channel {info.short_id} was funded, and the host now reports it as {info.phase}; see `assent channel "
+            f"show {info.short_id}`, or open another with --again",
+            code="channel-ended",
+        )
+    return info
 
 
 def _pay(command: PaymentCommand, payment: Payment) -> None:
