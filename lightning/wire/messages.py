@@ -43,9 +43,6 @@ NO_SIGNATURE = bytes(64)
 ALL_CHANNELS = bytes(32)
 """The channel id of an error or warning that concerns every channel with the peer."""
 
-INVALID_ONION_HMAC = 0xC005
-"""A failure code for `UpdateFailMalformedHtlc` (BOLT 4)."""
-
 _GOSSIP = range(256, 266)
 _ALL_MSAT = 21 * 10**17
 

@@ -102,11 +102,11 @@ class Btcd:
     def mine(self, blocks: int) -> None:
         self("generate", blocks)
 
-    def give(self, address: str, sats: int, coins: int = 1) -> str:
+    def give(self, address: str, sats: int, coins: int = 1, fee_sats: int = 500) -> str:
         """Pay `coins` outputs, up to 10 BTC in all, from the next reward mined to `FAUCET`. Return the txid."""
         self._rewards_given += 1
         reward = self("getblock", self("getblockhash", self._rewards_given))["tx"][0]
-        rest_sats = round(self("gettxout", reward, 0)["value"] * 1e8) - (sats + 500) * coins
+        rest_sats = round(self("gettxout", reward, 0)["value"] * 1e8) - (sats + fee_sats) * coins
         coin = TxIn(OutPoint(reward, 0), script_witness=Witness([_OP_TRUE]))
         outputs = [*[TxOut.from_address(sats, address)] * coins, TxOut.from_address(rest_sats, FAUCET)]
         return str(self("sendrawtransaction", Tx(2, 0, [coin], outputs).serialize(True).hex()))
