@@ -286,9 +286,8 @@ class PeerChanges:
 
     def _headline(self, heard: PeerChange) -> str:
         name = self._roster.name_of(heard.terms.node)
-        return (
-            f"{name} wants a looser policy: version {heard.change.version}, {heard.terms.digest.hex()[:16]}"
-        )
+        scope = "" if self._wallet_name(heard) else " for a wallet of which this node holds no share"
+        return f"{name} wants a looser policy{scope}: version {heard.change.version}, {heard.terms.digest.hex()[:16]}"
 
     def _wallet_name(self, heard: PeerChange) -> str:
         wallet = self._wallets.get(heard.terms.wallet_id)
