@@ -25,6 +25,7 @@ from cluster.errors import Misbehaviour, Refused, Waiting
 from lightning.bolt3.tx import Tx
 from lightning.log.state import State
 from lightning.log.steps import FactKind
+from lightning.views import ChannelView, Ending
 
 pytestmark = pytest.mark.slow
 
@@ -300,7 +301,7 @@ def test_a_close_says_how_long_the_coins_take(host, options, asked, said):
     channel = host.open()
     host.confirm()
     assert host("close", channel["id"], *options)["closing_txid"]
-    assert [(asks.force, asks.fee_sats) for asks in host.asked if isinstance(asks, CloseChannel)] == [asked]
+    assert {(asks.force, asks.fee_sats) for asks in host.asked if isinstance(asks, CloseChannel)} == {asked}
     assert said in host.pocket.said
 
 
@@ -365,3 +366,59 @@ def test_the_service_cancels_the_channel_of_a_funding_that_stops_later(host):
         withdraw(command.wallet, host.log.proposal.channel[:16])
         tidy()
         assert host.count(CancelChannel) == 1
+
+
+def forced_at(host):
+    """Return a list that collects the names of the coordinators that are asked to close by force."""
+    names, roster = [], host.pocket.home.world.roster
+    host.before = lambda asks: (
+        isinstance(asks, CloseChannel) and asks.force and names.append(roster.name_of(host.addressee))
+    )
+    return names
+
+
+@pytest.mark.parametrize(
+    "claim",
+    [
+        {"phase": Phase.CLOSED},
+        {"phase": Phase.FORCE_CLOSING},
+        {
+            "phase": Phase.CLOSING,
+            "view": ChannelView(bytes(32), 1, Ending.MUTUAL, b"c" * 32, closing_height=2),
+        },
+        {"phase": Phase.FAILED, "view": None},
+        {},
+    ],
+    ids=["closed", "force-closing", "mined", "failed", "only once asked"],
+)
+@pytest.mark.parametrize("hides_log", [False, True])
+def test_the_hosts_word_alone_does_not_stop_a_forced_close(host, claim, hides_log):
+    channel = host.open()
+    host.confirm()
+    host.change(**claim)
+    if hides_log and claim:
+        host.lie = lambda status: replace(status, state=State(), certificate=None)
+    asked = forced_at(host)
+    host("close", channel["id"], "--force")
+    assert asked == ["coord", "spare"]
+    assert "only the host's word" in host.pocket.said
+    assert "--force --this-node` on 2 members" in host.pocket.said
+
+
+def test_a_host_that_denies_the_channel_does_not_stop_a_forced_close(host):
+    channel = host.open()
+    host.confirm()
+    empty = {"state": State(), "certificate": None, "channels": ()}
+    host.lie = lambda status: replace(status, **empty) if host.addressee == host.host.identity else status
+    asked = forced_at(host)
+    assert host("close", channel["id"], "--force")["phase"] == "force-closing"
+    assert asked == ["spare"]
+
+
+def test_a_certified_close_needs_no_request(host):
+    channel = host.open()
+    host.confirm()
+    host.log.commit(host.log.seen(FactKind.CLOSED))
+    host.change(phase=Phase.CLOSED)
+    assert host("close", channel["id"], "--force")["phase"] == "closed"
+    assert not host.count(CloseChannel) and "host's word" not in host.pocket.said

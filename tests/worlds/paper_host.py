@@ -21,6 +21,7 @@ from cluster.channels.requests import (
     Status,
 )
 from cluster.errors import PeerError
+from cluster.wallets.channel_wallet import ChannelSpec
 from lightning.bolt3 import funding_script
 from lightning.bolt3.tx import Tx
 from lightning.dealing import Book
@@ -43,12 +44,14 @@ class PaperHost:
         self.proposed, self.lie, self.refusal = {}, lambda status: status, None
         self.is_away = self.is_older = False
         roster = pocket.home.world.roster
-        self.host = roster.coordinators[0]
+        self.host, self.addressee = roster.coordinators[0], None
         client = SimpleNamespace(roster=roster, call_host=self._call, send_closes=self._unreachable)
         line = SimpleNamespace(client=client, send=lambda step: None, wait=lambda until, timeout_s: until())
         patch.setattr(ClientSession, "line", lambda session: nullcontext(line))
         patch.setattr("assent._client.channels.host_link.is_channel_wallet", lambda charter: True)
         patch.setattr("assent._client.channels.host_link.host_of", lambda *_: self.host)
+        spec = ChannelSpec("", 1, self.host.identity[:8])
+        patch.setattr("assent._client.channels.closing.channel_spec", lambda charter: spec)
         for module in (
             "_client.channels.listing",
             "_client.channels.opening",
@@ -83,6 +86,7 @@ class PaperHost:
 
     def _call(self, call, *_):
         [host] = call.coordinators
+        self.addressee = host
         if self.is_older:
             call.older.add(host)
         if self.is_older or (self.is_away and host == self.host.identity):

@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 
 from assent._client.channels.cancelling import UNFUNDED, cancel_stopped, close_stopped_requests
-from assent._client.channels.events import CancellingPlanned, ClosingPlanned
+from assent._client.channels.events import CancellingPlanned, ClosingPlanned, ClosingUncertified
 from assent._client.channels.following import Follower
 from assent._client.channels.funding import channel_of, funding_of, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
@@ -21,7 +21,9 @@ from assent._client.state import SyncedWallet
 from cluster.channels.orders import Refused as HostRefusal
 from cluster.channels.requests import CancelChannel, CloseChannel, Phase, Request, Status
 from cluster.errors import ClusterError, Misbehaviour, PeerError, UsageError, Waiting
+from cluster.roster.roster import CoordinatorEntry
 from cluster.wallets.channel_wallet import channel_spec
+from lightning.log.state import Stage
 
 __all__ = ["Closing", "close_channel"]
 
@@ -31,6 +33,7 @@ CLOSE_VSIZE = 154
 FIRST_ANSWER_S = 30.0
 """How long the members and the peer get to sign a close, even if the user does not want to wait."""
 
+_OTHERS_ANSWER_S = 5.0
 _REQUEST_LIFE_MS = 24 * 3_600_000
 _NOT_CLOSED = "the channel was not closed"
 
@@ -78,16 +81,25 @@ def _close_anywhere(link: HostLink, wallet: SyncedWallet, closing: Closing) -> C
     """Ask the host or, for a forced close while the host fails, the first other coordinator that answers."""
     try:
         status = link.ask()
-    except (PeerError, Misbehaviour):
-        spec = channel_spec(link.wallet.charter)
-        for entry in link.roster.coordinators if closing.force else ():
-            if spec is not None and entry.identity.startswith(spec.host_prefix):
-                continue
-            with suppress(PeerError, Misbehaviour):
+        if closing.force:
+            find_channel(link.listing(status).channels, closing.prefix)
+    except (PeerError, Misbehaviour, UsageError):
+        for entry in _other_coordinators(link) if closing.force else ():
+            with suppress(PeerError, Misbehaviour, UsageError):
                 other = replace(link, stand_in=entry)
                 return _close(other, other.ask(), wallet, closing)
         raise
     return _close(link, cancel_stopped(link, wallet, status), wallet, closing)
+
+
+def _other_coordinators(link: HostLink) -> list[CoordinatorEntry]:
+    """Return the coordinators except the host and the one that `link` asks."""
+    spec = channel_spec(link.wallet.charter)
+    return [
+        entry
+        for entry in link.roster.coordinators
+        if entry != link.stand_in and not (spec is not None and entry.identity.startswith(spec.host_prefix))
+    ]
 
 
 def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closing) -> ChannelInfo:
@@ -96,7 +108,9 @@ def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closin
     if info.phase is Phase.CLOSED or (
         info.phase is Phase.FAILED and not (closing.force and info.confirmations)
     ):
-        _free_coins(wallet, channel_id)
+        is_withdrawn = _free_coins(wallet, channel_id) and funding_of(wallet, channel_id) is not None
+        if closing.force and not is_withdrawn and not _is_certified_over(status, info):
+            _force(link, wallet, info, closing)
         return info
     if _is_unfunded(wallet, info) and not (
         closing.force and info.has_exit and funding_of(wallet, channel_id) is None
@@ -104,7 +118,9 @@ def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closin
         return _cancel(link, wallet, info, closing)
     if info.phase in UNFUNDED and not closing.force:
         raise _is_pending(info)
-    if info.phase is not Phase.FORCE_CLOSING and not info.closing_confirmations:
+    if closing.force and not _is_certified_over(status, info):
+        status = _force(link, wallet, info, closing)
+    elif not closing.force and not _is_ending(info):
         status = _request(link, wallet, info, closing)
     follower = Follower(link, channel_id, status, wallet.progress, frozenset({Phase.OPEN, Phase.PENDING}))
     return _follow(follower, closing, deadline)
@@ -123,16 +139,47 @@ def _follow(follower: Follower, closing: Closing, deadline: float) -> ChannelInf
 
 
 def _request(link: HostLink, wallet: SyncedWallet, info: ChannelInfo, closing: Closing) -> Status:
-    fee_sats = 0
-    if not closing.force:
-        if closing.fee.rate_kvb is None:
-            wallet.sync()
-        fee_sats = -(-choose_rate(wallet, closing.fee) * CLOSE_VSIZE // 1000)
-    wallet.progress(ClosingPlanned(info, None if closing.force else fee_sats))
+    if closing.fee.rate_kvb is None:
+        wallet.sync()
+    fee_sats = -(-choose_rate(wallet, closing.fee) * CLOSE_VSIZE // 1000)
+    wallet.progress(ClosingPlanned(info, fee_sats))
     if closing.confirm is not None:
         closing.confirm()
-    request = Request(CloseChannel(bytes.fromhex(info.id), closing.force, fee_sats))
+    request = Request(CloseChannel(bytes.fromhex(info.id), False, fee_sats))
     return link.demand(request, _NOT_CLOSED, os.urandom(32), _REQUEST_LIFE_MS)
+
+
+def _force(link: HostLink, wallet: SyncedWallet, info: ChannelInfo, closing: Closing) -> Status:
+    """Ask every coordinator to close by force, since the host may only pretend to, or to have done so."""
+    wallet.progress(ClosingPlanned(info, None))
+    if closing.confirm is not None:
+        closing.confirm()
+    request, request_id = Request(CloseChannel(bytes.fromhex(info.id), True, 0)), os.urandom(32)
+    try:
+        if _is_ending(info) or info.phase is Phase.FAILED:  # an honest host may then refuse
+            return link.ask(request, request_id, _REQUEST_LIFE_MS)
+        return link.demand(request, _NOT_CLOSED, request_id, _REQUEST_LIFE_MS)
+    finally:
+        accepted = []
+        for entry in _other_coordinators(link):
+            with suppress(ClusterError):
+                other = replace(link, stand_in=entry, answer_s=_OTHERS_ANSWER_S)
+                other.demand(request, _NOT_CLOSED, request_id, _REQUEST_LIFE_MS)
+                accepted.append(entry.name)
+        wallet.progress(ClosingUncertified(info.short_id, tuple(accepted), link.wallet.charter.t))
+
+
+def _is_certified_over(status: Status, info: ChannelInfo) -> bool:
+    """Return True if the members confirm the end. A missing channel proves nothing, since the state may be old."""
+    channel = status.state.channel(bytes.fromhex(info.id))
+    if channel is None:
+        return False
+    is_given_up = channel.stage is Stage.ABANDONED and info.phase is Phase.FAILED and not info.confirmations
+    return channel.stage is Stage.CLOSED or is_given_up
+
+
+def _is_ending(info: ChannelInfo) -> bool:
+    return _is_mined(info) or info.phase is Phase.FORCE_CLOSING
 
 
 def _is_unfunded(wallet: SyncedWallet, info: ChannelInfo) -> bool:
@@ -187,12 +234,11 @@ def _is_mined(info: ChannelInfo) -> bool:
 def _is_published(info: ChannelInfo, closing: Closing) -> bool:
     # A mutual close may never be mined, so it does not answer a request to close by force.
     is_agreed = info.closing_txid is not None and not closing.force
-    return is_agreed or _is_mined(info) or info.phase is Phase.FORCE_CLOSING
+    return is_agreed or _is_ending(info)
 
 
 def _is_refused(info: ChannelInfo) -> bool:
-    is_over = _is_mined(info) or info.phase is Phase.FORCE_CLOSING
-    return not is_over and info.trouble_code.startswith("policy-")
+    return not _is_ending(info) and info.trouble_code.startswith("policy-")
 
 
 def _is_pending(info: ChannelInfo) -> UsageError:

@@ -16,6 +16,7 @@ __all__ = [
     "ChannelProgressed",
     "ChannelVerified",
     "ClosingPlanned",
+    "ClosingUncertified",
     "CoordinatorUnchecked",
     "OpeningPlanned",
     "OpeningResumed",
@@ -165,4 +166,22 @@ class ClosingPlanned(Event, frozen=True):
             f"close {what} BY FORCE, which cannot be undone\n  {ours} less the fees of three transactions returns to "
             f"the wallet {blocks_words(channel.exit_delay_blocks or 0)} after the close confirms; keep the members "
             "on until then"
+        )
+
+
+class ClosingUncertified(Event, frozen=True):
+    """A forced close was requested, and the members have certified no end yet. `others` also took the request."""
+
+    level: ClassVar[Level] = Level.WARNING
+    short_id: str
+    others: tuple[str, ...]
+    threshold: int
+
+    def describe(self) -> str:
+        """Return whose word the channel's phase is, and how to close without the host."""
+        also = f"; the request also went to {', '.join(self.others)}" if self.others else ""
+        return (
+            f"until the members certify the close, the channel's state is only the host's word{also}\n"
+            f"  `assent status` on a member shows its own view, and `assent channel close {self.short_id} --force "
+            f"--this-node` on {self.threshold} members works without the host, through any other coordinator"
         )
