@@ -109,7 +109,11 @@ class HostedWallet:
             elif not isinstance(request.asks, Query):
                 self._carry_out(request.asks, message)
         except Refusal as refusal:
-            if refusal.tag == Trouble.UNKNOWN and self.parts.log.may_be_behind:
+            # Any other coordinator reads the log only now and then, and may not know yet that a channel has coins.
+            is_second_hand = (
+                isinstance(request.asks, CloseChannel) and request.asks.force and not self.parts.log.leads
+            )
+            if (refusal.tag == Trouble.UNKNOWN or is_second_hand) and self.parts.log.may_be_behind:
                 return None
             refused = shown(refusal)
         self.run()
