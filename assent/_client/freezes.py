@@ -11,14 +11,22 @@ from msgspec.structs import replace
 from assent._client.approver import LOOK_S
 from assent.node import Node
 from cluster.admin.facts import no_wallet, several_wallets
-from cluster.admin.replies import FreezeState, Receipt
-from cluster.errors import PeerError, Waiting
+from cluster.admin.replies import FreezeState, FrozenEverywhere, NodeWallet, Receipt
+from cluster.errors import ClusterError, PeerError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.roster.roster import Roster
-from cluster.wallets.channel_wallet import meant
+from cluster.wallets.channel_wallet import channels_beside, meant
 from cluster.wallets.wallet import Wallet
 
-__all__ = ["ApproverFreeze", "freeze_as_approver", "freeze_everywhere"]
+__all__ = [
+    "ApproverFreeze",
+    "freeze_channel_wallets",
+    "freeze_channel_wallets_as_approver",
+    "wallets_to_thaw",
+    "await_receipts",
+    "freeze_as_approver",
+    "freeze_everywhere",
+]
 
 RECEIPTS_S = 15.0
 """Seconds to wait for the nodes to confirm a freeze."""
@@ -65,13 +73,61 @@ def freeze_everywhere(node: Node, wallet: str, duration_ms: int) -> FreezeState:
     briefly for their confirmations. Afterwards, `node` keeps asking any peer that has not replied.
     """
     reply = node.freeze(wallet, everywhere_ms=duration_ms)
+    return replace(reply, frozen_everywhere=await_receipts(node, reply.wallet))
+
+
+def await_receipts(node: Node, wallet: str) -> FrozenEverywhere:
+    """Wait briefly until all peers have answered the freeze that `node` has just asked of them."""
     deadline = time.monotonic() + RECEIPTS_S
     while True:
-        [spread] = [known.frozen_everywhere for known in node.wallets() if known.name == reply.wallet]
-        assert spread is not None  # set by the freeze above
+        [spread] = [known.frozen_everywhere for known in node.wallets() if known.name == wallet]
+        assert spread is not None  # set by that freeze
         if not spread.not_heard_of or time.monotonic() >= deadline:
-            return replace(reply, frozen_everywhere=spread)
+            return spread
         time.sleep(_POLL_S)
+
+
+def freeze_channel_wallets(node: Node, name: str, everywhere_ms: int) -> dict[str, str]:
+    """Freeze the channel wallets too if no wallet is named, since they fund channels without asking.
+
+    Return, by wallet, why the other nodes could not be asked, or "". This does not wait for them.
+    """
+    troubles = {}
+    for wallet in [] if name else channels_beside(name, node.wallets(), _facts):
+        troubles[wallet.name] = ""
+        if not wallet.frozen_by_owner:
+            node.freeze(wallet.name)  # this holds even if the freeze everywhere is used up
+        try:
+            if everywhere_ms:
+                node.freeze(wallet.name, everywhere_ms=everywhere_ms)
+        except ClusterError as error:
+            troubles[wallet.name] = str(error)
+    return troubles
+
+
+def wallets_to_thaw(node: Node, name: str) -> list[str]:
+    """Return the wallet that `name` means and, if it is empty, the frozen channel wallets. Raise as the node would."""
+    wallets = node.wallets()
+    chosen = meant(name, wallets, _facts)
+    if len(chosen) != 1:
+        raise several_wallets([wallet.name for wallet in chosen]) if chosen else no_wallet(name)
+    frozen = [
+        wallet for wallet in (*chosen, *channels_beside(name, wallets, _facts)) if wallet.frozen_by_owner
+    ]
+    return [wallet.name for wallet in frozen or chosen]
+
+
+def _facts(wallet: NodeWallet) -> tuple[str, str]:
+    return wallet.name, wallet.scheme
+
+
+def freeze_channel_wallets_as_approver(
+    connection: PersonConnection, roster: Roster, name: str, duration_ms: int
+) -> list[ApproverFreeze]:
+    """Freeze the channel wallets too if no wallet is named. Call `freeze_as_approver` first, which loads them."""
+    charters = [wallet.charter for wallet in connection.person.wallets.values()]
+    beside = channels_beside(name, charters, lambda charter: (charter.name, charter.spec))
+    return [freeze_as_approver(connection, roster, charter.name, duration_ms) for charter in beside]
 
 
 def freeze_as_approver(

@@ -5,10 +5,12 @@ from __future__ import annotations
 from typing import ClassVar
 
 from assent.events import Event, Level
+from cluster.wallets.channel_wallet import how_to_empty
 
 __all__ = [
     "ApprovalsNeeded",
     "ChainScanned",
+    "ChannelsLeftOut",
     "CoinsDeferred",
     "CoinsLeftOut",
     "RescueBroadcast",
@@ -112,3 +114,16 @@ class RescueNotBroadcast(Event, frozen=True):
         """Return a message that the sweep's broadcast failed or may have failed, with the reason."""
         outcome = "may not have reached the network" if self.is_uncertain else "was not broadcast"
         return f"  the transaction {outcome}: {self.reason}"
+
+
+class ChannelsLeftOut(Event, frozen=True):
+    """A rescue leaves out a channel wallet or, if that `is_rescued`, the coins in its channels."""
+
+    level = Level.WARNING
+    wallet: str
+    is_rescued: bool
+
+    def describe(self) -> str:
+        """Return what stays behind, and how to save it."""
+        what = "the channels of wallet" if self.is_rescued else "channel wallet"
+        return f"this rescue leaves out {what} {self.wallet}; {how_to_empty(self.wallet)}"

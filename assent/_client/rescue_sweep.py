@@ -7,11 +7,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from assent._client.backups import export_backup
+from assent._client.channel_overview import stored_channel_wallets
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt
 from assent._client.payments.coins import classify
 from assent._client.records import wallet_of, wallets_of_client
-from assent._client.rescue_events import ChainScanned, CoinsDeferred, CoinsLeftOut
+from assent._client.rescue_events import ChainScanned, ChannelsLeftOut, CoinsDeferred, CoinsLeftOut
 from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent.events import Progress
 from assent.node import Node
@@ -36,11 +37,19 @@ from cluster.records.payments import PaymentKind
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import Backup
+from cluster.wallets.channel_wallet import is_channel_scheme
 from cluster.wallets.wallet import Wallet
 from policy.profile.wording import sats
 from taproot import Coin, address_to_script
 
-__all__ = ["RescuedWallet", "Sweep", "build_sweep", "list_coins", "wallet_to_rescue"]
+__all__ = [
+    "RescuedWallet",
+    "Sweep",
+    "build_sweep",
+    "list_coins",
+    "report_channel_wallets",
+    "wallet_to_rescue",
+]
 
 _MAX_SCAN_BYTES = 16 * 1024 * 1024
 
@@ -96,6 +105,16 @@ def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
         summary: NodeWallet = next(summary for summary in Node(datadir).wallets() if summary.name == name)
         used, addresses = (summary.next_receive, summary.next_change), tuple(summary.rescue)
     return RescuedWallet(name, backup, wallet.with_acks().with_used(*used), addresses)
+
+
+def report_channel_wallets(datadir: DataDir, rescued: str, progress: Progress) -> None:
+    """Report each channel wallet of a client or a running node, since no rescue reaches the coins in channels."""
+    if read_config(datadir).role == "client":
+        names = list(stored_channel_wallets(datadir))
+    else:
+        names = [wallet.name for wallet in Node(datadir).wallets() if is_channel_scheme(wallet.scheme)]
+    for name in names:
+        progress(ChannelsLeftOut(name, is_rescued=name == rescued))
 
 
 def list_coins(

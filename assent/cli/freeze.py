@@ -6,7 +6,14 @@ from collections.abc import Mapping, Sequence
 
 import click
 
-from assent._client.freezes import freeze_as_approver, freeze_everywhere
+from assent._client.freezes import (
+    await_receipts,
+    freeze_as_approver,
+    freeze_channel_wallets,
+    freeze_channel_wallets_as_approver,
+    freeze_everywhere,
+    wallets_to_thaw,
+)
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import Output
@@ -14,11 +21,9 @@ from assent.cli.owner import confirm, owner_signer
 from assent.cli.people import as_person
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.facts import no_wallet, several_wallets
 from cluster.admin.replies import FreezeState, Receipt
 from cluster.errors import UsageError
 from cluster.process.config import read_config
-from cluster.wallets.channel_wallet import meant
 from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["freeze", "thaw"]
@@ -49,7 +54,7 @@ def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
     """Stop all spending from a wallet, at this node or at every node.
 
     This node refuses every payment until you run `assent thaw`. An emergency sweep with `assent rescue` still
-    works.
+    works. Without --wallet, a channel wallet is frozen too; its channels can still be closed by force.
 
     With --everywhere, the other nodes also freeze the wallet, but only for a limited time. Set that time with
     --for; a node's policy may shorten it. Nobody can lift the other nodes' freeze early. Each node and approver
@@ -68,12 +73,19 @@ def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
         _freeze_as_approver(call, wallet, duration_ms)
         return
     node = Node(datadir)
-    reply = freeze_everywhere(node, wallet, duration_ms) if everywhere else node.freeze(wallet)
-    if everywhere and (spread := reply.frozen_everywhere) is not None:
-        _print_receipts(call.output, spread.taken, spread.not_heard_of)
-        if spread.not_heard_of:
-            call.output.talk("  this node keeps asking them; `assent status` shows who has not confirmed yet")
-    _print_result(call.output, reply, "frozen")
+    beside = freeze_channel_wallets(node, wallet, duration_ms if everywhere else 0)
+    try:
+        reply = freeze_everywhere(node, wallet, duration_ms) if everywhere else node.freeze(wallet)
+        if everywhere and (spread := reply.frozen_everywhere) is not None:
+            _print_receipts(call.output, spread.taken, spread.not_heard_of)
+            if spread.not_heard_of:
+                call.output.talk(
+                    "  this node keeps asking them; `assent status` shows who has not confirmed yet"
+                )
+        _print_result(call.output, reply, "frozen")
+    finally:
+        for name, trouble in beside.items():
+            _print_channel_wallet(call.output, node, name, trouble, everywhere=everywhere)
 
 
 @click.command()
@@ -84,35 +96,47 @@ def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
 def thaw(call: Call, *, wallet: str, yes: bool) -> None:
     """Lift your freeze of a wallet at this node.
 
-    A freeze by another node or an approver cannot be lifted; it lasts until it expires.
+    A freeze by another node or an approver cannot be lifted; it lasts until it expires. Without --wallet, a channel
+    wallet is thawed too.
 
     \b
     Examples:
       assent thaw
     """
     node = Node(call.locate())
-    name = _wallet_at(node, wallet)
-    confirm(call, f"Allow spending from wallet {name} again?", "not thawed", skip=yes)
-    _print_result(call.output, node.thaw(name, owner_signer(call, node)), "thawed")
+    names = wallets_to_thaw(node, wallet)
+    confirm(call, f"Allow spending from wallet {' and '.join(names)} again?", "not thawed", skip=yes)
+    signer = owner_signer(call, node)
+    first, *beside = (node.thaw(name, signer) for name in names)
+    _print_result(call.output, first, "thawed")
+    for reply in beside:
+        call.output.talk(f"also thawed: channel wallet {reply.wallet}")
+        _print_holds(call.output, reply)
 
 
-def _wallet_at(node: Node, name: str) -> str:
-    """Return the name of the wallet that `--wallet` means, or raise the error that the node would."""
-    names = [
-        wallet.name for wallet in meant(name, node.wallets(), lambda wallet: (wallet.name, wallet.scheme))
-    ]
-    if len(names) != 1:
-        raise several_wallets(names) if names else no_wallet(name)
-    return names[0]
+def _print_channel_wallet(output: Output, node: Node, name: str, trouble: str, *, everywhere: bool) -> None:
+    output.talk(f"also frozen at this node: channel wallet {name}; its channels stay open")
+    if trouble:
+        output.talk(f"  the other nodes were NOT asked: {trouble}", Level.WARNING)
+    elif everywhere:
+        spread = await_receipts(node, name)
+        _print_receipts(output, spread.taken, spread.not_heard_of)
 
 
 def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
     with as_person(call) as (connection, roster):
         result = freeze_as_approver(connection, roster, wallet, duration_ms)
+        beside = freeze_channel_wallets_as_approver(connection, roster, wallet, duration_ms)
     _print_receipts(call.output, result.taken, result.not_heard_of)
     facts = {name: getattr(result, name) for name in ("wallet", "taken", "not_heard_of", "stopped", "liars")}
     call.output.give(facts, f"{'frozen' if result.stopped else 'NOT STOPPED'}: {result.wallet}")
-    result.check()
+    for other in beside:
+        call.output.talk(
+            f"{'also frozen' if other.stopped else 'NOT STOPPED'}: channel wallet {other.wallet}"
+        )
+        _print_receipts(call.output, other.taken, other.not_heard_of)
+    for each in (result, *beside):
+        each.check()
     if result.liars < result.threshold:
         call.output.talk(
             f"  the freeze holds unless {result.liars} of these nodes are dishonest; run this command again, "
@@ -122,12 +146,16 @@ def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
 
 
 def _print_result(output: Output, reply: FreezeState, action: str) -> None:
+    _print_holds(output, reply)
+    output.give(reply, f"{action}: {reply.wallet}")
+
+
+def _print_holds(output: Output, reply: FreezeState) -> None:
     for freeze in reply.frozen_by:
         output.talk(
             f"  {freeze.who} also froze it: {_hours(freeze.left_ms)} left, which nobody can shorten",
             Level.WARNING,
         )
-    output.give(reply, f"{action}: {reply.wallet}")
 
 
 def _print_receipts(output: Output, receipts: Mapping[str, Receipt], unanswered: Sequence[str]) -> None:

@@ -13,7 +13,13 @@ from assent._client.rescue import (
     rescue_with_coordinator,
     sign_without_coordinator,
 )
-from assent._client.rescue_sweep import Sweep, build_sweep, list_coins, wallet_to_rescue
+from assent._client.rescue_sweep import (
+    Sweep,
+    build_sweep,
+    list_coins,
+    report_channel_wallets,
+    wallet_to_rescue,
+)
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.money.paying import paying
@@ -124,6 +130,7 @@ def rescue(
     timeout_s, progress = duration_s(timeout, "--timeout"), call.output.report
     _check_options(read_config(datadir).role, scan_file is not None or bool(coins), listen, out, psbt_file)
     rescued, sweep, rate_kvb = wallet_to_rescue(datadir, wallet), None, None
+    report_channel_wallets(datadir, rescued.name, progress)
     if psbt_file is not None:
         source = _read_cosigner_reply(psbt_file)
     else:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from cluster.members.history import History
+from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.charter import Charter
 
 
@@ -19,7 +20,8 @@ def deposit_warning(history: History, first: Charter) -> str:
     names = sorted({history.nodes[key].name for key in stolen & ever_held(history, first)})
     if not names:
         return ""
-    return (
-        f"do not pay into wallet {first.name}: the share of the stolen node {', '.join(names)} stays valid; "
-        "use the wallet to which `assent wallet move` takes its coins"
-    )
+    instead = "use the wallet to which `assent wallet move` takes its coins"
+    if is_channel_wallet(first):
+        instead = "close its channels, empty it, and make another with `assent channel setup --name NAME`"
+    why = f"the share of the stolen node {', '.join(names)} stays valid"
+    return f"do not pay into wallet {first.name}: {why}; {instead}"

@@ -49,11 +49,33 @@ def is_channel_wallet(charter: Charter) -> bool:
     return channel_spec(charter) is not None
 
 
+def is_channel_scheme(text: str) -> bool:
+    """Return True if this text ends with the `spec` of a channel wallet."""
+    return _SUFFIX.fullmatch(text) is not None
+
+
 def meant(name: str, wallets: Iterable[_Item], facts: Callable[[_Item], tuple[str, str]]) -> list[_Item]:
     """Return the wallets that `name` can mean. `facts` returns a wallet's name, and text that ends with its `spec`.
 
     An empty name means any wallet, but a channel wallet only if there is no other.
     """
     matches = [wallet for wallet in wallets if name in {"", facts(wallet)[0]}]
-    ordinary = [wallet for wallet in matches if name or not _SUFFIX.fullmatch(facts(wallet)[1])]
+    ordinary = [wallet for wallet in matches if name or not is_channel_scheme(facts(wallet)[1])]
     return ordinary or matches
+
+
+def how_to_empty(name: str) -> str:
+    """Return how to get all coins out of a channel wallet, which cannot be moved to a successor."""
+    return (
+        "close each channel with `assent channel close ID --force`, which works while frozen; once the coins are back "
+        f"and no freeze is left, run `assent pay ADDRESS --all --wallet {name}`"
+    )
+
+
+def channels_beside(
+    name: str, wallets: Iterable[_Item], facts: Callable[[_Item], tuple[str, str]]
+) -> list[_Item]:
+    """Return the channel wallets that `meant` passes over because no name was given."""
+    every = list(wallets)
+    chosen = {facts(wallet)[0] for wallet in meant(name, every, facts)}
+    return [] if name or len(chosen) != 1 else [wallet for wallet in every if facts(wallet)[0] not in chosen]

@@ -307,6 +307,11 @@ def test_a_treasurer_freezes_all_devices_and_sees_who_has_answered(handler, look
     phone.sees("The wallet is frozen")
     phone.reads("A stolen device ignores a freeze")
     looked(phone, "frozen-treasurer-blocked")
+    status["wallets"].append(
+        wallet | {"name": "lightning", "scheme": "frost LN1 f=1", "frozen_everywhere": None}
+    )
+    phone.reads("The channel wallet “lightning” is not frozen")
+    status["wallets"].pop()
     status["unread"] = {"ab": "newer-version"}
     phone.press("Done")
     phone.press("A request cannot be read here")

@@ -18,6 +18,7 @@ from cluster.members.nodes import Exit
 from cluster.members.statements import Edits, Member, NodeEdits
 from cluster.process.device_connection import now
 from cluster.roster.roster import RosterError
+from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.origin import Origin, resharing_obstacle
 
 __all__ = ["Cluster", "exit_of", "refreshment", "removal_of"]
@@ -149,8 +150,11 @@ def _no_wallet(board: Board, wallet: str) -> UsageError:
     for first in board.charters.values():
         if wallet in {"", first.name}:
             why = resharing_obstacle(first) or "its set-up is unfinished, or too few of its holders are left"
+            way = "use `assent wallet move`"
+            if is_channel_wallet(first):
+                way = "close its channels, empty it, and make another with `assent channel setup --name NAME`"
             return UsageError(
-                f"wallet {first.name} cannot get new shares, because {why}; use `assent wallet move`",
+                f"wallet {first.name} cannot get new shares, because {why}; {way}",
                 code="wallet-not-reshareable",
             )
     return UsageError(

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 from assent._client.freezes import freeze_as_approver, freeze_everywhere
 from assent._device.members.devices import node_named
@@ -16,6 +17,7 @@ from cluster.admin.replies import Receipt
 from cluster.errors import ClusterError
 from cluster.joining.set_ups import is_plain_address
 from cluster.members.thefts import ever_held
+from cluster.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["FREEZE_MS", "Secured", "secure_wallets"]
 
@@ -36,6 +38,7 @@ class Secured(Struct, frozen=True):
     rescue_to: str | None
     trouble: str = ""
     left_ms: int = 0
+    is_for_channels: bool = False
 
 
 def secure_wallets(voter: Voter, names: Sequence[str]) -> tuple[Secured, ...]:
@@ -45,7 +48,9 @@ def secure_wallets(voter: Voter, names: Sequence[str]) -> tuple[Secured, ...]:
     for first, charter in zip(board.charters.values(), board.current_charters(), strict=True):
         if stolen & ever_held(board.history, first):
             others = [board.roster.name_of(m.identity) for m in charter.members if m.identity not in stolen]
-            secured.append(_secure(voter, charter.name, others))
+            secured.append(
+                replace(_secure(voter, charter.name, others), is_for_channels=is_channel_wallet(first))
+            )
     return tuple(secured)
 
 
@@ -53,7 +58,9 @@ def _secure(voter: Voter, wallet: str, others: Sequence[str]) -> Secured:
     frozen, trouble, left_ms = set(), "", 0
     try:
         if isinstance(voter, NodeVoter):
-            voter.node.freeze(wallet)  # this holds even if the freeze everywhere is used up
+            # This holds even if the freeze everywhere is used up.
+            if not any(known.name == wallet and known.frozen_by_owner for known in voter.node.wallets()):
+                voter.node.freeze(wallet)
             frozen.add(voter.shown().me)
         receipts = _ask_all(voter, wallet)
         frozen.update(name for name, receipt in receipts.items() if receipt.left_ms)

@@ -8,6 +8,7 @@ __all__ = [
     "AcknowledgementsMissing",
     "AnchorSuggested",
     "ApproverRestored",
+    "ChannelsForgotten",
     "ClientRestored",
     "CompanionRemoved",
     "CompanionRestored",
@@ -110,6 +111,20 @@ class NewWordsNeeded(Event, frozen=True):
         return (
             "This node pays and deals as before, but it can receive a new share only with a new seed phrase.\n"
             f"Before you add, replace or remove a node, run `assent member replace {self.name} --new-words`."
+        )
+
+
+class ChannelsForgotten(Event, frozen=True):
+    """A member of a channel wallet was restored from backups, which hold nothing about channels."""
+
+    level = Level.WARNING
+    wallet: str
+
+    def describe(self) -> str:
+        """Return what this node can no longer do, and what to do about it."""
+        return (
+            f"This node can no longer help to open, update or close the channels of wallet {self.wallet}.\n"
+            "Keep the other members on, and close each channel now with `assent channel close ID --force`."
         )
 
 

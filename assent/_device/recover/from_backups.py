@@ -29,6 +29,7 @@ from assent._device.recover.companions import recover_companions
 from assent._device.recover.epochs import known_epochs
 from assent._device.recover.events import (
     AnchorSuggested,
+    ChannelsForgotten,
     EpochRestored,
     NewWordsNeeded,
     OtherSharings,
@@ -48,6 +49,7 @@ from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
 from cluster.wallets.backup import MAX_FILE_BYTES, every_wallet, made_ms_in, write_backup
 from cluster.wallets.backup_swaps import swaps_in
+from cluster.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["RecoveredNode", "recover_from_backups"]
 
@@ -135,6 +137,8 @@ def _backup_files(paths: Sequence[Path], backups: Sequence[Read]) -> dict[str, b
 def _report_shares(backups: Sequence[Read], others: tuple[str, ...], progress: Progress) -> None:
     for backup, wallet in backups:
         report_shares(wallet.charter.name, backup.sharing, progress)
+        if is_channel_wallet(wallet.charter):
+            progress(ChannelsForgotten(wallet.charter.name))
     if others:
         progress(OtherSharings(others))
 

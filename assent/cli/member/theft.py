@@ -13,6 +13,7 @@ from assent.events import Level
 from cluster.admin.member_checks import member_named
 from cluster.errors import UsageError, one_line
 from cluster.members.board import Board
+from cluster.wallets.channel_wallet import how_to_empty
 from policy.profile.wording import remaining
 
 __all__ = ["answer_theft"]
@@ -62,6 +63,9 @@ def _frozen(wallet: Secured) -> str:
 
 
 def _way_out(wallet: Secured, *, has_coordinator: bool) -> str:
+    if wallet.is_for_channels:
+        first = "" if has_coordinator else "replace the coordinator and the client; then "
+        return f"  the stolen share stays valid, and a channel wallet cannot move; {first}{how_to_empty(wallet.name)}"
     wait = f"wait {remaining(wallet.left_ms)} for the other nodes' freeze to end, " if wallet.left_ms else ""
     first = "" if has_coordinator else "replace the coordinator and the client, "
     move = f"{first}{wait}run `assent thaw` here, and then `assent wallet move --wallet {wallet.name}` on a client"

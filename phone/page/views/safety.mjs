@@ -2,6 +2,7 @@
 import { banner, button, card, command, confirmed, el, facts, folded, notice, row, rows } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { day, firstDevice, length } from "../words.mjs";
+import { hasChannels } from "./channels.mjs";
 
 const DAY_MS = 24 * 3_600_000, FREEZE_MS = 3 * DAY_MS, ONCE_IN_MS = 30 * DAY_MS;
 
@@ -35,6 +36,16 @@ const reasons = (wallet) => [
   ...(wallet.frozen_by ?? []).map(({ who, left_ms: left }) => t("safety.by", { name: who, length: length(left) })),
   wallet.frozen && !wallet.frozen_by_owner && !wallet.frozen_by?.length && t("safety.held"),
 ].filter(Boolean);
+
+const isForChannels = ({ scheme }) => / LN1 /.test(scheme);
+
+// A freeze covers one wallet, and a channel wallet funds channels without asking. A phone is never its member.
+function channelsNotice(status) {
+  const known = status.wallets.filter(isForChannels), open = known.filter((wallet) => !freezeOf(status, wallet).isBegun);
+  if (!status.wallets.some((wallet) => freezeOf(status, wallet).isBegun)) return false;
+  if (open.length > 0) return open.map(({ name }) => notice("warn", t("safety.channels.open", { wallet: name })));
+  return known.length === 0 && hasChannels() && notice("warn", t("safety.channels.elsewhere", { first: firstDevice() }));
+}
 
 const state = (wallet, { devices, isBlocked }) => [
   isBlocked ? notice("frozen", el("b", {}, t("safety.blocked")), el("p", {}, t("safety.blocked.limit", { t: wallet.t })))
@@ -98,7 +109,7 @@ function recovery(app) {
     el("h2", {}, t("safety.recover")),
     el("div", {},
       !app.state.desk && app.state.role === "node" && [topic("safety.new", link()), topic("safety.lost", link())],
-      topic("safety.stolen", command("assent wallet move", t("safety.stolen.command", { first })))));
+      topic("safety.stolen", [command("assent wallet move", t("safety.stolen.command", { first })), hasChannels() && el("p", {}, t("safety.stolen.channels"))])));
 }
 
 export async function safety(app) {
@@ -108,6 +119,7 @@ export async function safety(app) {
     lead: [t("safety.lead"), status.heads && [" ", t("safety.unfreeze.needs")]],
     back: app.back,
     body: [
+      channelsNotice(status),
       status.wallets.map((wallet) => walletCard(app, status, wallet)),
       status.heads && app.has("backup") && rows(status.wallets.map(({ name }) => row(t("safety.backup"), name, () => app.go("backup", { wallet: name })))),
       recovery(app),
@@ -125,7 +137,7 @@ export async function frozen(app, { wallet: name }) {
   return {
     title: t(`frozen.title.${found.isBlocked ? "blocked" : isAlone ? "here" : found.isBegun ? "partly" : "open"}`),
     lead: [t("frozen.lead", { wallet: name }), !found.isBlocked && !issued(wallet) && [" ", t("frozen.advice")]],
-    body: [card(state(wallet, found))],
+    body: [card(state(wallet, found)), channelsNotice(status)],
     acts: [everywhere(app, wallet), button(t("do.done"), app.home, found.isBlocked ? "" : "quiet")],
   };
 }
