@@ -7,7 +7,7 @@ of the channel's id, and its `reference` is the peer and the amount, by which a 
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 
 from assent._client.fees import Fee
@@ -24,7 +24,7 @@ from cluster.errors import ChainError
 from cluster.records.payments import PaymentKind, Role, StopReason, StopRecord
 from curve import tagged_hash
 from policy.profile.wording import sats
-from taproot import CHANGE, WalletPath
+from taproot import CHANGE, Coin, WalletPath
 from taproot import Payment as Output
 from taproot.choose import Draft
 
@@ -107,25 +107,22 @@ class Funding:
             if not self.again or is_second or not was_broadcast(state, payment):
                 yield state, payment
 
-    def preview(self, rate_kvb: int) -> tuple[int, int]:
-        """Return the fee and what stays in the wallet. Raise ChainError if the coins do not suffice."""
+    def preview(self, rate_kvb: int) -> tuple[Draft, int]:
+        """Return a draft with the fee and the coins, and what stays in the wallet. Raise ChainError if too little."""
         script = self.wallet.known.wallet.public.script(WalletPath(CHANGE, 0))  # as long as a funding script
-        draft, left_sats = self._draft(refresh(self.wallet.ledger), script, rate_kvb, None)
-        return draft.fee_sats, left_sats
+        return self._draft(refresh(self.wallet.ledger), script, rate_kvb, None, ())
 
-    def hold(
-        self, payment_id: bytes, script: bytes, rate_kvb: int, closing_index: int, most_fee_sats: int
-    ) -> None:
-        """Draft the transaction that pays `script`, and store it without an instruction."""
+    def hold(self, payment_id: bytes, script: bytes, rate_kvb: int, closing_index: int, shown: Draft) -> None:
+        """Draft the transaction that pays `script` like the preview `shown`, and store it without an instruction."""
         wallet = self.wallet
         with wallet.ledger.locked():
             replaced = self._replaced()
             state = refresh(wallet.ledger, replaced)
-            draft, _ = self._draft(state, script, rate_kvb, closing_index)
-            if draft.fee_sats > most_fee_sats:
+            draft, _ = self._draft(state, script, rate_kvb, closing_index, shown.coins)
+            if draft.fee_sats > shown.fee_sats:
                 raise ChainError(
                     f"the wallet's coins have changed, so the fee would be {sats(draft.fee_sats)} instead of "
-                    f"{sats(most_fee_sats)}; run this command again",
+                    f"{sats(shown.fee_sats)}; run this command again",
                     code="stale-draft",
                 )
             # As chosen coins, the inputs are never replaced: the commitments are signed for this txid alone.
@@ -144,14 +141,22 @@ class Funding:
         return b""
 
     def _draft(
-        self, state: PaymentState, script: bytes, rate_kvb: int, closing_index: int | None
+        self,
+        state: PaymentState,
+        script: bytes,
+        rate_kvb: int,
+        closing_index: int | None,
+        shown: Sequence[Coin],
     ) -> tuple[Draft, int]:
         selector = self._selector(state, rate_kvb, closing_index)
         replaced = self._replaced()
         line = self.wallet.ledger.state(replaced)
         # Nobody can have signed a funding that never had its instruction.
         guards = [a for a in line.guards(line.payments[replaced]) if a.record.instruction] if replaced else []
-        required = [selector.candidates[outpoint].coin for outpoint in selector.conflicting(guards)]
+        # Selection is random, so choosing again could cost more than the user agreed to.
+        kept = [coin.outpoint for coin in shown]
+        inputs = selector.conflicting(guards, kept if selector.candidates.keys() >= set(kept) else ())
+        required = [selector.candidates[outpoint].coin for outpoint in inputs]
         draft = selector.pay(required, [Output(script, self.amount_sats)], confirmed_only=True)
         spendable_sats = sum(held.coin.amount_sats for held in selector.candidates.values())
         left_sats = spendable_sats - self.amount_sats - draft.fee_sats

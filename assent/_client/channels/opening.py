@@ -30,6 +30,7 @@ from lightning.bolt3.scripts import funding_script
 from lightning.bolt3.tx import Tx
 from lightning.keys import basepoints
 from lightning.log.state import Stage
+from taproot.choose import Draft
 from taproot.framing import read_frame
 
 __all__ = ["Opening", "open_channel"]
@@ -103,7 +104,7 @@ class _Opener:
     opening: Opening
     funding: Funding
     _rate_kvb: int = 0
-    _fee_sats: int = 0
+    _shown: Draft | None = None
 
     def instruct(self) -> Payment:
         """Return the funding, which may be an earlier command's."""
@@ -128,9 +129,9 @@ class _Opener:
             return
         wallet, (node_id, address) = self.command.wallet, self.opening.peer
         self._rate_kvb = choose_rate(wallet, self.opening.fee)
-        self._fee_sats, left_sats = self.funding.preview(self._rate_kvb)
+        self._shown, left_sats = self.funding.preview(self._rate_kvb)
         wallet.progress(
-            OpeningPlanned(node_id.hex(), address, self.opening.amount_sats, self._fee_sats, left_sats)
+            OpeningPlanned(node_id.hex(), address, self.opening.amount_sats, self._shown.fee_sats, left_sats)
         )
         if self.command.confirm is not None:
             self.command.confirm()
@@ -171,9 +172,10 @@ class _Opener:
                 f"{_NOT_OPENED}: the host asks for a funding without valid keys; check its machine",
                 code="channel-unverified",
             ) from None
+        assert self._shown is not None  # the user has confirmed it
         try:
             self.funding.hold(
-                channel_id[:16], script, self._rate_kvb, channel.proposal.closing_index, self._fee_sats
+                channel_id[:16], script, self._rate_kvb, channel.proposal.closing_index, self._shown
             )
         except ClusterError:
             _cancel(link, channel_id)
