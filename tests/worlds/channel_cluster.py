@@ -96,6 +96,19 @@ class ChannelCluster:
         [channel] = [channel for channel in self.listing()["channels"] if channel["funding_txid"] == txid]
         return self.reaches(channel, phase="open")
 
+    # Using.
+
+    def returns_to(self, lnd: Lnd, channel: Mapping[str, Any]) -> None:
+        """Wait until lnd can use a channel again, after its connection has ended."""
+        self.called_by(lnd)
+        self.until("lnd can use the channel again", lambda: lnd.channel(channel["funding_txid"]))
+
+    def fail_htlc(self, lnd: Lnd, channel: Mapping[str, Any]) -> None:
+        """Have lnd offer an HTLC, and wait until it has failed. That revokes two commitments of each side."""
+        txid = channel["funding_txid"]
+        assert lnd.send_htlc(txid, 20_000)["failure"]["code"].startswith("INVALID_ONION")
+        self.until("lnd has no HTLC", lambda: (lnd.channel(txid) or {}).get("pending_htlcs") == [])
+
     # Waiting.
 
     def until(self, what: str, look: Callable[[], Any], pause_s: float = 0.1) -> Any:
@@ -126,16 +139,16 @@ class ChannelCluster:
         self.btcd.mine(DEPTH)
         confirm(self.btcd, self.btcd.give(FAUCET, 10_000, fee_sats=5_000))
 
-    def spender(self, txid: str, vout: int) -> str:
-        """Wait until a transaction in the mempool spends this output, and return its txid."""
+    def spender(self, txid: str, *vouts: int) -> str:
+        """Wait until a transaction in the mempool spends one of these outputs, and return its txid."""
 
         def spends(candidate: str) -> bool:
             return any(
-                (coin["txid"], coin["vout"]) == (txid, vout) for coin in self.transaction(candidate)["vin"]
+                coin["txid"] == txid and coin["vout"] in vouts for coin in self.transaction(candidate)["vin"]
             )
 
         return self.until(
-            f"{txid}:{vout} is spent", lambda: next(filter(spends, self.btcd("getrawmempool")), None)
+            f"{txid}:{vouts} is spent", lambda: next(filter(spends, self.btcd("getrawmempool")), None)
         )
 
     def transaction(self, txid: str) -> Any:
@@ -153,11 +166,16 @@ class ChannelCluster:
 
 @contextmanager
 def channel_cluster(
-    root: Path, btcd: Btcd, threshold: int = 2, members: int = 3, socks: str = ""
+    root: Path,
+    btcd: Btcd,
+    threshold: int = 2,
+    members: int = 3,
+    socks: str = "",
+    kind: type[AnchoredCluster] = AnchoredCluster,
 ) -> Iterator[ChannelCluster]:
     """Run a cluster with a funded channel wallet and no books. Its host listens on loopback."""
     profiles = dict.fromkeys(MEMBERS[:members], (REPOSITORY / "configs" / "home.yaml").read_text())
-    with AnchoredCluster(root, profiles, kdf_memory_mib=19) as cluster:
+    with kind(root, profiles, kdf_memory_mib=19) as cluster:
         world = ChannelCluster(cluster, btcd, f"127.0.0.1:{free_port()}")
         cluster.create()
         cluster.accept_roster()

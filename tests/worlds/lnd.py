@@ -12,8 +12,8 @@ import os
 import re
 import subprocess
 import time
-from collections.abc import Callable, Generator, Sequence
-from contextlib import closing
+from collections.abc import Callable, Generator, Iterator, Sequence
+from contextlib import closing, contextmanager
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
@@ -114,12 +114,17 @@ class Lnd:
         context = trusting(self.root / "tls.cert")
         return http.client.HTTPSConnection("127.0.0.1", self.rest_port, timeout=PATIENCE_S, context=context)
 
-    def _answer(
+    def _request(
         self, line: http.client.HTTPSConnection, method: str, path: str, fields: dict[str, object]
-    ) -> http.client.HTTPResponse:
+    ) -> None:
         body = json.dumps(fields, default=lambda raw: base64.b64encode(raw).decode()) if fields else None
         macaroon = (self.root / "admin.macaroon").read_bytes()
         line.request(method, path, body, {"Grpc-Metadata-macaroon": macaroon.hex()})
+
+    def _answer(
+        self, line: http.client.HTTPSConnection, method: str, path: str, fields: dict[str, object]
+    ) -> http.client.HTTPResponse:
+        self._request(line, method, path, fields)
         answer = line.getresponse()
         if answer.status != http.client.OK:
             raise LndError(f"{path}: {answer.read().decode()}")
@@ -207,6 +212,13 @@ class Lnd:
         with closing(self.stream("DELETE", f"/v1/channels/{point}?{options}")) as updates:
             next(update for update in updates if "close_pending" in update)
 
+    @contextmanager
+    def closing_channel(self, point: str) -> Iterator[None]:
+        """Ask for a mutual close, and ignore the reply. After a reconnection lnd goes on closing, but never replies."""
+        with closing(self._line()) as line:
+            self._request(line, "DELETE", f"/v1/channels/{point}?sat_per_vbyte=3", {})
+            yield
+
     def send_htlc(self, funding_txid: str, sats: int) -> Any:
         """Offer the channel's peer an HTLC with a random hash, and return the finished attempt."""
         channel = self.channel(funding_txid)
@@ -229,6 +241,14 @@ class Lnd:
         return any(one["active"] and one["remote_pubkey"] == peer.key for one in self.channels())
 
     # The process.
+
+    @contextmanager
+    def stopped(self) -> Iterator[None]:
+        """Stop lnd for this block, and start it again on other ports."""
+        self.process.terminate()
+        self.process.wait(PATIENCE_S)
+        yield
+        self.__enter__()
 
     def _start(self) -> None:
         self.port, self.rest_port = free_port(), free_port()
@@ -268,5 +288,5 @@ class Lnd:
         return self
 
     def __exit__(self, *what: object) -> None:
-        self.process.kill()  # its state is never reused
+        self.process.kill()
         self.process.wait()
