@@ -40,7 +40,7 @@ def outcome_error(
     advice = [*verdicts.approval_advice(view), *verdicts.remedies(), *filter(None, [resume])]
     if (awaited := verdicts.signers_awaited()) is not None:
         return Waiting("; ".join([awaited.describe(), *advice]), code="awaiting-approval")
-    if asking and verdicts.willing() >= view.subject.route.approvals:
+    if asking and verdicts.willing() >= verdicts.needed(view):
         reasons = [count.describe() for count in verdicts.approvals_missing(view)]
         reasons += (
             [f"waiting for {', '.join(delaying)}"] if (delaying := verdicts.named(Decision.WAIT)) else []

@@ -180,7 +180,7 @@ class Verdicts:
         if not away or not view.open:
             return []
         usable = sum(node.reach != "unreachable" and not node.refuses for node in self._nodes.values())
-        return self._unreported([NodesAwaited(tuple(away))] if usable < view.subject.route.approvals else [])
+        return self._unreported([NodesAwaited(tuple(away))] if usable < self.needed(view) else [])
 
     def names(self, *decisions: Decision) -> list[str]:
         """Return the names of the nodes that made one of these decisions."""
@@ -190,9 +190,14 @@ class Verdicts:
         """Return `name (codes)` for each node that made one of these decisions."""
         return [with_codes(name, codes) for name, codes in self._deciding(decisions)]
 
+    def needed(self, view: SigningView) -> int:
+        """Return how many nodes must approve. Their verdicts can demand more than the wallet's threshold."""
+        given = (node.verdict for node in self._nodes.values())
+        return view.subject.approvals_needed([verdict.need_nodes for verdict in given if verdict is not None])
+
     def approvals_missing(self, view: SigningView) -> list[ApprovalsMissing]:
         """Return a list with one `ApprovalsMissing` event if too few nodes have approved, and else an empty list."""
-        given, needed = len(self.names(Decision.APPROVE)), view.subject.route.approvals
+        given, needed = len(self.names(Decision.APPROVE)), self.needed(view)
         return [ApprovalsMissing(given, needed)] if given < needed else []
 
     def have_answered(self) -> bool:
@@ -224,7 +229,7 @@ class Verdicts:
         asking, command = self._deciding([Decision.ASK]), f"run `assent approve {short_request_id(view)}`"
         by_owner = [name for name, codes in asking if needs_owner(codes)]
         by_approvers = [name for name, codes in asking if APPROVER_CODES & set(codes)]
-        missing = view.subject.route.approvals - len(self.names(Decision.APPROVE))
+        missing = self.needed(view) - len(self.names(Decision.APPROVE))
         some = f"{missing} of " if 0 < missing < len(by_owner) else ""
         advice = [self._owners_advice(by_owner, command, some)] if by_owner else []
         if by_approvers:

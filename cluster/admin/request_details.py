@@ -136,7 +136,12 @@ def _approvals(
         for name, item in verdicts.items()
     }
     refusing = frozenset(index for name, index in nodes.items() if decisions.get(name) is Decision.REFUSE)
-    approvals = Approvals([], [], [], [], [], route.approvals, subject.possible_without(refusing))
+    demands = [
+        item.need_nodes if isinstance(item, Verdict) else item.conditions.need_nodes
+        for name in nodes
+        if (item := verdicts.get(name)) is not None
+    ]
+    approvals = Approvals([], [], [], [], [], subject.approvals_needed(demands), subject.possible_without(refusing))
     groups = {
         Decision.APPROVE: approvals.approved,
         Decision.REFUSE: approvals.refused,

@@ -123,6 +123,12 @@ class Subject:
             return len(self.route.nodes - refusing) >= self.route.least
         return any(not quorum & refusing for quorum in self.quorums)
 
+    def approvals_needed(self, demands: Sequence[int]) -> int:
+        """Return the fewest nodes that can sign together, if each answer so far demands this many signers."""
+        least, nodes = self.route.approvals, len(self.route.nodes)
+        sizes = (size for size in range(least, nodes + 1) if sum(d > size for d in demands) <= nodes - size)
+        return next(sizes, least)
+
     def outside(self, participants: frozenset[int]) -> tuple[Signer, ...]:
         """Return the external signers of a quorum."""
         return self.offers.of(participants, self.route)

@@ -128,7 +128,7 @@ def _waits_for_people(view: SigningView, verdicts: Verdicts) -> bool:
     """Return True if all reachable nodes have judged the request, and only an approval or a delay is missing."""
     if not verdicts.have_answered():
         return False
-    is_short = len(verdicts.names(Decision.APPROVE)) < view.subject.route.approvals <= verdicts.willing()
+    is_short = len(verdicts.names(Decision.APPROVE)) < verdicts.needed(view) <= verdicts.willing()
     return is_short or verdicts.signers_awaited() is not None
 
 

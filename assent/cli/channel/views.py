@@ -37,7 +37,7 @@ def _wallet_lines(listing: ChannelList) -> Iterator[str]:
     asleep = [member.name for member in listing.members if not member.is_awake]
     yield f"wallet {listing.wallet}"
     yield f"  node: {listing.node_id}" + (
-        f"@{listing.listens}" if listing.listens else " (peers cannot connect to it)"
+        f"@{listing.listens}" if listing.listens else " (accepts no connections: the host has no `lightning_listen`)"
     )
     yield f"  dealing key: {listing.dealing_key}"
     yield f"  unused books: {len(listing.books)}" + (
@@ -52,10 +52,18 @@ def _wallet_lines(listing: ChannelList) -> Iterator[str]:
 
 
 def _rows(channel: ChannelInfo) -> Iterator[str]:
-    ours = "" if channel.ours_sats is None else f", ours {sats(channel.ours_sats)}"
-    yield f"{channel.short_id}  {_state(channel)}  {sats(channel.sats)}{ours}  with {channel.peer[:16]}"
+    yield f"{channel.short_id}  {_state(channel)}  {sats(channel.sats)}{_ours(channel)}  with {channel.peer[:16]}"
     if channel.trouble:
         yield f"  {channel.trouble}"
+
+
+def _ours(channel: ChannelInfo) -> str:
+    if channel.waiting_sats:
+        return f", {sats(channel.waiting_sats)} returns {_when_back(channel)}"
+    if channel.returned_sats:
+        return f", {sats(channel.returned_sats)} returned"
+    has_ended = channel.phase in {Phase.CLOSED, Phase.FAILED}
+    return "" if channel.ours_sats is None or has_ended else f", ours {sats(channel.ours_sats)}"
 
 
 def _state(channel: ChannelInfo) -> str:
@@ -91,11 +99,15 @@ def _closing_lines(channel: ChannelInfo) -> Iterator[str]:
         how = "" if channel.ending is None else f" {_ENDINGS[channel.ending]}"
         yield f"  closed{how}: {channel.closing_txid} (confirmations: {channel.closing_confirmations})"
     if channel.waiting_sats:
-        when = (
-            f"from block {channel.sweep_height:,} on"
-            if channel.sweep_height
-            else "once the close has confirmed"
-        )
+        when = _when_back(channel)
         yield f"  {sats(channel.waiting_sats)} returns to the wallet {when}; keep the members on until then"
     if channel.returned_sats:
         yield f"  {sats(channel.returned_sats)} is back in the wallet"
+
+
+def _when_back(channel: ChannelInfo) -> str:
+    if channel.sweep_height:
+        return f"from block {channel.sweep_height:,} on"
+    if channel.ending is Ending.OURS and channel.exit_delay_blocks:
+        return f"{blocks_words(channel.exit_delay_blocks)} after the close has confirmed"
+    return "once the close has confirmed"

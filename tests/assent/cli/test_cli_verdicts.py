@@ -13,6 +13,7 @@ from assent._client.verdicts import Verdicts, report_news
 from assent._device.approvals import not_yet_approved
 from assent.cli.output import Output
 from assent.events import Level
+from cluster.admin.request_details import _approvals
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError
 from cluster.gateway.phone_backups import PhoneBackups
@@ -84,6 +85,32 @@ def test_the_error_names_who_and_why(
     assert isinstance(error, ClusterError)
     assert error.exit_code == code
     assert said in str(error)
+
+
+@pytest.mark.parametrize(
+    ("nodes", "demands", "code", "said"),
+    [
+        ([node(ASK)] * 3, (3, 3, 3), 5, "(0 of 3 so far); run `assent approve {}` on node0, node1, node2"),
+        ([node(YES), node(YES), node(ASK)], (3, 3, 3), 5, "1 more node must approve (2 of 3 so far)"),
+        ([node(ASK)] * 3, (3, 0, 0), 5, "(0 of 2 so far)"),
+        ([node(ASK), node(ASK), node(None, "unreachable")], (3, 3, 0), 6, "cannot reach node2"),
+    ],
+)
+def test_the_count_includes_the_signers_that_the_nodes_demand(world, asked, nodes, demands, code, said):
+    view = SigningView(asked.asked, state="asking")
+    view.nodes = {
+        world.seats[f"node{i}"].identity.public: NodeView(
+            seen.reach, seen.verdict and replace(seen.verdict, need_nodes=demand)
+        )
+        for i, (seen, demand) in enumerate(zip(nodes, demands, strict=True))
+    }
+    verdicts = Verdicts(world.roster)
+    verdicts.news(view)
+    error = outcome_error(view, verdicts, "", heard=True)
+    assert error.exit_code == code
+    assert said.format(view.subject.request_id.hex()[:16]) in str(error)
+    given = {f"node{i}": seen.verdict for i, seen in enumerate(view.nodes.values())}
+    assert _approvals(view.subject, world.roster, given, {}).nodes_needed == max(2, demands[1])
 
 
 def test_news_are_told_once_and_a_lost_cause_is_seen(world: World, asked: SigningView) -> None:
