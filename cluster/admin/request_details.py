@@ -141,7 +141,9 @@ def _approvals(
         for name in nodes
         if (item := verdicts.get(name)) is not None
     ]
-    approvals = Approvals([], [], [], [], [], subject.approvals_needed(demands), subject.possible_without(refusing))
+    approvals = Approvals(
+        [], [], [], [], [], subject.approvals_needed(demands), subject.possible_without(refusing)
+    )
     groups = {
         Decision.APPROVE: approvals.approved,
         Decision.REFUSE: approvals.refused,

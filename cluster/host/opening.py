@@ -102,10 +102,8 @@ def unreachable(hosted: Hosted) -> Refusal:
             Trouble.PEER_UNREACHABLE, "the peer has not connected, and the host has no address for it"
         )
     reason = hosted.wallet.peers.failures.get(note.peer, "no answer")
-    return Refusal(
-        Trouble.PEER_UNREACHABLE,
-        f"cannot reach the peer at {note.address}: {reason}; check its address and its node id",
-    )
+    advice = "" if reason.endswith("?") else "; check its address and its node id"
+    return Refusal(Trouble.PEER_UNREACHABLE, f"cannot reach the peer at {note.address}: {reason}{advice}")
 
 
 def _enter(hosted: Hosted) -> Job[None]:

@@ -63,9 +63,20 @@ def open_channel(wallet: WalletParts, asked: OpenChannel, message: Message) -> N
         raise wallet.log.obstacle()
     proposals.free_books(wallet)
     request = Opening(message.signed, asked.closing_index, context.turn.now.wall_ms + opening.OPENING_MS)
-    note = Note(channel_id, asked.peer, asked.sats, we_fund=True, address=asked.address, opening=request)
+    address = _address_in_use(wallet, asked.peer) or asked.address
+    note = Note(channel_id, asked.peer, asked.sats, we_fund=True, address=address, opening=request)
     wallet.peers.failures.pop(asked.peer, None)
     store(context.turn, wallet.group.wallet_id, note)
+
+
+def _address_in_use(wallet: WalletParts, peer: bytes) -> str:
+    """Return the address of a connected peer, or "".
+
+    A new one would not be tried, and a mistake in it would cut off all of the peer's channels after a restart.
+    """
+    notes = wallet.records.notes.values() if wallet.peers.connection(peer) else ()
+    known = [note.address for note in notes if note.peer == peer and note.address and not note.ended]
+    return known[-1] if known else ""
 
 
 def fund_channel(hosted: Hosted, asked: FundChannel) -> None:

@@ -83,6 +83,20 @@ def test_the_certified_transaction_is_broadcast(host):
     assert host.pocket.own(host.log.proposal.closing_index, 1) not in dict(funding.pays)
 
 
+def test_both_rounds_with_the_peer_are_reported_once(host, monkeypatch):
+    monkeypatch.setattr("assent._client.channels.opening.NEGOTIATION_S", 90.0)
+
+    def lag_once(status):
+        if (asked := (host.count(OpenChannel), host.count(FundChannel))) in lagged:
+            return status
+        lagged.add(asked)
+        return replace(status, channels=tuple(replace(c, phase=Phase.NEGOTIATING) for c in status.channels))
+
+    lagged, host.lie = set(), lag_once
+    host.open()
+    assert host.pocket.said.count("asking the members and the peer") == 1
+
+
 def test_approvers_are_told_that_the_payment_funds_a_channel(host, monkeypatch):
     subjects, read = [], driver.read_payment
     monkeypatch.setattr(driver, "read_payment", lambda *args: subjects.append(read(*args)) or subjects[-1])
@@ -230,7 +244,9 @@ def test_a_funding_is_never_replaced(host, words):
     ("amount", "expected"), [(f"{COIN_SATS - 1_000}sat", "no-exit-coin"), ("1btc", "insufficient-funds")]
 )
 def test_too_few_coins_cost_no_book(host, amount, expected):
-    assert code(host.open(amount=amount, fails=9)) == expected
+    refused = host.open(amount=amount, fails=9)
+    assert code(refused) == expected
+    assert "`assent receive --wallet " in refused["error"]["text"]
     assert not host.asked
 
 

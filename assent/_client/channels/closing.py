@@ -252,7 +252,7 @@ def _is_pending(info: ChannelInfo) -> UsageError:
 def _unpublished(info: ChannelInfo, closing: Closing) -> ClusterError:
     if _is_refused(info):
         return refusal_error(HostRefusal(info.trouble_code, info.trouble), _NOT_CLOSED)
-    other = "" if closing.force else "; if the peer stays away, add --force"
+    other = "" if closing.force else "; if that lasts, add --force"
     return Waiting(
         f"the close of channel {info.short_id} is not signed yet ({info.trouble or 'no answer'}); the host keeps "
         f"trying for a day, and `assent channel show {info.short_id}` shows it{other}",

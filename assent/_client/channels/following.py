@@ -18,14 +18,14 @@ __all__ = ["Follower"]
 
 @dataclass(slots=True)
 class Follower:
-    """Waits for one channel. `status` is the newest, and `quiet` has the phases that are not reported."""
+    """Waits for one channel. `status` is the newest. Neither `quiet` phases nor the `reported` event are reported."""
 
     link: HostLink
     channel_id: bytes
     status: Status
     progress: Progress
     quiet: frozenset[Phase] = frozenset({Phase.FAILED})
-    _reported: ChannelProgressed | None = None
+    reported: ChannelProgressed | None = None
 
     def until(self, is_done: Callable[[ChannelInfo], bool], deadline: float) -> ChannelInfo:
         """Return the channel once `is_done` or at the monotonic `deadline`. Raise PeerError if the host forgets it."""
@@ -33,9 +33,9 @@ class Follower:
         while True:
             info = self._info()
             event = ChannelProgressed(info.short_id, info.phase, info.trouble)
-            if event != self._reported and info.phase not in self.quiet:
+            if event != self.reported and info.phase not in self.quiet:
                 self.progress(event)
-            self._reported, left_s = event, deadline - time.monotonic()
+            self.reported, left_s = event, deadline - time.monotonic()
             if is_done(info) or left_s <= 0:
                 return info
             self.link.connection.wait(

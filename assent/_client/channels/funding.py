@@ -157,11 +157,17 @@ class Funding:
         kept = [coin.outpoint for coin in shown]
         inputs = selector.conflicting(guards, kept if selector.candidates.keys() >= set(kept) else ())
         required = [selector.candidates[outpoint].coin for outpoint in inputs]
-        draft = selector.pay(required, [Output(script, self.amount_sats)], confirmed_only=True)
+        name = self.wallet.known.wallet.charter.name
+        try:
+            draft = selector.pay(required, [Output(script, self.amount_sats)], confirmed_only=True)
+        except ChainError as error:
+            if error.code != "insufficient-funds":
+                raise
+            advice = f"a channel takes confirmed coins of wallet {name}: `assent receive --wallet {name}`"
+            raise ChainError(f"{error}; {advice}", code="insufficient-funds") from None
         spendable_sats = sum(held.coin.amount_sats for held in selector.candidates.values())
         left_sats = spendable_sats - self.amount_sats - draft.fee_sats
         if left_sats < _LEAST_EXIT_SATS:
-            name = self.wallet.known.wallet.charter.name
             raise ChainError(
                 f"only {sats(left_sats)} would be left to pay for a forced close; open a smaller channel, or add "
                 f"a coin with `assent receive --wallet {name}`",

@@ -8,7 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 
 from assent._client.channels.cancelling import cancel_stopped, close_stopped_requests, tidy_up
-from assent._client.channels.events import ChannelVerified, OpeningPlanned, OpeningResumed
+from assent._client.channels.events import ChannelProgressed, ChannelVerified, OpeningPlanned, OpeningResumed
 from assent._client.channels.following import Follower
 from assent._client.channels.funding import Funding, load, release, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
@@ -105,6 +105,7 @@ class _Opener:
     funding: Funding
     _rate_kvb: int = 0
     _shown: Draft | None = None
+    _asking: ChannelProgressed | None = None  # both rounds with the peer have this phase; it is reported once
 
     def instruct(self) -> Payment:
         """Return the funding, which may be an earlier command's."""
@@ -224,8 +225,10 @@ class _Opener:
 
     def _await(self, link: HostLink, channel_id: bytes, status: Status, phases: set[Phase]) -> Status:
         """Return the first status in which the channel has left `phases`. Raise if it has failed, or has not."""
-        follower = Follower(link, channel_id, status, self.command.wallet.progress, frozenset(Phase) - phases)
+        quiet = frozenset(Phase) - phases
+        follower = Follower(link, channel_id, status, self.command.wallet.progress, quiet, self._asking)
         info = follower.until(lambda info: info.phase not in phases, time.monotonic() + NEGOTIATION_S)
+        self._asking = ChannelProgressed(info.short_id, Phase.NEGOTIATING, "")
         if info.phase is Phase.FAILED:
             if not info.trouble:
                 raise Refused(f"{_NOT_OPENED}: it was cancelled", code="channel-refused")

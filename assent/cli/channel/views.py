@@ -37,7 +37,9 @@ def _wallet_lines(listing: ChannelList) -> Iterator[str]:
     asleep = [member.name for member in listing.members if not member.is_awake]
     yield f"wallet {listing.wallet}"
     yield f"  node: {listing.node_id}" + (
-        f"@{listing.listens}" if listing.listens else " (accepts no connections: the host has no `lightning_listen`)"
+        f"@{listing.listens}"
+        if listing.listens
+        else " (accepts no connections: the host has no `lightning_listen`)"
     )
     yield f"  dealing key: {listing.dealing_key}"
     yield f"  unused books: {len(listing.books)}" + (

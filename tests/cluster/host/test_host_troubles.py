@@ -44,6 +44,13 @@ def test_a_peer_without_taproot_channels_is_told_by_lnds_flag():
     assert is_untouched(cluster)
 
 
+def test_an_untried_address_does_not_replace_that_of_a_connected_peer():
+    cluster = Cluster(books=2).open()
+    assert cluster.ask(OpenChannel(cluster.peer.node_id, "typo.invalid:1", SATS, 1), fresh()).refused is None
+    assert {shown.address for shown in cluster.status().channels} == {ADDRESS}
+    assert cluster.coordinator.host.wanted() == {cluster.peer.node_id: ADDRESS}
+
+
 def test_an_unreachable_peer_is_named_with_the_reason():
     cluster = Cluster()
     cluster.is_peer_up = False
