@@ -15,7 +15,9 @@ from cluster.requests.subject import request_number
 
 def test_the_number_is_shown_once_and_before_any_yes():
     asks = Verdict(Decision.ASK, ("policy-ask",), NO_ID, NO_ID, 0, 0, NO_ID, 0, (), (), (), 0)
-    subject = SimpleNamespace(request_id=NO_ID, route=SimpleNamespace(approvals=2))
+    subject = SimpleNamespace(
+        request_id=NO_ID, route=SimpleNamespace(approvals=2), approvals_needed=lambda _: 2
+    )
     view = SimpleNamespace(nodes={}, votes={}, open=True, subject=subject)
     verdicts, told = Verdicts(SimpleNamespace(name_of=bytes.decode, nodes=())), []
     for node in (b"home", b"phone"):
