@@ -51,6 +51,9 @@ class WatchedJudge:
     def facts(self, subject, words, now):
         return self.inner.facts(subject, words, now)
 
+    def with_channels(self, result, subject):
+        return self.inner.with_channels(result, subject)
+
     @property
     def channel_gates(self):
         return self.inner.channel_gates
