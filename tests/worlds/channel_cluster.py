@@ -139,16 +139,18 @@ class ChannelCluster:
         self.btcd.mine(DEPTH)
         confirm(self.btcd, self.btcd.give(FAUCET, 10_000, fee_sats=5_000))
 
-    def spender(self, txid: str, *vouts: int) -> str:
-        """Wait until a transaction in the mempool spends one of these outputs, and return its txid."""
+    def spender(self, txid: str, vout: int) -> str:
+        """Wait until a transaction in the mempool spends this output, and return its txid."""
 
         def spends(candidate: str) -> bool:
-            return any(
-                coin["txid"] == txid and coin["vout"] in vouts for coin in self.transaction(candidate)["vin"]
-            )
+            try:
+                coins = self.transaction(candidate)["vin"]
+            except RuntimeError:  # it has just been replaced
+                return False
+            return any((coin["txid"], coin["vout"]) == (txid, vout) for coin in coins)
 
         return self.until(
-            f"{txid}:{vouts} is spent", lambda: next(filter(spends, self.btcd("getrawmempool")), None)
+            f"{txid}:{vout} is spent", lambda: next(filter(spends, self.btcd("getrawmempool")), None)
         )
 
     def transaction(self, txid: str) -> Any:

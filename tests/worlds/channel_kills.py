@@ -113,12 +113,14 @@ class Lives:
         return self._shown(txid, phase="open", ours_sats=PUSH_SATS, theirs_sats=SATS - PUSH_SATS)
 
     def we_close(self, channel: Mapping[str, Any]) -> Mapping[str, Any]:
-        self._command("close", channel["id"], "--yes", "--fee", "3sat/vB")
+        self._command("close", channel["id"], "--yes", "--fee", "5sat/vB")
         return self._closed(channel)
 
     def lnd_closes(self, channel: Mapping[str, Any]) -> Mapping[str, Any]:
         with self.lnd.closing_channel(f"{self._usable(channel)}/{channel['funding_vout']}"):
-            return self._closed(channel)
+            self._shown(channel["funding_txid"], ending="mutual")
+        # After a reconnection lnd offers 153 sat, which no node relays. Its signed offer then needs one of ours.
+        return self.we_close(channel) if self._has_killed() else self._closed(channel)
 
     def _confirmed(self, txid: str) -> Mapping[str, Any]:
         confirm(self.world.btcd, txid, DEPTH)
@@ -154,7 +156,7 @@ class Lives:
             try:
                 return action()
             except (ClusterError, LndError) as error:
-                if self._point is None or self.cluster.plan(self._point.victim).exists():
+                if not self._has_killed():
                     raise
                 print("repeating after:", error, flush=True)
                 self._await_members()
@@ -175,6 +177,9 @@ class Lives:
         return False
 
     # Killing.
+
+    def _has_killed(self) -> bool:
+        return self._point is not None and not self.cluster.plan(self._point.victim).exists()
 
     @contextmanager
     def _stage(self, name: str, point: Point | None) -> Iterator[None]:
