@@ -25,4 +25,6 @@ def _channel_line(channel: MemberChannel) -> str:
         words += [_EXITS[channel.exit]] if channel.exit in _EXITS else []
         words += ["mutual close signed"] if channel.is_close_signed else []
         words += ["takes no more updates, so close it"] if channel.must_close else []
+    if channel.waiting_sats:
+        words.append(f"{sats(channel.waiting_sats)} not yet back in the wallet, so keep this node on")
     return f"    channel {channel.id[:16]} with {channel.peer[:16]}: {', '.join(words)}"

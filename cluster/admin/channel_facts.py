@@ -11,7 +11,6 @@ from cluster.channels.orders import NOT_READY
 from cluster.errors import StateError, UsageError
 from cluster.machine.step import Now, Step
 from cluster.node.channels.member import AT_RISK, Member
-from cluster.node.channels.membership import Membership
 from cluster.node.node import Node
 from lightning.log.state import Channel
 from lightning.values import Refusal
@@ -49,7 +48,7 @@ def approve_exit(node: Node, request: ApproveExit, now: Now, entropy: bytes) -> 
         text = f"this node cannot take part in a forced close: {refusal.reason}"
         raise StateError(text, code="command-not-applicable") from None
     step = node.visited(lambda turn: member.exits.approve(request.channel, turn), now, entropy)
-    return _channel(member.membership, channel), step
+    return _channel(member, channel), step
 
 
 def _members(node: Node) -> Iterable[Member]:
@@ -63,12 +62,13 @@ def _wallet(member: Member) -> MemberOfChannels:
         height=membership.state.height,
         code="" if fault is None else fault.tag,
         trouble="" if fault is None else fault.reason,
-        channels=tuple(_channel(membership, channel) for channel in membership.state.channels),
+        channels=tuple(_channel(member, channel) for channel in membership.state.channels),
         warnings=member.warnings,
     )
 
 
-def _channel(membership: Membership, channel: Channel) -> MemberChannel:
+def _channel(member: Member, channel: Channel) -> MemberChannel:
+    membership, view = member.membership, member.claiming.view(channel.id)
     approved = "approved" if channel.id in membership.exits_approved else ""
     return MemberChannel(
         id=channel.id.hex(),
@@ -79,4 +79,5 @@ def _channel(membership: Membership, channel: Channel) -> MemberChannel:
         exit="opened" if membership.opened(channel.id) else approved,
         is_close_signed=channel.id in membership.promises.closing,
         must_close=channel.must_close,
+        waiting_sats=0 if view is None else view.waiting_sats,
     )

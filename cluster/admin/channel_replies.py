@@ -9,6 +9,7 @@ class MemberChannel(Struct, frozen=True):
     """A channel in a member's certified state. `ours_sats` is our balance in our newest commitment, before fees.
 
     `exit` is `approved` or `opened` once this node takes part in a forced close, and otherwise "".
+    `waiting_sats` is what a confirmed commitment still holds for us, by this node's own view of the chain.
     """
 
     id: str
@@ -19,6 +20,7 @@ class MemberChannel(Struct, frozen=True):
     exit: str
     is_close_signed: bool
     must_close: bool
+    waiting_sats: int
 
 
 class MemberOfChannels(Struct, frozen=True):
