@@ -152,6 +152,6 @@ class Connection:
         view.state = StatusState.REFUSED if nodes in ("refuse", "unproven refusal") else StatusState.OPEN
         if nodes in _DECISIONS:
             verdict = SimpleNamespace(
-                decision=_DECISIONS[nodes], codes=(), expires_at_ms=view.asked.expires_at_ms
+                decision=_DECISIONS[nodes], codes=(), need_nodes=0, expires_at_ms=view.asked.expires_at_ms
             )
             view.nodes = {node.identity: NodeView("online", verdict) for node in self._party.roster.nodes}

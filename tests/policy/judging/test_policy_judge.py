@@ -363,7 +363,8 @@ USES_ALL = profile(
     head("zone: UTC\nintents: required")
     .replace("sent: unlimited", "sent: unlimited, keep: 1sat")
     .replace(
-        "{pays_only: [friends, own]}", "{pays_only: [friends, own], listed_for: 1h, asked_by_role: boss}"
+        "{pays_only: [friends, own]}",
+        "{pays_only: [friends, own], listed_for: 1h, asked_by_role: boss, funds_channel: false}",
     )
     .replace("then: approve", "then: {ask: {owner: true, people: {treasurer: 1}}, wait: {delay: 1h}}")
     .replace("    then: {ask", "    quorum: {roles: [home], or_after: 3d}\n    then: {ask")
