@@ -24,7 +24,10 @@ pytest_plugins = ["worlds.skipped", "worlds.last_error"]
 
 HERE = Path(__file__).parent
 WAITING = {"chain", "e2e", "lightning", "losses", "money", "phone", "stored"}
-LONGEST = {"test_crashes", "test_phone_in_hand", "test_simulator", "test_tour", "test_losses"}
+LONGEST = {
+    "test_crashes", "test_phone_in_hand", "test_simulator", "test_tour", "test_losses",
+    "test_channel_quorums_with_lnd",
+}  # fmt: skip
 
 EVERYWHERE = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)
 

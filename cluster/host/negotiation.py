@@ -30,9 +30,7 @@ _M = TypeVar("_M", bound=Message)
 
 def interrupted(why: str = "the connection to the peer ended") -> Refusal:
     """Return the refusal for an opening that cannot be resumed."""
-    return Refusal(
-        Trouble.INTERRUPTED, f"{why} before the channel was agreed; no coins moved, so open it again"
-    )
+    return Refusal(Trouble.INTERRUPTED, f"{why} before the channel was agreed; open it again")
 
 
 def expect(hosted: Hosted, kind: type[_M], *talks: Talk, most_ms: int = PEER_REPLY_MS) -> Job[_M]:

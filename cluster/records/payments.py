@@ -71,8 +71,10 @@ class PaymentOutput(Struct, array_like=True, frozen=True, forbid_unknown_fields=
 class PaymentRecord(Body, frozen=True):
     """A payment was started.
 
-    `reference` is an invoice's payment hash, the lockup script of a refunded swap, or a batch's own id. `device` names
-    the origin. `rate_kvb` is 0 if a queued payment leaves the rate to an estimate. `replaces` is the id of a stopped
+    `reference` is an invoice's payment hash, the lockup script of a refunded swap, a batch's own id, or the peer and
+    amount of a channel. `device` names the origin.
+
+    `rate_kvb` is 0 if a queued payment leaves the rate to an estimate. `replaces` is the id of a stopped
     payment that must not be mined as well as this one, or empty. `is_named_retry` is True if the user named that one.
     """
 

@@ -55,6 +55,9 @@ _CHANGE_VSIZE = 43
 SWEEPING = frozenset({PaymentKind.SWEEP, PaymentKind.RESCUE})
 """The kinds of payment whose payee gets the whole value of the inputs, less the fee."""
 
+_FUNDING_REFERENCE_BYTES = 33 + 8
+"""A funding's reference is the peer's node id and the amount. That of a batch, its id, is shorter."""
+
 
 class Status(StrEnum):
     """The status of a payment. The values appear in output that scripts parse."""
@@ -263,7 +266,7 @@ class Payment:
     @property
     def is_funding(self) -> bool:
         """True if the payment funds a channel, whose commitments are signed for its one transaction."""
-        return self.record.kind is PaymentKind.PAY and bool(self.record.reference)
+        return self.record.kind is PaymentKind.PAY and len(self.record.reference) == _FUNDING_REFERENCE_BYTES
 
     @property
     def is_held(self) -> bool:
