@@ -44,7 +44,8 @@ function channelsNotice(status) {
   const known = status.wallets.filter(isForChannels), open = known.filter((wallet) => !freezeOf(status, wallet).isBegun);
   if (!status.wallets.some((wallet) => freezeOf(status, wallet).isBegun)) return false;
   if (open.length > 0) return open.map(({ name }) => notice("warn", t("safety.channels.open", { wallet: name })));
-  return known.length === 0 && hasChannels() && notice("warn", t("safety.channels.elsewhere", { first: firstDevice() }));
+  return known.length === 0 && hasChannels() && notice("warn", el("p", {}, t("safety.channels.elsewhere")),
+    command("assent freeze --everywhere", t("safety.channels.command", { first: firstDevice() })));
 }
 
 const state = (wallet, { devices, isBlocked }) => [
