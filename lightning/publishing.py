@@ -54,11 +54,11 @@ def keep(held: Sequence[Held], new: Held) -> tuple[Held, ...]:
 def unconfirmed(held: Sequence[Held], trace: Trace | None) -> list[Tx]:
     """Return a channel's held transactions that can still confirm, each parent before its child.
 
-    Without a trace that is all of them: an exit must not wait for a scan.
+    An exit must not wait for a scan, so only an anchor child does: its commitment may have confirmed long ago.
     """
     ordered = sorted(held, key=lambda item: item.kind is not None)
     if trace is None:
-        return [item.tx for item in ordered]
+        return [item.tx for item in ordered if item.kind is not ClaimKind.ANCHOR]
     if trace.closing is None:
         return [item.tx for item in ordered if item.kind in (None, ClaimKind.ANCHOR)]
     txid = trace.closing.tx.txid()

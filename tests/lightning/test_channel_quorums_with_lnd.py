@@ -38,11 +38,12 @@ def force_and_sweep(world, channel):
     commitment = world.spender(channel["funding_txid"], channel["funding_vout"])
     amounts = world.amounts_sats(commitment)
     ours_sats = SATS - ANCHOR_SATS - world.fees_sats(commitment) if channel["we_fund"] else PUSH_SATS
-    [block, *_] = world.btcd("generate", 1 + channel["exit_delay_blocks"])
-    # The commitment gets a child only if its own fee is too low. Nothing else is in that block.
-    children = [txid for txid in world.btcd("getblock", block)["tx"][1:] if txid != commitment]
+    blocks = world.btcd("generate", 1 + channel["exit_delay_blocks"])
     sweep = world.spender(commitment, amounts.index(ours_sats))
-    world.btcd.mine(DEPTH)
+    blocks += world.btcd("generate", DEPTH)
+    # The commitment gets a child only if its own fee is too low, and that may miss its block.
+    mined = [txid for block in blocks for txid in world.btcd("getblock", block)["tx"][1:]]
+    children = [txid for txid in mined if txid not in (commitment, sweep)]
     return ours_sats + ANCHOR_SATS * len(children) - world.fees_sats(*children, sweep)
 
 

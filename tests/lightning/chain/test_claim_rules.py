@@ -9,7 +9,7 @@ from cluster.judge.chain_report import Spent
 from lightning.bolt3.tx import Output
 from lightning.claim_fees import URGENT_BLOCKS
 from lightning.claims import ClaimTag
-from lightning.publishing import MAX_CLOSES
+from lightning.publishing import MAX_CLOSES, unconfirmed
 from lightning.terms import Balances
 from lightning.views import ClaimKind
 
@@ -111,6 +111,14 @@ def test_a_commitment_that_pays_enough_gets_a_child_only_when_it_is_passed_over(
     assert world.report().claims == ()
     world.mine(empty=1)
     assert [claim.kind for claim in world.report().claims] == [ClaimKind.ANCHOR]
+
+
+def test_a_member_that_is_still_scanning_broadcasts_the_commitment_but_not_its_child(world):
+    exiting(world, 50_000_000)
+    world.lead(1)
+    commitment, _child = world.broadcast()
+    held = world.members[0].claiming.chain_work().held[world.channel.id]
+    assert unconfirmed(held, None) == [commitment]
 
 
 def test_an_anchor_child_takes_only_confirmed_wallet_coins_and_returns_them(world):
