@@ -12,7 +12,17 @@ from msgspec import Meta
 
 from cluster.messages.types import SignedMessage
 from lightning.log.state import Bounds, OurCommitment, Proposal, State
-from lightning.log.steps import Ack, Certificate, Entry, Fact, Offered, Steps, Verdict
+from lightning.log.steps import (
+    Ack,
+    Certificate,
+    CertifiedEntry,
+    Entry,
+    Fact,
+    Offered,
+    PaymentVerdict,
+    Steps,
+    Verdict,
+)
 from lightning.values import (
     MAX_CHANNELS,
     MAX_HTLCS,
@@ -184,6 +194,40 @@ class Publish(Value, frozen=True, tag="publish"):
     tx: RawTx
 
 
+class AskPayment(Value, frozen=True, tag="ask-payment"):
+    """Asks a member to judge and book the client's `request` to pay an invoice. Answered by `PaymentJudged`.
+
+    A member whose policy has conditions on the quorum needs `approvals`, the quorum's signed `Verdict` messages.
+    """
+
+    request: SignedMessage
+    approvals: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_MEMBERS)] = ()
+
+
+class AskLapsed(Value, frozen=True, tag="ask-lapsed"):
+    """Asks for the statement `Lapsed` on a request whose `last_height` has passed. Answered by `Judged`."""
+
+    request: SignedMessage
+
+
+class ShowEnded(Value, frozen=True, tag="show-ended"):
+    """The end of payments that a member has missed, so that it can correct its budgets. Answered by `Done`."""
+
+    proof: CertifiedEntry
+
+
+class AskPreimage(Value, frozen=True, tag="ask-preimage"):
+    """Asks for an opening of the lock of an invoice that the certified state has accepted. Answered by `Opening`."""
+
+    payment_hash: Bytes32
+
+
+class ShowPreimage(Value, frozen=True, tag="show-preimage"):
+    """A preimage that a claim needs, for when the log cannot bring it. Answered by `Done`."""
+
+    preimage: Bytes32
+
+
 Order = (
     AskLog
     | CatchUp
@@ -202,6 +246,11 @@ Order = (
     | AskClaimNonces
     | SignClaim
     | Publish
+    | AskPayment
+    | AskLapsed
+    | ShowEnded
+    | AskPreimage
+    | ShowPreimage
 )
 
 
@@ -226,6 +275,10 @@ NOT_READY = "not-ready"
 """The member may agree later: it is starting, or its view of the chain is not there yet."""
 
 
+UNDECIDED = "payment-undecided"
+"""The member's policy waits for people, a delay or the other members' approvals."""
+
+
 class Log(Value, frozen=True, tag="log"):
     """A member's newest certified state, and the entry on top of it that it has acknowledged."""
 
@@ -244,6 +297,12 @@ class Judged(Value, frozen=True, tag="judged"):
     """A member's approval."""
 
     verdict: Verdict
+
+
+class PaymentJudged(Value, frozen=True, tag="payment-judged"):
+    """A member's approval of a payment, which it has booked."""
+
+    verdict: PaymentVerdict
 
 
 class Nonces(Value, frozen=True, tag="nonces"):
@@ -278,7 +337,19 @@ class ExitOpening(Value, frozen=True, tag="exit-opening"):
     point: Bytes33
 
 
-Reply = Done | Refused | Log | Acked | Judged | Nonces | Parts | ClaimParts | Opening | ExitOpening
+Reply = (
+    Done
+    | Refused
+    | Log
+    | Acked
+    | Judged
+    | PaymentJudged
+    | Nonces
+    | Parts
+    | ClaimParts
+    | Opening
+    | ExitOpening
+)
 
 
 class Orders(Value, frozen=True):
@@ -312,6 +383,10 @@ class Report(Value, frozen=True):
     claims: Annotated[tuple[Claim, ...], Meta(max_length=3 * MAX_CHANNELS)] = ()
     exiting: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
     trouble: Text = ""
+    preimages: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_ORDERS)] = ()
+    """Preimages from the chain that the log lacks."""
+    unsettled: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_ORDERS)] = ()
+    """The ids of booked payments whose end it has missed."""
 
 
 class Replies(Value, frozen=True):

@@ -263,6 +263,8 @@ class Kind(IntEnum):
     CHANNEL_REPLIES = 231
     CHANNEL_REQUEST = 232
     CHANNEL_STATUS = 233
+    CHANNEL_PAYMENTS = 234
+    CHANNEL_NEWS = 235
 
 
 class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -450,6 +452,10 @@ KINDS: dict[Kind, KindRule] = {
     Kind.CHANNEL_STATUS: _rule(
         ChannelPayload, _LARGE, "coordinator", "the request", "replaces the older one"
     ),
+    Kind.CHANNEL_PAYMENTS: _rule(
+        ChannelPayload, _LARGE, "client", "nothing", "the news of the same payments or invoices"
+    ),
+    Kind.CHANNEL_NEWS: _rule(ChannelPayload, _LARGE, "coordinator", "payments and invoices", "is ignored"),
     Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
     Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),
     Kind.BUNDLE_ASK: _rule(BundleAsk, _LARGE, "node client", "nothing", "another answer"),

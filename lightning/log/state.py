@@ -31,18 +31,35 @@ MAX_INDEXES = 1_000
 
 MAX_FUNDING_INPUTS = 100
 
+MAX_PAYMENTS = 256
+"""The most payments in a state, whether they wait for people or have HTLCs."""
+
+MAX_PARTS = 16
+"""The most open HTLCs of one payment of ours."""
+
+MAX_AHEAD = 1_024
+"""How far a payment's `last_height` may be ahead of the log."""
+
 
 class Add(Value, frozen=True, tag="add"):
-    """`update_add_htlc`."""
+    """`update_add_htlc`. An HTLC of ours names the id of its `payment`."""
 
     htlc: Htlc
+    payment: Bytes32 | None = None
 
 
 class Fail(Value, frozen=True, tag="fail"):
-    """`update_fail_malformed_htlc` with this failure code, for the other side's HTLC `id`."""
+    """`update_fail_malformed_htlc` with this code, or `update_fail_htlc` if it is 0, for the other side's HTLC `id`."""
 
     id: U63
     code: U16
+
+
+class Settle(Value, frozen=True, tag="settle"):
+    """`update_fulfill_htlc` for the other side's HTLC `id`. Ours has no preimage, since that may still be locked."""
+
+    id: U63
+    preimage: Bytes32 | None = None
 
 
 class SetFee(Value, frozen=True, tag="fee"):
@@ -51,7 +68,7 @@ class SetFee(Value, frozen=True, tag="fee"):
     feerate: U32
 
 
-Update = Add | Fail | SetFee
+Update = Add | Fail | Settle | SetFee
 Updates = Annotated[tuple[Update, ...], Meta(max_length=8 * MAX_HTLCS)]
 HtlcSignatures = Annotated[tuple[Bytes64, ...], Meta(max_length=2 * MAX_HTLCS)]
 
@@ -159,11 +176,61 @@ class Channel(Value, frozen=True):
     """True, for good, once a revocation lacked w vouches. The channel then takes no further commitment."""
     funding_inputs: Annotated[tuple[tuple[Bytes32, U32], ...], Meta(max_length=MAX_FUNDING_INPUTS)] = ()
     """The coins that our funding transaction spends, until the channel is funded or closed."""
+    our_next_htlc_id: U63 = 0
 
     @property
     def id(self) -> bytes:
         """The channel's id in Assent."""
         return self.proposal.channel
+
+
+class Payment(Value, frozen=True):
+    """A payment of an invoice, as members judge it. `id` is that of the client's request.
+
+    None of its HTLCs expires after `last_block`. It may enter the log until the log's height is `last_height`.
+    """
+
+    id: Bytes32
+    payment_hash: Bytes32
+    msat: Msat
+    max_fee_msat: Msat
+    last_block: U32
+    last_height: U63
+
+
+class Part(Value, frozen=True):
+    """One HTLC of a payment, ours or a payer's."""
+
+    channel: Bytes32
+    id: U63
+    msat: Msat
+    expiry: U32
+
+
+class Paying(Value, frozen=True):
+    """A payment of ours in the log. `parts` are its open HTLCs, and `sent_msat` is the sum of those paid out."""
+
+    payment: Payment
+    is_approved: bool = False
+    parts: Annotated[tuple[Part, ...], Meta(max_length=MAX_PARTS)] = ()
+    sent_msat: Msat = 0
+    preimage: Bytes32 | None = None
+
+
+class InvoiceLock(Value, frozen=True):
+    """The locked preimage of one of our invoices. The lock's label has the hash and the amount."""
+
+    payment_hash: Bytes32
+    msat: Msat
+    lock: LockBytes
+
+
+class Accepted(Value, frozen=True):
+    """The peers' HTLCs that pay an invoice. It leaves the state when no live commitment has any of them."""
+
+    invoice: InvoiceLock
+    parts: Annotated[tuple[Part, ...], Meta(max_length=MAX_HTLCS)]
+    preimage: Bytes32 | None = None
 
 
 class State(Value, frozen=True):
@@ -176,6 +243,10 @@ class State(Value, frozen=True):
     used_indexes: Annotated[tuple[U16, ...], Meta(max_length=MAX_INDEXES)] = ()
     used_ids: Annotated[tuple[Bytes32, ...], Meta(max_length=4 * MAX_INDEXES)] = ()
     """The ids of all channels, books and funding coins so far."""
+    payments: Annotated[tuple[Paying, ...], Meta(max_length=MAX_PAYMENTS)] = ()
+    entered: Annotated[tuple[tuple[U63, bytes], ...], Meta(max_length=MAX_AHEAD + 1)] = ()
+    """By `last_height`, until that has passed, the first 8 bytes of the id of each payment that has entered."""
+    accepted: Annotated[tuple[Accepted, ...], Meta(max_length=MAX_CHANNELS * MAX_HTLCS)] = ()
 
     def channel(self, channel_id: bytes) -> Channel | None:
         """Return the channel with this id, or None."""

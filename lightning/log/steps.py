@@ -8,10 +8,11 @@ from typing import Annotated
 from msgspec import Meta
 
 from lightning.book import ProvenLock
-from lightning.log.state import HtlcSignatures, Proposal, Updates
+from lightning.log.state import HtlcSignatures, InvoiceLock, Payment, Proposal, Updates
 from lightning.terms import Side
 from lightning.values import (
     MAX_CHANNELS,
+    MAX_HTLCS,
     MAX_MEMBERS,
     U16,
     U63,
@@ -21,6 +22,7 @@ from lightning.values import (
     Bytes66,
     Member,
     Members,
+    Msat,
     RawTx,
     Value,
 )
@@ -36,6 +38,20 @@ class Verdict(Value, frozen=True):
 Verdicts = Annotated[tuple[Verdict, ...], Meta(max_length=MAX_MEMBERS)]
 
 
+class PaymentVerdict(Value, frozen=True):
+    """A member's signed approval of a `Payment`, which counts only together with those of the members `beside`."""
+
+    member: Member
+    signature: Bytes64
+    beside: Annotated[tuple[Member, ...], Meta(max_length=MAX_MEMBERS)] = ()
+
+
+class Lapsed(Value, frozen=True):
+    """A member's statement that it has not approved a payment and never will. With w of them, it has failed."""
+
+    payment: Payment
+
+
 class FactKind(StrEnum):
     """What a member can state about a channel from its own view of the chain."""
 
@@ -47,13 +63,18 @@ class FactKind(StrEnum):
     """The funding coin is not expected any more. The channel keeps its exit."""
     RESOLVED = "resolved"
     """Nothing of ours is left in it, and none can arrive. The channel leaves the state."""
+    HTLC_CLAIMED = "htlc-claimed"
+    """The peer took our HTLC on chain, 6 blocks deep."""
+    HTLC_GONE = "htlc-gone"
+    """We took our HTLC back on chain, or the confirmed commitment has no output for it, 6 blocks deep."""
 
 
 class Fact(Value, frozen=True):
-    """A statement about one channel."""
+    """A statement about one channel, or about our HTLC with the id `htlc` in it."""
 
     channel: Bytes32
     kind: FactKind
+    htlc: U63 | None = None
 
 
 class NamedSigners(Value, frozen=True):
@@ -138,8 +159,43 @@ class Seen(Value, frozen=True, tag="seen"):
     verdicts: Verdicts
 
 
-Step = Open | Drop | Fund | Take | Sign | Revoked | Rename | Seen
-Steps = Annotated[tuple[Step, ...], Meta(max_length=4 * MAX_CHANNELS)]
+class Upgrade(Value, frozen=True, tag="upgrade"):
+    """Moves the log to the next version of the rules. Version 2 has payments."""
+
+    rules: U16
+
+
+class Pay(Value, frozen=True, tag="pay"):
+    """Enters a payment. Without verdicts it only keeps its place, and a later `pay` brings them."""
+
+    payment: Payment
+    verdicts: Annotated[tuple[PaymentVerdict, ...], Meta(max_length=MAX_MEMBERS)] = ()
+
+
+class End(Value, frozen=True, tag="ended"):
+    """Removes a payment without open HTLCs, and repeats its result. It has failed if both are left out."""
+
+    payment: Payment
+    sent_msat: Msat = 0
+    preimage: Bytes32 | None = None
+
+
+class Accept(Value, frozen=True, tag="accept"):
+    """Binds irrevocable HTLCs of peers, each given by channel and id, to the invoice that they pay."""
+
+    invoice: InvoiceLock
+    htlcs: Annotated[tuple[tuple[Bytes32, U63], ...], Meta(min_length=1, max_length=MAX_HTLCS)]
+
+
+class Preimage(Value, frozen=True, tag="preimage"):
+    """The preimage of a payment or of an accepted invoice, from any source."""
+
+    preimage: Bytes32
+
+
+Step = Open | Drop | Fund | Take | Sign | Revoked | Rename | Seen | Upgrade | Pay | End | Accept | Preimage
+MAX_STEPS = 512
+Steps = Annotated[tuple[Step, ...], Meta(max_length=MAX_STEPS)]
 
 
 class Ack(Value, frozen=True):
@@ -169,3 +225,10 @@ class Entry(Value, frozen=True):
     height: U63
     certificate: Certificate | None
     steps: Steps = ()
+
+
+class CertifiedEntry(Value, frozen=True):
+    """An entry with its own certificate. It proves the result of each payment that ends in it."""
+
+    entry: Entry
+    certificate: Certificate

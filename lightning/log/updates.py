@@ -142,6 +142,8 @@ def _after(balances: Balances, update: Update, *, by_us: bool) -> Balances:
             return _credit(replace(balances, htlcs=kept), failed.msat, to_us=failed.is_ours)
         case SetFee(feerate=feerate):
             return replace(balances, feerate=feerate)
+        case _:
+            raise Refusal(Tag.LOG_STEP, "version 1 of the rules has no payments")
 
 
 def _credit(balances: Balances, msat: int, *, to_us: bool) -> Balances:

@@ -109,6 +109,8 @@ def _apply_step(group: Group, state: State, step: Step) -> State:
             return _with(state, rename(group, known_channel(state, step.channel), step.signers))
         case Seen():
             return _seen(group, state, step)
+        case _:
+            raise Refusal(Tag.LOG_STEP, "version 1 of the rules has no payments")
 
 
 def _drop(state: State, channel: Channel) -> State:

@@ -79,6 +79,10 @@ def _channel_of(order: Order) -> bytes:
     match order:
         case orders.AskLog() | orders.CatchUp() | orders.Propose() | orders.Certified():
             return b""
+        case orders.AskPayment() | orders.AskLapsed() | orders.ShowEnded():
+            return b""
+        case orders.AskPreimage() | orders.ShowPreimage():
+            return b""
         case orders.AskVerdict():
             return order.proposal.channel
         case orders.Draft():

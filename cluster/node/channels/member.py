@@ -137,8 +137,10 @@ class Member:
             case orders.AskClose():
                 self.judging.check_close(order.channel, order.request, turn, force=False)
                 return Done()
-            case _:
+            case _ if isinstance(order, _ForSigner):
                 return self._sign(order, turn)
+            case _:
+                raise Refusal(NOT_THE_HOST, "this member makes no payments")
 
     def _sign(self, order: _ForSigner, turn: Turn) -> Reply:
         match order:
