@@ -9,14 +9,28 @@ from nacl.bindings import crypto_sign_open
 from nacl.exceptions import BadSignatureError
 
 from lightning.group import Group
-from lightning.log.state import Proposal, State
-from lightning.log.steps import Ack, Certificate, Entry, Fact, Verdict
+from lightning.log.state import Payment, Proposal, State
+from lightning.log.steps import (
+    Ack,
+    Certificate,
+    CertifiedEntry,
+    End,
+    Entry,
+    Fact,
+    Lapsed,
+    PaymentVerdict,
+    Verdict,
+)
 from lightning.log.tags import Tag
 from lightning.values import Refusal, digest
 
 Signer = Callable[[bytes], bytes]
 """Returns the Ed25519 signature of a message by a member's identity key."""
 
+Subject = Proposal | Fact | Lapsed
+"""What a plain verdict is about."""
+
+_SUBJECTS = {Proposal: "proposal", Fact: "fact", Lapsed: "lapsed"}
 _DOMAIN = b"assent/channel/statement\x00"
 
 
@@ -74,23 +88,57 @@ def vouches(certificate: Certificate, channel_id: bytes) -> int:
     return len({ack.member for ack in certificate.acks if channel_id not in ack.listed})
 
 
-def sign_verdict(group: Group, subject: Proposal | Fact, member: int, sign: Signer) -> Verdict:
+def sign_verdict(group: Group, subject: Subject, member: int, sign: Signer) -> Verdict:
     """Return a member's approval of a proposal, or its statement of a fact."""
     return Verdict(member, sign(_verdict_message(group, subject, member)))
 
 
-def check_verdict(group: Group, subject: Proposal | Fact, verdict: Verdict) -> None:
+def check_verdict(group: Group, subject: Subject, verdict: Verdict) -> None:
     """Raise Refusal unless `verdict` is a member's valid verdict on `subject`."""
     message = _verdict_message(group, subject, verdict.member)
     if not _is_signed(group, verdict.member, message, verdict.signature):
         raise Refusal(Tag.LOG_VERDICTS, f"the verdict of member {verdict.member} is not valid")
 
 
-def check_verdicts(group: Group, subject: Proposal | Fact, verdicts: Sequence[Verdict]) -> None:
+def check_verdicts(group: Group, subject: Subject, verdicts: Sequence[Verdict]) -> None:
     """Raise Refusal unless there are w or more verdicts on `subject`, all valid and by different members."""
     _check_quorum(group, [verdict.member for verdict in verdicts], Tag.LOG_VERDICTS, "verdicts")
     for verdict in verdicts:
         check_verdict(group, subject, verdict)
+
+
+def sign_payment_verdict(
+    group: Group, payment: Payment, member: int, sign: Signer, beside: Sequence[int] = ()
+) -> PaymentVerdict:
+    """Return a member's approval of a payment, which counts only together with those of the members `beside`."""
+    return PaymentVerdict(member, sign(_payment_message(group, payment, member, beside)), tuple(beside))
+
+
+def check_payment_verdict(group: Group, payment: Payment, verdict: PaymentVerdict) -> None:
+    """Raise Refusal unless `verdict` is a member's valid approval of `payment`."""
+    message = _payment_message(group, payment, verdict.member, verdict.beside)
+    if not _is_signed(group, verdict.member, message, verdict.signature):
+        raise Refusal(Tag.PAYMENT_APPROVED, f"member {verdict.member}'s approval of the payment is not valid")
+
+
+def check_payment_verdicts(group: Group, payment: Payment, verdicts: Sequence[PaymentVerdict]) -> None:
+    """Raise Refusal unless w or more members approved `payment`, among them all that any of them demands."""
+    members = [verdict.member for verdict in verdicts]
+    _check_quorum(group, members, Tag.PAYMENT_APPROVED, "approvals of the payment")
+    for verdict in verdicts:
+        if missing := set(verdict.beside).difference(members):
+            reason = f"member {verdict.member} approves the payment only together with member {min(missing)}"
+            raise Refusal(Tag.PAYMENT_APPROVED, reason)
+        check_payment_verdict(group, payment, verdict)
+
+
+def ends_in(group: Group, proof: CertifiedEntry) -> Sequence[End]:
+    """Return the results of the payments that end in an entry. Raise Refusal unless the entry is certified."""
+    entry, certificate = proof.entry, proof.certificate
+    if (certificate.height, certificate.entry_hash) != (entry.height, entry_hash(group, entry)):
+        raise Refusal(Tag.LOG_CERTIFICATE, f"the certificate is not for this entry at height {entry.height}")
+    check_certificate(group, certificate)
+    return [step for step in entry.steps if isinstance(step, End)]
 
 
 def _check_quorum(group: Group, members: Sequence[int], tag: Tag, what: str) -> None:
@@ -104,8 +152,12 @@ def _ack_message(group: Group, of: Certificate, member: int, head: bytes, listed
     return _DOMAIN + digest("ack", (group, of.height, of.entry_hash, of.state_hash, member, head, listed))
 
 
-def _verdict_message(group: Group, subject: Proposal | Fact, member: int) -> bytes:
-    return _DOMAIN + digest("proposal" if isinstance(subject, Proposal) else "fact", (group, subject, member))
+def _verdict_message(group: Group, subject: Subject, member: int) -> bytes:
+    return _DOMAIN + digest(_SUBJECTS[type(subject)], (group, subject, member))
+
+
+def _payment_message(group: Group, payment: Payment, member: int, beside: Sequence[int]) -> bytes:
+    return _DOMAIN + digest("payment", (group, payment, member, beside))
 
 
 def _is_signed(group: Group, member: int, message: bytes, signature: bytes) -> bool:
@@ -114,8 +166,8 @@ def _is_signed(group: Group, member: int, message: bytes, signature: bytes) -> b
     )
 
 
-# A certificate is verified when it arrives, and again inside the next entry.
-@lru_cache(maxsize=256)
+# A certificate is verified when it arrives, and again inside the next entry. So are the verdicts of a batch.
+@lru_cache(maxsize=2_048)
 def _verify(key: bytes, message: bytes, signature: bytes) -> bool:
     try:
         crypto_sign_open(signature + message, key)

@@ -22,6 +22,9 @@ NOT_A_MEMBER = "channel-wallet-unknown"
 MAX_ALIKE = 8
 """The most orders of one kind about one channel in a message. It bounds the work that a short message causes."""
 
+_PER_PAYMENT = orders.AskPayment | orders.AskLapsed | orders.AskPreimage | orders.ShowPreimage
+"""The orders that come in batches. Each causes little work, and only `MAX_ORDERS` bounds them."""
+
 MAX_REPLY_BYTES = KINDS[Kind.CHANNEL_REPLIES].cap - 32 * 1024
 """The most bytes of replies. The rest of a message holds the header, and `_TOO_LONG` for each further order."""
 
@@ -63,7 +66,7 @@ def _answer(raw: msgspec.Raw, obey: Callable[[Order], Reply], counts: Counter[tu
         return Refused(INVALID, "the order is malformed, or this release does not know it")
     alike = type(order), _channel_of(order)
     counts[alike] += 1
-    if counts[alike] > MAX_ALIKE:
+    if counts[alike] > MAX_ALIKE and not isinstance(order, _PER_PAYMENT):
         return Refused(TOO_MANY, f"a message holds at most {MAX_ALIKE} orders of one kind about one channel")
     try:
         return obey(order)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 
 from cluster.channels.orders import NOT_READY, Acked, CatchUp, Certified, Done, Log, Place, Propose
 from cluster.machine.step import Notice
@@ -10,7 +10,9 @@ from cluster.machine.turn import Turn
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.secrets import ChannelSecrets
 from lightning.log import events, promises
+from lightning.log.certificates import entry_hash
 from lightning.log.state import Stage, State
+from lightning.log.steps import Entry
 from lightning.values import Refusal, encode
 
 OPENED, CLOSED = "channel-opened", "channel-closed"
@@ -19,6 +21,10 @@ OPENED, CLOSED = "channel-opened", "channel-closed"
 BURST_BYTES, BYTES_PER_S = 32 * 2**20, 1_024
 """How much a host can make a member acknowledge at once, and in the long run. No record is ever deleted."""
 
+Listener = Callable[[State, Entry | None, Turn], None]
+"""Hears of a new certified state, which the membership then has. It gets the certified state before, and the entry
+that leads from that to the new one, or None if the member has missed entries. A replay of records calls none."""
+
 
 class Follower:
     """Acknowledges entries and takes certified states, for one wallet."""
@@ -26,6 +32,7 @@ class Follower:
     def __init__(self, membership: Membership, secrets: ChannelSecrets) -> None:
         self._membership = membership
         self._secrets = secrets
+        self.listeners: list[Listener] = []
         self._paid_until_ms = 0
         """The monotonic time at which the allowance of storage will be full again."""
 
@@ -93,6 +100,16 @@ class Follower:
             self._wipe_stale_nonces(channel_id, before.current_lock(channel_id))
         for channel_id, code, text in _news(before.state, membership.state):
             turn.notify(Notice(channel_id, membership.wallet.charter.name, text, code))
+        if isinstance(event, events.Certified) and event.state.height > before.state.height:
+            entry = self._entry_of(event, before.pending)
+            for listener in self.listeners:
+                listener(before.state, entry, turn)
+
+    def _entry_of(self, certified: events.Certified, pending: events.Acknowledged | None) -> Entry | None:
+        # Rival entries can lead to one state, so the entry's own hash decides.
+        if pending and entry_hash(self._membership.group, pending.entry) == certified.certificate.entry_hash:
+            return pending.entry
+        return None
 
     def _wipe_stale_nonces(self, channel_id: bytes, lock_before: int | None) -> None:
         wallet_id, held = self._membership.wallet_id, self._membership.promises
