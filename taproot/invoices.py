@@ -77,6 +77,7 @@ def read_invoice(typed: str, network: Network | None = None) -> Invoice:
         decoded.timestamp,
         expires_s,
         decoded.description or "",
+        decoded.amount_msat or 0,
     )
 
 

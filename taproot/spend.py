@@ -70,6 +70,19 @@ class Invoice(Struct, frozen=True):
     made_s: int
     expires_s: int
     words: str
+    amount_msat: int = 0
+
+
+class ChannelPayment(Struct, frozen=True):
+    """An invoice to pay through channels, the most that routing may cost, and when its HTLCs expire at the latest.
+
+    `last_block` is a height of the chain. `last_height` is the last height of the channel log at which it may enter.
+    """
+
+    invoice: Invoice
+    max_fee_msat: int
+    last_block: int
+    last_height: int
 
 
 class Swap(Struct, frozen=True):
@@ -167,6 +180,9 @@ class Spend(Struct, frozen=True, dict=True):
     `signed_vsize` and `most_vsize` are its smallest and largest size once signed. They differ only in a t-of-n
     MuSig2 wallet, where the witness depends on who signs. `leaf` is the recovery leaf used, or None for an
     ordinary spend. `has_annex` is always False, and exists so that a policy rule can require that.
+
+    If `channel_payment` is set, there is no transaction: no inputs, txid or size, one output whose script is the
+    payee's `NODE` marker, and the fee cap as the fee. Both amounts are rounded up to whole sats.
     """
 
     network: Network
@@ -182,6 +198,7 @@ class Spend(Struct, frozen=True, dict=True):
     most_vsize: int
     leaf: LeafFacts | None = None
     has_annex: bool = False
+    channel_payment: ChannelPayment | None = None
 
     @property
     def txid_hex(self) -> str:
@@ -222,6 +239,14 @@ class Spend(Struct, frozen=True, dict=True):
     def change_sats(self) -> int:
         """The total paid back to the wallet."""
         return sum(output.amount_sats for output in self.change_outputs)
+
+
+def spend_of_payment(payment: ChannelPayment) -> Spend:
+    """Return a payment through channels in the form that policies judge and people are shown."""
+    invoice = payment.invoice
+    address, fee_sats = f"node:{invoice.payee.hex()}", -(-payment.max_fee_msat // 1000)
+    output = SpendOutput(0, invoice.amount_sats, NODE + invoice.payee, address, "lightning", None)
+    return Spend(invoice.network, 2, 0, (), (output,), fee_sats, 0, b"", b"", 0, 0, channel_payment=payment)
 
 
 class TapLeaf(Struct, frozen=True):

@@ -8,6 +8,11 @@ import msgspec
 from msgspec import Meta, Struct
 
 from cluster.requests.bad_request import BadRequest
+from cluster.wallets.channel_wallet import channel_spec
+from cluster.wallets.wallet import Wallet
+from curve import tagged_hash
+from taproot.invoices import NotProven, read_invoice
+from taproot.spend import ChannelPayment, Spend, spend_of_payment
 
 MAGIC = b"lnpay\xff"
 """The first bytes of an order. No PSBT starts with them, so a release without channel payments refuses it."""
@@ -44,3 +49,25 @@ def read_order(content: bytes) -> PaymentOrder:
     if order is None or write_order(order) != content:
         raise BadRequest("payment-order", "the order to pay an invoice is malformed")
     return order
+
+
+def read_ordered(content: bytes, wallet: Wallet) -> tuple[Spend, bytes]:
+    """Return the spend that an order asks of a wallet, and its spend id. Raise BadRequest if it is invalid."""
+    if channel_spec(wallet.charter) is None:
+        raise BadRequest("payment-order", "this wallet has no channels; pay the invoice with a swap")
+    order = read_order(content)
+    try:
+        invoice = read_invoice(order.invoice, wallet.public.network)
+    except NotProven as bad:
+        raise BadRequest(bad.why.code, bad.why.text) from None
+    if invoice.text != order.invoice:
+        raise BadRequest("payment-order", "an order must have its invoice in lower case and without a prefix")
+    if not invoice.amount_msat:
+        raise BadRequest("invoice-amount", "the invoice names no amount; ask for one that does")
+    payment = ChannelPayment(invoice, order.max_fee_msat, order.last_block, order.last_height)
+    return spend_of_payment(payment), payment_spend_id(wallet.wallet_id, invoice.payment_hash)
+
+
+def payment_spend_id(wallet_id: bytes, payment_hash: bytes) -> bytes:
+    """Return the spend id of every order with this payment hash, so that a new order cannot evade a rejection."""
+    return tagged_hash("assent/spend/invoice", wallet_id, payment_hash)

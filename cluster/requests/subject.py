@@ -22,6 +22,7 @@ from cluster.messages.kinds import (
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import SignedIntent, read_intent
 from cluster.requests.offers import Offers, read_offers
+from cluster.requests.payment_orders import is_order, read_ordered
 from cluster.requests.psbt_id import psbt_id
 from cluster.roster.roster import Roster
 from cluster.wallets.origin import as_in, resharing_obstacle
@@ -79,6 +80,11 @@ class Subject:
         return psbt_id(self.wallet, self.route.name, self.psbt)
 
     @property
+    def is_channel_payment(self) -> bool:
+        """True if the request orders a payment through channels, for which there is nothing to sign."""
+        return self.spend.channel_payment is not None
+
+    @property
     def count(self) -> int:
         """The number of messages to sign (signing tasks), one per transaction input."""
         return len(self.spend.inputs)
@@ -95,6 +101,8 @@ class Subject:
 
     def tasks(self, participants: frozenset[int]) -> tuple[SigningTask, ...]:
         """Return what these participants must sign for each input. Raises BadRequest if that cannot be computed."""
+        if self.is_channel_payment:
+            raise BadRequest("payment-order", "a payment through channels has no transaction to sign")
         leaf = self.route.leaf_for(participants)
         name = "" if leaf is None else leaf.name
         if name not in self._tasks:
@@ -285,7 +293,8 @@ def parse_request(wallet: Wallet, message: Message) -> Subject:
 def describe(wallet: Wallet, body: Request, client: bytes) -> Subject:
     """Parse a request from `client` (an identity key) and compute what each input must sign. Raises BadRequest."""
     subject = read_once(wallet, body, client)
-    subject.tasks(frozenset())  # so that a request that cannot be signed is refused before it is judged
+    if not subject.is_channel_payment:
+        subject.tasks(frozenset())  # so that a request that cannot be signed is refused before it is judged
     return subject
 
 
@@ -305,11 +314,7 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
         raise BadRequest(
             "request-leaf", f"leaf {body.leaf} has no node among its keys; sign it with a PSBT file instead"
         )
-    with _as_bad_request():
-        spend = _read(body.psbt, wallet, route)
-    if len(spend.inputs) > _max_inputs(route):
-        raise BadRequest("psbt-inputs", f"the PSBT has more than {_max_inputs(route)} inputs")
-    spend_key = spend_id(wallet.wallet_id, spend, body.leaf)
+    spend, spend_key = read_ordered(body.psbt, wallet) if is_order(body.psbt) else _read(body, wallet, route)
     subject = Subject(wallet, NO_ID, spend_key, spend, route, client, body.note, body.psbt, intent)
     if route.outsiders:
         tasks = subject.tasks(frozenset())
@@ -393,11 +398,15 @@ def _max_inputs(route: Route) -> int:
     return min(MAX_INPUTS, _MAX_SIGNATURES // max(1, keys))
 
 
-def _read(psbt: bytes, wallet: Wallet, route: Route) -> Spend:
-    return read_spend(
-        psbt,
-        wallet.public,
-        next_receive=wallet.next_receive,
-        next_change=wallet.next_change,
-        leaf=route.leaf,
-    )
+def _read(body: Request, wallet: Wallet, route: Route) -> tuple[Spend, bytes]:
+    with _as_bad_request():
+        spend = read_spend(
+            body.psbt,
+            wallet.public,
+            next_receive=wallet.next_receive,
+            next_change=wallet.next_change,
+            leaf=route.leaf,
+        )
+    if len(spend.inputs) > _max_inputs(route):
+        raise BadRequest("psbt-inputs", f"the PSBT has more than {_max_inputs(route)} inputs")
+    return spend, spend_id(wallet.wallet_id, spend, body.leaf)
