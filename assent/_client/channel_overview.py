@@ -115,6 +115,7 @@ class ChannelWallet(Struct, frozen=True, kw_only=True):
         must_stay_on: how many members must be awake to open or update one.
         height: the host's view of the chain's tip.
         trusted: what the coins in channels still depend on.
+        sendable_msat, receivable_msat: the most that the open channels can send, before fees, and receive.
     """
 
     wallet: str
@@ -126,6 +127,8 @@ class ChannelWallet(Struct, frozen=True, kw_only=True):
     members: tuple[ChannelMember, ...]
     channels: tuple[Channel, ...]
     trusted: str
+    sendable_msat: int = 0
+    receivable_msat: int = 0
 
 
 def channel_wallet_ids(book: ClientWallets) -> dict[str, bytes]:

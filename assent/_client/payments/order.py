@@ -36,6 +36,8 @@ class Order:
         device: the name of the phone or computer that asks, if it is not this one.
         expires_ms: a time by which the payment must be broadcast, if earlier than the usual deadline.
         most: the most coins that a consolidation merges.
+        invoice: the invoice to pay through channels; "" for any other payment, also one by a swap.
+        max_fee_msat: the most that its routing may cost, or None for the default.
     """
 
     kind: PaymentKind
@@ -53,6 +55,8 @@ class Order:
     device: str = ""
     expires_ms: int | None = None
     most: int = MAX_INPUTS
+    invoice: str = ""
+    max_fee_msat: int | None = None
 
     def __post_init__(self) -> None:
         # An empty key is usually a script's unset variable, and must not silently mean "no key".

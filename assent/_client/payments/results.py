@@ -21,6 +21,7 @@ from taproot import script_to_address
 
 __all__ = [
     "AttemptInfo",
+    "ChannelPayment",
     "InvoiceProgress",
     "Outcome",
     "OutputInfo",
@@ -73,6 +74,20 @@ class InvoiceProgress(Struct, frozen=True):
     preimage: str | None
 
 
+class ChannelPayment(Struct, frozen=True):
+    """A payment through Lightning channels. `description` is the payee's unverified text.
+
+    `fee_msat` is None until the members have certified what was sent, which is just after the preimage is known.
+    """
+
+    invoice: str
+    payee: str
+    description: str
+    amount_msat: int
+    max_fee_msat: int
+    fee_msat: int | None
+
+
 class PaymentInfo(Struct, frozen=True):
     """A payment and its status.
 
@@ -88,6 +103,8 @@ class PaymentInfo(Struct, frozen=True):
         batch: the id of the batch that pays this payment together with others, if any.
         members: how many payments this one pays as a batch, or 0.
         retried_by: the id of the later payment that retries this one, and may have paid its payees.
+        channel: set for an invoice that is paid through channels. It has no transaction, and is `broadcast` while
+            its HTLCs are on their way and `confirmed` once `invoice` has the preimage.
     """
 
     id: str
@@ -116,6 +133,7 @@ class PaymentInfo(Struct, frozen=True):
     batch: str | None = None
     members: int = 0
     retried_by: str | None = None
+    channel: ChannelPayment | None = None
 
 
 class PaymentResult(Struct, frozen=True):
