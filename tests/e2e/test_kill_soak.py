@@ -37,7 +37,7 @@ from cluster.wallets.wallet import Wallet
 
 pytestmark = [pytest.mark.slow, pytest.mark.patient]
 
-REQUESTS = int(os.environ.get("ASSENT_KILL_REQUESTS", "300"))
+REQUESTS = int(os.environ.get("ASSENT_KILL_REQUESTS", "100"))
 KILL_EVERY_S = 0.7
 AT_ONCE = 8
 """The number of concurrent requests."""

@@ -1,5 +1,6 @@
 """Any t members get the coins out of a channel with stock lnd, without the signers' nonces, the book or the peer."""
 
+import os
 import shutil
 from contextlib import ExitStack
 from itertools import combinations
@@ -15,7 +16,7 @@ from cluster.storage.datadir import DataDir
 pytestmark = [pytest.mark.slow, pytest.mark.lnd]
 
 SATS, PUSH_SATS, ANCHOR_SATS = 1_000_000, 300_000, 330
-SHAPES = [(2, 3), (3, 4)]
+SHAPES = [(2, 3), (3, 4)] if os.environ.get("ASSENT_STORIES") == "all" else [(3, 4)]
 
 
 def open_channels(world, lnd, count):

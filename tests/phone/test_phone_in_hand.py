@@ -66,7 +66,11 @@ def test_a_phones_life_in_webkit(host, tmp_path):
 
     with closing(webkit.WebKit()) as browser, closing(Held(tmp_path, browser, host.url)) as held:
         browser.fit(host.folder)
-        Life(held, host, look).all_of_it()
+        life = Life(held, host, look)
+        if os.environ.get("ASSENT_STORIES") == "all":
+            life.all_of_it()
+        else:
+            life.what_depends_on_the_browser()
 
 
 class Life:
@@ -91,6 +95,13 @@ class Life:
         self.stays_in_one_window()
         with_a_camera()
         self.signs_over_a_cut_line()
+        self.comes_back_without_its_storage()
+
+    def what_depends_on_the_browser(self):
+        """Use the passkey, sign, lock a second window out, and lose the storage."""
+        assert self.held.devices.run("offline", "stop").returncode == 0
+        self.approves_by_its_own_passkey_only()
+        self.stays_in_one_window()
         self.comes_back_without_its_storage()
 
     def line_was_down(self):

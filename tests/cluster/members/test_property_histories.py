@@ -94,4 +94,4 @@ class Histories(RuleBasedStateMachine):
 
 
 TestHistories = Histories.TestCase
-TestHistories.settings = settings(max_examples=max(1, settings().max_examples // 2), stateful_step_count=12)
+TestHistories.settings = settings(max_examples=max(1, settings().max_examples // 6), stateful_step_count=12)

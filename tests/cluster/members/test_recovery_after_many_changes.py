@@ -90,7 +90,8 @@ def host_key(seat):
 
 
 @pytest.mark.parametrize(
-    ("t", "n", "count"), [(2, 3, 1), (2, 3, 20), (15, 20, 1), pytest.param(15, 20, 20, marks=LARGE)]
+    ("t", "n", "count"),
+    [(2, 3, 1), (2, 3, 20), pytest.param(15, 20, 1, marks=LARGE), pytest.param(15, 20, 20, marks=LARGE)],
 )
 def test_seed_phrases_and_the_newest_backup_sign(tmp_path, monkeypatch, t, n, count):
     monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 64 * 1024)

@@ -221,7 +221,7 @@ def test_an_answer_to_an_order_of_an_earlier_life_is_no_complaint(prepared: Prep
     assert not coordinator.complaints.counts
 
 
-@pytest.mark.parametrize("seed", range(25))
+@pytest.mark.parametrize("seed", range(25 if ALL else 8))
 def test_several_machines_crash_again_and_again(prepared: Prepared, seed: int) -> None:
     """Random crashes of anybody, up to six in one request, some while another is down."""
     world = prepared.world(seed)
