@@ -65,6 +65,31 @@ class Progress(StrEnum):
     """Its `last_height` passed before it entered the log. The client may make a new request."""
 
 
+class PayTrouble(StrEnum):
+    """The host's reasons why a payment waits or fails, or a quote is refused. Members' refusals keep their tags."""
+
+    NO_CHANNEL = "payment-no-channel"
+    NO_CAPACITY = "payment-no-capacity"
+    PEER_AWAY = "payment-peer-away"
+    NO_ROUTE = "payment-no-route"
+    FEE_CAP = "payment-fee-cap"
+    TOO_SLOW = "payment-too-slow"
+    """Every route would lock the money beyond the payment's `last_block`."""
+    REJECTED = "payment-rejected"
+    """The payee does not know the invoice, or no longer takes it."""
+    TIMEOUT = "payment-timeout"
+    INVOICE = "payment-invoice"
+    WITHDRAWN = "payment-withdrawn"
+    EXPIRED = "payment-expired"
+    REFUSED = "payment-refused"
+    BUSY = "payment-busy"
+    BAD_REQUEST = "payment-request"
+    UNPROVEN = "payment-unproven"
+    """Money has left on chain, and the preimage is unknown."""
+    FORGOTTEN = "payment-forgotten"
+    """The host has lost its records of the payment."""
+
+
 class PaymentNews(Value, frozen=True):
     """The host's account of the payment with this request id. `trouble` says why it waits or has failed.
 

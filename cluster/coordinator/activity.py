@@ -94,7 +94,12 @@ class ActivityHandler:
 
     def _listed(self, wallet_id: bytes, asker: bytes) -> list[bytes]:
         jobs = self._jobs
-        unsigned = [job for job in jobs.whole.values() if job.state in {State.OPEN, State.COSIGNING}]
+        unsigned = [
+            job
+            for job in jobs.whole.values()
+            if job.state in {State.OPEN, State.COSIGNING}
+            and not self._presence.cannot_read(asker, job.subject)
+        ]
         signed = [jobs.ended[i] for kept in self._signed.values() for i in kept if i in jobs.ended]
         return [
             item.request_id

@@ -11,7 +11,7 @@ honest nodes form such a quorum, so it is found even if each of them distrusts s
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 
 from cluster.coordinator.job import Job
 from cluster.coordinator.presence import Presence
@@ -63,6 +63,15 @@ class QuorumSelector:
         if apart and self._among(job, job.approving(now), apart) is None:
             apart = set()  # some reported distrust is false or out of date
         return self._among(job, nodes, apart)
+
+    def approvers(self, job: Job, least: int, without: Container[bytes], now: Now) -> tuple[bytes, ...]:
+        """Return `least` or more approving nodes that are online and meet each other's conditions, or ()."""
+        nodes = [
+            node
+            for node in job.approving(now)
+            if node not in without and self._presence.serves(node, now.monotonic_ms)
+        ]
+        return choose([self._candidate(job, node, set()) for node in nodes], least) or ()
 
     def _among(self, job: Job, nodes: list[bytes], apart: set[tuple[bytes, bytes]]) -> frozenset[int] | None:
         subject = job.subject

@@ -21,6 +21,7 @@ from cluster.coordinator.offline.handler import OfflineHandler
 from cluster.coordinator.offline.known import OfflineSigners
 from cluster.coordinator.offline.packing import Packer
 from cluster.coordinator.oracles import ROUTED, OracleRouter
+from cluster.coordinator.payments import PaymentDesk
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
 from cluster.coordinator.presence import Presence
@@ -147,7 +148,8 @@ class Coordinator:
         self._activity = ActivityHandler(roster, self._presence, self.signing.jobs, self.people)
         self._carriers[Kind.ACTIVITY_QUERY] = self._activity
         self._carriers[Kind.MEMBERS] = self.members
-        self._hosting = Hosting(roster, identity.public, self._presence, self.keygen.wallets)
+        self._desk = PaymentDesk(self.keygen.wallets, self.signing, self._closing, records)
+        self._hosting = Hosting(roster, identity.public, self._presence, self.keygen.wallets, self._desk)
         self._carriers |= dict.fromkeys((Kind.CHANNEL_REQUEST, Kind.CHANNEL_REPLIES), self._hosting)
         self.complaints = Complaints(roster)
         self.head = Head()
@@ -221,6 +223,7 @@ class Coordinator:
                         jobs.needs(entry)
                         and self.policies.needs(entry, now.wall_ms)
                         and self.board.needs(entry)
+                        and self._desk.records.needs(entry, wallet_id)
                         and self._hosting.needs(entry, wallet_id)
                     ),
                     at_ms=now.wall_ms,
@@ -242,6 +245,7 @@ class Coordinator:
         self._known.apply(entry, wallet_id)
         self.board.apply(entry)
         self._lies.apply(entry)
+        self._desk.records.apply(entry, wallet_id)
         self._hosting.apply(entry, wallet_id)
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.coordinator.fitting import fault_of
+from cluster.coordinator.fitting import carries_order, fault_of
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.sessions import Sessions
@@ -41,6 +41,8 @@ class HeldRequests:
             raise BadMessage(
                 "held-request", "the request was not signed by an enrolled client, or has another id"
             )
+        if carries_order(inner):
+            return  # only the host could end its job, and the client repeats it there
         wallet = self._wallets.get(header.wallet_id)
         is_late = header.expires_at_ms < turn.now.wall_ms
         if wallet is None or not wallet.may_sign or self._jobs.knows(request_id) or is_late:

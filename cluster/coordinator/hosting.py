@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
+from cluster.coordinator.payments import PaymentDesk
 from cluster.coordinator.presence import Presence
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
@@ -22,9 +23,15 @@ class Hosting:
     """`host` is None as long as there is no channel wallet."""
 
     def __init__(
-        self, roster: Roster, identity: bytes, presence: Presence, wallets: Mapping[bytes, Wallet]
+        self,
+        roster: Roster,
+        identity: bytes,
+        presence: Presence,
+        wallets: Mapping[bytes, Wallet],
+        desk: PaymentDesk,
     ) -> None:
         self._roster, self._identity, self._presence, self._wallets = roster, identity, presence, wallets
+        self._desk = desk
         self._known_wallets = 0
         self.host: Host | None = None
 
@@ -57,7 +64,7 @@ class Hosting:
         if self.host is None:
             from cluster.host.host import Host
 
-            self.host = Host(self._roster, self._identity, self._can_reach)
+            self.host = Host(self._roster, self._identity, self._can_reach, self._desk)
         return self.host
 
     def _can_reach(self, node: bytes, now_ms: int) -> bool:

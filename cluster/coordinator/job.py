@@ -119,6 +119,8 @@ class Job:
     told: dict[bytes, int] = field(default_factory=dict)
     holds_until_ms: int | None = None
     withdrawn: bool = False
+    is_sending: bool = False
+    """True once a payment through channels is approved. Only the host ends its job then."""
 
     @property
     def client(self) -> bytes:
@@ -230,7 +232,7 @@ class Job:
         """
         if self.state != State.OPEN:
             return self.state
-        if self.current is not None:
+        if self.current is not None or self.is_sending:
             return "signing"
         if any(verdict.decision is Decision.ASK for verdict, _ in self.verdicts.values()):
             return "asking"

@@ -15,6 +15,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from cluster.coordinator.job import Job, State
+from cluster.messages.closing import PAYMENT_PAID
 from cluster.messages.codec import header_of, open_inner
 from cluster.messages.kinds import Final, Kind, SignedMessage, SignerPart
 from cluster.records.journal import (
@@ -205,7 +206,9 @@ class Jobs(RequestStore[Job, JobTrace]):
         item = self._item(request_id)
         is_new = item.state in {State.OPEN, State.COSIGNING}
         item.state, item.codes = _STATES.get(code, State.CLOSED), (code,)
-        if isinstance(item, Job):
+        if code == PAYMENT_PAID:
+            self._close(request_id)
+        elif isinstance(item, Job):
             if is_new:
                 self.failed(item, at_ms + FAILED_WINDOW_MS)
         elif item.request is not None:

@@ -101,6 +101,7 @@ class PeopleHandler:
         jobs.sort(key=lambda job: (job.state != State.OPEN, -job.made_at_ms))
         is_older = self._presence.lacks_channels(approver)
         jobs = [job for job in jobs if not is_older or channel_spec(job.subject.wallet.charter) is None]
+        jobs = [job for job in jobs if not self._presence.cannot_read(approver, job.subject)]
         return OpenList(
             self._wallets.listed(whole=True, hides_channels=is_older),
             tuple(
@@ -281,6 +282,7 @@ class PeopleHandler:
             node
             for node in (member.identity for member in job.subject.wallet.charter.members)
             if node not in reply.receipts
+            and not self._presence.cannot_read(node, job.subject)
             and spends.get(node, default_spend_id) == job.subject.spend_id
             and self._presence.online(node, now_ms)
             and now_ms - reply.told_at_ms.get(node, now_ms - REPEAT_MS) >= REPEAT_MS

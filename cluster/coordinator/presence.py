@@ -7,8 +7,15 @@ from dataclasses import dataclass
 from cluster.machine.member_sync import MemberSync
 from cluster.machine.turn import MESSAGE_LIFE_MS
 from cluster.messages.codec import Message
-from cluster.messages.hello import RESTART_EVERY_MS, is_revised, reads_channels, reads_oracles
+from cluster.messages.hello import (
+    RESTART_EVERY_MS,
+    is_revised,
+    reads_channel_payments,
+    reads_channels,
+    reads_oracles,
+)
 from cluster.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
+from cluster.requests.subject import Subject
 from cluster.roster.roster import Roster
 
 SILENT_AFTER_MS = 15_000
@@ -99,6 +106,18 @@ class Presence:
     def reads_channels(self, who: bytes) -> bool:
         """Return True if the peer's latest `Hello` said that it knows channel wallets and their messages."""
         return reads_channels(self._revisions.get(who, b""))
+
+    def reads_channel_payments(self, who: bytes) -> bool:
+        """Return True if the peer's latest `Hello` said that it knows payments through channels."""
+        return reads_channel_payments(self._revisions.get(who, b""))
+
+    def lacks_channel_payments(self, who: bytes) -> bool:
+        """Return True if the peer has greeted as a release that would report a payment order as invalid."""
+        return who in self._revisions and not self.reads_channel_payments(who)
+
+    def cannot_read(self, who: bytes, subject: Subject) -> bool:
+        """Return True if a request pays through channels, and the peer's release is too old for that."""
+        return subject.is_channel_payment and self.lacks_channel_payments(who)
 
     def lacks_channels(self, who: bytes) -> bool:
         """Return True if the peer has greeted as a release that would report a channel wallet as invalid."""

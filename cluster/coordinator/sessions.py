@@ -57,6 +57,8 @@ class Sessions:
         """Start a signing session if enough nodes have approved and sent nonces, or else ask for missing nonces."""
         if job.state != State.OPEN or job.current is not None or job.waits(turn.now):
             return
+        if job.subject.is_channel_payment:  # the host takes its approvals, and nothing is signed
+            return
         for nodes in self._choice.tiers(job, turn.now):
             if self._choice.quorum(job, nodes, turn.now) is not None:
                 self._gather(job, nodes, turn)

@@ -11,7 +11,14 @@ from collections.abc import Iterable, Mapping
 
 from cluster.coordinator.asking import ProposalFanout
 from cluster.coordinator.choice import QuorumSelector
-from cluster.coordinator.fitting import BEHIND, COIN_BYTES, fault_of, is_too_large
+from cluster.coordinator.fitting import (
+    BEHIND,
+    COIN_BYTES,
+    MISPLACED_ORDER,
+    carries_order,
+    fault_of,
+    is_too_large,
+)
 from cluster.coordinator.held_requests import HeldRequests
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import SENSELESS, Jobs
@@ -72,7 +79,7 @@ class SigningHandler:
         self._wallets = wallets
         self.jobs = Jobs(wallets, chain)
         self._replies = SigningReplies(presence)
-        choice = QuorumSelector(roster, presence)
+        self.choice = choice = QuorumSelector(roster, presence)
         self._asking = ProposalFanout(presence, choice, self._replies)
         self.news = self._asking.news
         self.sessions = Sessions(self.jobs, choice, self._asking, self._replies)
@@ -89,6 +96,9 @@ class SigningHandler:
             return
         if is_withdrawn:
             self._replies.reject(header, WITHDRAWN, turn)
+            return
+        if carries_order(message):
+            self._replies.reject(header, MISPLACED_ORDER, turn)
             return
         wallet = self._wallets.get(header.wallet_id)
         if wallet is None or not wallet.may_sign:
@@ -112,6 +122,17 @@ class SigningHandler:
         self._asking.news.before_asking(asked, turn)
         for node in asked:
             self._replies.propose(message, node, turn)
+
+    def adopt(self, message: Message, turn: Turn) -> bool:
+        """Store and propose a valid request to pay through channels. Return False if its client is over its quota."""
+        header = message.header
+        if not self.jobs.has_capacity(header.sender, turn.now.wall_ms):
+            return False
+        turn.store(RequestRecord(turn.now.wall_ms, message.signed), header.wallet_id)
+        self.read(turn)
+        if (job := self.jobs.whole.get(header.request_id)) is not None:
+            self._repeat(job, turn)
+        return job is not None
 
     def _is_read_later(self, wallet: Wallet, message: Message, turn: Turn) -> bool:
         """Return True if the request may be stored and proposed before its PSBT is parsed."""
@@ -225,6 +246,8 @@ class SigningHandler:
         match message.body:
             case Verdict():
                 self._verdict(job, message, message.body, turn)
+            case Nonces() if job.subject.is_channel_payment:
+                pass
             case Nonces():
                 self._nonces(job, message, message.body, turn)
             case Withdraw():
@@ -278,7 +301,7 @@ class SigningHandler:
         """Close the request if so many nodes refuse that no quorum remains, and keep the proof for the others."""
         refusals = {n: signed for n, (v, signed) in job.verdicts.items() if v.decision is Decision.REFUSE}
         gone = job.subject.wallet.charter.participants(refusals)
-        if job.state != State.OPEN or job.subject.possible_without(gone):
+        if job.state != State.OPEN or job.is_sending or job.subject.possible_without(gone):
             return
         if set(job.nodes) - refusals.keys():
             proof = CloseRelay(job.client, None, tuple(refusals.values()))
@@ -334,8 +357,8 @@ class SigningHandler:
 
     def _check_jobs(self, jobs: Iterable[Job], turn: Turn) -> None:
         for job in jobs:
-            if job.expires_at_ms < turn.now.wall_ms and job.current is None:
-                self._expire(job, turn)
+            if job.expires_at_ms < turn.now.wall_ms and job.current is None and not job.is_sending:
+                self.end(job, "request-expired", turn)
                 continue
             session = job.current
             if session is not None and session.ends_at_ms <= turn.now.monotonic_ms:
@@ -352,7 +375,7 @@ class SigningHandler:
     def _repeat(self, job: Job, turn: Turn) -> None:
         session = job.current
         for node in job.nodes:
-            wanted = job.wants_verdict(node, turn.now)
+            wanted = job.wants_verdict(node, turn.now) and not job.is_sending
             # an offline node is asked when it reconnects
             if wanted and self._presence.online(node, turn.now.monotonic_ms):
                 self._replies.resend(Kind.PROPOSE, node, Propose(job.request), job, turn)
@@ -361,8 +384,9 @@ class SigningHandler:
                     Kind.ORDER, node, session.order, job, turn, session_id=session.session_id
                 )
 
-    def _expire(self, job: Job, turn: Turn) -> None:
-        self.sessions.close(job, "request-expired", turn)
+    def end(self, job: Job, code: str, turn: Turn) -> None:
+        """Close a request without a signature, and tell its client."""
+        self.sessions.close(job, code, turn)
         self._replies.send_to_client(job, job.subject.client, turn)
 
     def heard(self, node: bytes) -> None:
@@ -378,7 +402,7 @@ class SigningHandler:
     def greeted(self, node: bytes, turn: Turn) -> None:
         """Propose the open requests again to a node that restarted or reconnected, and discard its old nonces."""
         for job in self.jobs.open():
-            if node in job.nodes and node not in job.spared:
+            if node in job.nodes and node not in job.spared and not job.is_sending:
                 # Ask until it replies: after a restart it does not know its earlier verdict, so it would not
                 # withdraw it.
                 job.ask_again_at_ms[node] = turn.now.monotonic_ms

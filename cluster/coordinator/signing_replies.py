@@ -112,5 +112,7 @@ class SigningReplies:
         last = job.said_at_ms.get((kind, node + session_id))
         if last is not None and turn.now.monotonic_ms - last < REPEAT_MS:
             return
+        if self._presence.cannot_read(node, job.subject):
+            return
         job.said_at_ms[(kind, node + session_id)] = turn.now.monotonic_ms
         turn.send_about(job, kind, node, body, session_id=session_id, life_ms=NONCE_LIFE_MS)

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from cluster.host.jobs import Job
+from cluster.host.paying.desk import Desk
 from cluster.host.ports import Books
 from cluster.machine.turn import Turn
 from cluster.roster.roster import Roster
@@ -21,6 +22,7 @@ class Context:
     roster: Roster
     identity: bytes
     can_reach: Callable[[bytes, int], bool]
+    desk: Desk
     node_id: bytes = bytes(33)
     listens: str = ""
     books: Books | None = None

@@ -11,6 +11,7 @@ from cluster.channels.orders import Replies
 from cluster.channels.requests import Request
 from cluster.host.context import Context
 from cluster.host.negotiation import decline
+from cluster.host.paying.desk import Desk
 from cluster.host.peers import Connection, Peers
 from cluster.host.ports import Books, PeerAction, PeerEvent
 from cluster.host.troubles import Trouble, unexpected
@@ -39,8 +40,10 @@ _T = TypeVar("_T")
 class Host:
     """A pure machine inside the coordinator's turns. For its process it is a `ports.PeerSide`."""
 
-    def __init__(self, roster: Roster, identity: bytes, can_reach: Callable[[bytes, int], bool]) -> None:
-        self._context = Context(roster, identity, can_reach)
+    def __init__(
+        self, roster: Roster, identity: bytes, can_reach: Callable[[bytes, int], bool], desk: Desk
+    ) -> None:
+        self._context = Context(roster, identity, can_reach, desk)
         self._peers = Peers()
         self.wallets: dict[bytes, HostedWallet] = {}
         self._wanted: dict[bytes, str] = {}

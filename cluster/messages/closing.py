@@ -14,6 +14,9 @@ WITHDRAWN = "request-withdrawn"
 REFUSED_BY_OTHERS = "request-refused"
 """The code with which a node closes a request because the refusals of other nodes leave no quorum."""
 
+PAYMENT_PAID, PAYMENT_FAILED = "payment-paid", "payment-failed"
+"""The codes that close the request of a payment through channels, which never has a signed transaction."""
+
 
 class CloseRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     """A client's notice that it no longer wants its own request, which the header names, to be signed."""

@@ -35,5 +35,12 @@ class ChannelHostRecord(ChannelRecord, frozen=True):
     """What the host of a channel wallet must know after a restart."""
 
 
+class HostPaymentRecord(ChannelRecord, frozen=True):
+    """What the host must know about the payments with these request ids. If they have ended, it holds the proof."""
+
+    request_ids: tuple[bytes, ...]
+    has_ended: bool
+
+
 class ChannelsUnproven(Body, frozen=True):
     """A member of the wallet may have lost records, so it never again promises anything about its channels."""

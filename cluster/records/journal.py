@@ -45,6 +45,7 @@ from cluster.records.channels import (
     ChannelsUnproven,
     ChannelTxRecord,
     ChannelVerdictRecord,
+    HostPaymentRecord,
 )
 from cluster.records.clocks import (
     BootRecord,
@@ -457,6 +458,7 @@ KINDS: dict[str, type[Body]] = {
     "channel-tx": ChannelTxRecord,
     "channel-unproven": ChannelsUnproven,
     "channel-host": ChannelHostRecord,
+    "host-payment": HostPaymentRecord,
     "visit": OfflineRunRecord,
     "keygen-dealt": KeygenDealt,
     "pool-moved": PoolMoved,

@@ -10,6 +10,7 @@ from typing import Protocol
 
 from cluster.messages.codec import BadMessage, header_of, stored_message
 from cluster.messages.kinds import Request, SignedMessage
+from cluster.records.channels import HostPaymentRecord
 from cluster.records.journal import (
     AnswerRecord,
     ClosedRecord,
@@ -54,6 +55,11 @@ class RecordLog(Protocol):
 def request_mark(request_id: bytes) -> bytes:
     """Return the index key of the records about a request."""
     return b"r" + request_id[:_BYTES]
+
+
+def ending_mark(wallet_id: bytes, request_id: bytes) -> bytes:
+    """Return the index key of the host's proof that a payment through channels has ended."""
+    return _mark(b"e", wallet_id, request_id)
 
 
 def spend_mark(spend_id: bytes) -> bytes:
@@ -117,6 +123,8 @@ def _marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:
             yield spend_mark(entry.spend_id)
         case AnswerRecord() | FinalRecord() | ClosedRecord() | CosigningRecord():
             yield request_mark(entry.request_id)
+        case HostPaymentRecord(has_ended=True):
+            yield from (ending_mark(wallet_id, request_id) for request_id in entry.request_ids)
         case SignedRecord():
             yield request_mark(entry.request_id)
             yield from {coin_mark(wallet_id, txid, vout) for txid, vout in entry.outpoints}

@@ -118,7 +118,8 @@ class OfflineHandler:
     def _open(self, message: Message) -> list[Job]:
         """Return the open requests that the sender may see: those it made as a client, or can sign as a node."""
         asker = message.header.sender
-        return [job for job in self._signing.jobs.open() if asker in {job.subject.client, *job.nodes}]
+        jobs = (job for job in self._signing.jobs.open() if not job.subject.is_channel_payment)
+        return [job for job in jobs if asker in {job.subject.client, *job.nodes}]
 
     def _listed(self, message: Message) -> tuple[bytes, ...]:
         return tuple(job.request_id for job in self._open(message))[-MAX_LISTED:]
