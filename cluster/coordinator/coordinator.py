@@ -14,7 +14,7 @@ from cluster.coordinator.closing import ClosingHandler
 from cluster.coordinator.dealers import DealerChooser
 from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.held_wallets import HeldWallets
-from cluster.coordinator.hosting import Hosting
+from cluster.coordinator.hosting import HOSTED_KINDS, Hosting
 from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.mailbox import Mailbox
 from cluster.coordinator.offline.handler import OfflineHandler
@@ -149,8 +149,10 @@ class Coordinator:
         self._carriers[Kind.ACTIVITY_QUERY] = self._activity
         self._carriers[Kind.MEMBERS] = self.members
         self._desk = PaymentDesk(self.keygen.wallets, self.signing, self._closing, records)
-        self._hosting = Hosting(roster, identity.public, self._presence, self.keygen.wallets, self._desk)
-        self._carriers |= dict.fromkeys((Kind.CHANNEL_REQUEST, Kind.CHANNEL_REPLIES), self._hosting)
+        self._hosting = Hosting(
+            roster, identity.public, self._presence, self.keygen.wallets, self._desk, records
+        )
+        self._carriers |= dict.fromkeys(HOSTED_KINDS, self._hosting)
         self.complaints = Complaints(roster)
         self.head = Head()
         self._rest = HandlerScheduler()

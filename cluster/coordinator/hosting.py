@@ -9,14 +9,19 @@ from cluster.coordinator.payments import PaymentDesk
 from cluster.coordinator.presence import Presence
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
-from cluster.records.channels import ChannelHostRecord
+from cluster.messages.kinds import Kind
+from cluster.records.channels import ChannelHostRecord, ChannelItemRecord
 from cluster.records.log import Body
+from cluster.records.past import RecordLog
+from cluster.records.snapshots import SnapshotRecord
 from cluster.roster.roster import Roster
 from cluster.wallets.channel_wallet import channel_spec
 from cluster.wallets.wallet import Wallet
 
 if TYPE_CHECKING:
     from cluster.host.host import Host
+
+HOSTED_KINDS = Kind.CHANNEL_REQUEST, Kind.CHANNEL_REPLIES, Kind.CHANNEL_PAYMENTS
 
 
 class Hosting:
@@ -29,10 +34,10 @@ class Hosting:
         presence: Presence,
         wallets: Mapping[bytes, Wallet],
         desk: PaymentDesk,
+        past: RecordLog,
     ) -> None:
         self._roster, self._identity, self._presence, self._wallets = roster, identity, presence, wallets
-        self._desk = desk
-        self._known_wallets = 0
+        self._desk, self._past, self._known_wallets = desk, past, 0
         self.host: Host | None = None
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
@@ -42,14 +47,16 @@ class Hosting:
             for wallet in self._wallets.values():
                 if channel_spec(wallet.charter) is not None:
                     self._load().add_wallet(wallet)
-        if self.host is not None and isinstance(entry, ChannelHostRecord):
-            self.host.apply(entry.payload, wallet_id)
+        if self.host is not None and isinstance(entry, ChannelHostRecord | ChannelItemRecord):
+            self.host.apply(entry, wallet_id)
+        elif self.host is not None and isinstance(entry, SnapshotRecord):
+            self.host.forget_archived()
 
     def needs(self, entry: Body, wallet_id: bytes) -> bool:
         """Return False for a record of the host that a newer one has replaced."""
-        if self.host is None or not isinstance(entry, ChannelHostRecord):
+        if self.host is None or not isinstance(entry, ChannelHostRecord | ChannelItemRecord):
             return True
-        return self.host.needs(entry.payload, wallet_id)
+        return self.host.needs(entry, wallet_id)
 
     def carry(self, message: Message, turn: Turn) -> None:
         """Pass on a client's request or a member's replies."""
@@ -62,9 +69,12 @@ class Hosting:
 
     def _load(self) -> Host:
         if self.host is None:
+            from cluster.host.context import Context
             from cluster.host.host import Host
 
-            self.host = Host(self._roster, self._identity, self._can_reach, self._desk)
+            self.host = Host(
+                Context(self._roster, self._identity, self._can_reach, self._desk, self._presence, self._past)
+            )
         return self.host
 
     def _can_reach(self, node: bytes, now_ms: int) -> bool:

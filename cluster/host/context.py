@@ -4,15 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Protocol
 
 from cluster.host.jobs import Job
 from cluster.host.paying.desk import Desk
 from cluster.host.ports import Books
 from cluster.machine.turn import Turn
+from cluster.records.past import RecordLog
 from cluster.roster.roster import Roster
 
 SETTLE_MS = 15_000
 """How long after its start the host expects that members have yet to report."""
+
+
+class Versions(Protocol):
+    """What the other machines have said that they read."""
+
+    def reads_channels(self, who: bytes) -> bool:
+        """Return True if the machine has greeted as a release that knows channels."""
+
+    def reads_channel_payments(self, who: bytes) -> bool:
+        """Return True if the machine has greeted as a release that knows payments through channels."""
 
 
 @dataclass(slots=True)
@@ -23,6 +35,8 @@ class Context:
     identity: bytes
     can_reach: Callable[[bytes, int], bool]
     desk: Desk
+    versions: Versions
+    past: RecordLog
     node_id: bytes = bytes(33)
     listens: str = ""
     books: Books | None = None

@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import TypeVar
 
 from cluster.channels.group import group_of
 from cluster.channels.orders import Replies
+from cluster.channels.payments import PaymentRequest
 from cluster.channels.requests import Request
 from cluster.host.context import Context
 from cluster.host.negotiation import decline
-from cluster.host.paying.desk import Desk
 from cluster.host.peers import Connection, Peers
 from cluster.host.ports import Books, PeerAction, PeerEvent
 from cluster.host.troubles import Trouble, unexpected
@@ -21,7 +21,7 @@ from cluster.machine.turn import Turn
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import NO_ID, Kind
-from cluster.roster.roster import Roster
+from cluster.records.channels import ChannelHostRecord, ChannelItemRecord
 from cluster.wallets.channel_wallet import channel_spec
 from cluster.wallets.frost import FrostKey
 from cluster.wallets.wallet import Wallet
@@ -40,10 +40,8 @@ _T = TypeVar("_T")
 class Host:
     """A pure machine inside the coordinator's turns. For its process it is a `ports.PeerSide`."""
 
-    def __init__(
-        self, roster: Roster, identity: bytes, can_reach: Callable[[bytes, int], bool], desk: Desk
-    ) -> None:
-        self._context = Context(roster, identity, can_reach, desk)
+    def __init__(self, context: Context) -> None:
+        self._context = context
         self._peers = Peers()
         self.wallets: dict[bytes, HostedWallet] = {}
         self._wanted: dict[bytes, str] = {}
@@ -65,14 +63,28 @@ class Host:
             key = wallet.key.threshold_key
             self.wallets[wallet.wallet_id] = HostedWallet(group, key, self._context, self._peers, leads)
 
-    def apply(self, payload: bytes, wallet_id: bytes) -> None:
-        """Take the payload of a new or replayed record."""
-        if wallet_id in self.wallets:
-            self.wallets[wallet_id].parts.records.apply(payload)
+    def apply(self, record: ChannelHostRecord | ChannelItemRecord, wallet_id: bytes) -> None:
+        """Take a new or replayed record."""
+        if (wallet := self.wallets.get(wallet_id)) is None:
+            return
+        if isinstance(record, ChannelHostRecord):
+            wallet.parts.records.apply(record.payload)
+        elif (shelf := wallet.parts.shelves.get(record.shelf)) is not None:
+            shelf.apply(record)
 
-    def needs(self, payload: bytes, wallet_id: bytes) -> bool:
-        """Return True if a start must replay the record with this payload."""
-        return wallet_id not in self.wallets or self.wallets[wallet_id].parts.records.needs(payload)
+    def needs(self, record: ChannelHostRecord | ChannelItemRecord, wallet_id: bytes) -> bool:
+        """Return True if a start must replay the record."""
+        if (wallet := self.wallets.get(wallet_id)) is None:
+            return True
+        if isinstance(record, ChannelHostRecord):
+            return wallet.parts.records.needs(record.payload)
+        return record.shelf not in wallet.parts.shelves or wallet.parts.shelves[record.shelf].needs(record)
+
+    def forget_archived(self) -> None:
+        """Take note of a snapshot, after which ended payments and invoices are found on disk."""
+        for wallet in self.wallets.values():
+            for shelf in wallet.parts.shelves.values():
+                shelf.forget_archived()
 
     def carry(self, message: Message, turn: Turn) -> None:
         """Take a client's request or a member's replies. Raise BadMessage if the payload is malformed."""
@@ -87,6 +99,10 @@ class Host:
                 if (status := wallet.answer(request, message)) is not None:
                     with suppress(ValueError):  # too large; the client reports that the host is silent
                         turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(encode(status)))
+        elif header.kind is Kind.CHANNEL_PAYMENTS:
+            asks = _read(message, PaymentRequest).asks
+            with self._contained():
+                wallet.answer_payments(asks, message)
         elif header.sender in (members := wallet.parts.group.members):
             replies = _read(message, Replies)
             with self._contained():

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass, field
+from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
@@ -12,17 +13,21 @@ from cluster.host.members import Members
 from cluster.host.peers import Connection, Peers, Talk
 from cluster.host.records import HostRecords, Note, store
 from cluster.host.rounds import Rounds
+from cluster.host.shelves import Shelf
 from cluster.host.troubles import Trouble
 from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id
 from lightning.book import BookHeader, Purpose
 from lightning.dealing import Book
 from lightning.group import Group
+from lightning.log.queries import is_book_low
 from lightning.log.state import Channel, Proposal, Stage
 from lightning.log.steps import Fund, NamedSigners
 from lightning.log.validator import known_channel
 from lightning.values import Refusal
 from lightning.wire import messages as wire
+
+_T = TypeVar("_T")
 
 
 @dataclass(slots=True)
@@ -38,6 +43,15 @@ class WalletParts:
     rounds: Rounds
     log: LogLeader
     proposals: dict[bytes, Proposal] = field(default_factory=dict)
+    shelves: dict[str, Shelf[Any]] = field(default_factory=dict)
+    channels: dict[bytes, Hosted] = field(default_factory=dict)
+    """The channels that have not ended."""
+    wants_upgrade: bool = False
+
+    def shelf(self, name: str, kind: type[_T]) -> Shelf[_T]:
+        """Return a new shelf. It must be made with the wallet, before its records are replayed."""
+        shelf = self.shelves[name] = Shelf(self.context, self.group.wallet_id, name, kind)
+        return shelf
 
     def reserved(self) -> list[Proposal]:
         """Return the proposals that may still enter the log. Their books and key indexes are not free."""
@@ -131,6 +145,16 @@ class Hosted:
         """True if a client has asked to close by force, or an honest member has agreed to."""
         note, wallet = self.note, self.wallet
         return bool(note.forcing or note.exit_tx) or wallet.members.exiting(self.id) > wallet.group.f
+
+    @property
+    def takes_htlcs(self) -> bool:
+        """True if the peer is there and the channel is not closing, so that HTLCs can be added now or in a moment."""
+        channel, note, talk = self.logged, self.note, self.talk
+        if channel is None or talk is None or not talk.is_live or talk.trouble is not None:
+            return False
+        is_closing = note.is_shut_down or (note.closing is not None and note.closing.is_approved)
+        is_sound = channel.stage is Stage.FUNDED and not channel.must_close and not is_book_low(channel)
+        return is_sound and not is_closing and self.needs_peer and not self.is_exiting
 
     @property
     def has_book(self) -> bool:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from cluster.channels.orders import Acked, AskLog, Certified, Log, Propose
 from cluster.host.context import Context
 from cluster.host.jobs import Action, Job, Worker
 from cluster.host.members import Members
+from cluster.host.next_entry import NextEntry
 from cluster.host.records import HostRecords, Proposed, Reached, store
 from cluster.host.rounds import RESEND_MS, Answers, Rounds
 from cluster.host.troubles import Trouble
@@ -17,16 +18,14 @@ from lightning.group import Group
 from lightning.log.certificates import certificate_of, check_ack, check_certified, entry_hash, vouches
 from lightning.log.queries import has_uncounted_revocation
 from lightning.log.state import State
-from lightning.log.steps import Certificate, Entry, Step, Take
-from lightning.log.validator import MAX_ENTRY_BYTES, apply, begin
-from lightning.values import Refusal, encode
+from lightning.log.steps import Certificate, CertifiedEntry, Entry, Step, Take
+from lightning.log.validator import apply, apply_steps, begin
+from lightning.values import Refusal
 
 EMPTY_ENTRY_AFTER_MS = 1_000
 """How long a revocation waits for other steps, before an empty entry makes it count."""
 
 READ_EVERY_MS = 5_000
-
-_MAX_BATCH_BYTES = MAX_ENTRY_BYTES // 2
 
 
 @dataclass(slots=True)
@@ -56,6 +55,17 @@ class LogLeader:
         self._is_read = self._was_behind = self._is_current = False
         self._read_at_ms = -READ_EVERY_MS
         self._reached_at_ms = 0
+        self.fill: Callable[[NextEntry], None] = lambda entry: None
+        """Adds to an entry, after the steps that jobs wait for, those that follow from the state."""
+        self.on_reached: Callable[[State, CertifiedEntry | None], None] = lambda before, proof: None
+        """Gets the state before each newer one, and the entry between them if that was ours."""
+        self._is_woken = True
+        self._begun: tuple[Certificate | None, State] | None = None
+        self._built: tuple[Entry, State] | None = None
+
+    def wake(self) -> None:
+        """Call `fill` again, since it may have new steps although the state is the same."""
+        self._is_woken = True
 
     @property
     def is_current(self) -> bool:
@@ -94,11 +104,14 @@ class LogLeader:
 
     def begun(self) -> State:
         """Return the state from which the next entry's steps start."""
-        return begin(self._group, self._records.state, self._records.certificate)
+        certificate = self._records.certificate
+        if self._begun is None or self._begun[0] is not certificate:
+            self._begun = certificate, begin(self._group, self._records.state, certificate)
+        return self._begun[1]
 
     def try_out(self, *steps: Step) -> State:
         """Return the state that `steps` would lead to as the next entry. Raise Refusal if they break a rule."""
-        return apply(self._group, self._records.state, self._next_entry(steps))
+        return apply_steps(self._group, self.begun(), steps)
 
     def commit(self, *steps: Step) -> Job[None]:
         """Wait until an entry with these steps is certified. Raise Refusal if they break a rule."""
@@ -141,10 +154,11 @@ class LogLeader:
         if records.pending is not None:
             return self._certify
         self._is_current = True
-        has_waited = now_ms - self._reached_at_ms >= EMPTY_ENTRY_AFTER_MS
-        if self._queued or (has_waited and has_uncounted_revocation(records.state)):
-            return self._propose
-        return None
+        return self._propose if self._queued or self._is_woken or self._is_empty_entry_due() else None
+
+    def _is_empty_entry_due(self) -> bool:
+        has_waited = self._context.now_ms - self._reached_at_ms >= EMPTY_ENTRY_AFTER_MS
+        return has_waited and has_uncounted_revocation(self._records.state)
 
     def _read(self) -> Job[None]:
         """Catch up with the members. An entry that one of them holds comes first, since a rival could block the log."""
@@ -194,28 +208,30 @@ class LogLeader:
             return False
         return True
 
-    def _next_entry(self, steps: Iterable[Step]) -> Entry:
-        return Entry(self._records.state.height + 1, self._records.certificate, tuple(steps))
-
     def _propose(self) -> None:
         """Store the next entry, with all waiting steps that are valid."""
-        steps: tuple[Step, ...] = ()
-        while self._queued and (not steps or len(encode(steps + self._queued[0].steps)) <= _MAX_BATCH_BYTES):
-            wish = self._queued.pop(0)
+        building = NextEntry(self._group, self.begun())
+        while self._queued:
             try:
-                self.try_out(*steps, *wish.steps)
+                building.add(*self._queued[0].steps)
             except Refusal as refusal:
-                wish.refusal = refusal
+                if refusal.tag == Trouble.ENTRY_FULL:
+                    break
+                self._queued.pop(0).refusal = refusal
             else:
-                steps += wish.steps
-                self._flying.append(wish)
-        if self._flying or has_uncounted_revocation(self._records.state):
-            self._store(Proposed(self._next_entry(steps)))
+                self._flying.append(self._queued.pop(0))
+        self._is_woken = False
+        self.fill(building)
+        if self._flying or building.steps or self._is_empty_entry_due():
+            entry = Entry(building.state.height, self._records.certificate, tuple(building.steps))
+            self._built = entry, building.state
+            self._store(Proposed(entry))
 
     def _certify(self) -> Job[None]:
         group, entry = self._group, self._records.pending
         assert entry is not None
-        state = apply(group, self._records.state, entry)
+        built = self._built
+        state = built[1] if built and built[0] == entry else apply(group, self._records.state, entry)
         subject = certificate_of(group, entry, state, ())
         revoking = [step.offered.channel for step in entry.steps if isinstance(step, Take)]
 
@@ -240,20 +256,22 @@ class LogLeader:
             return
         if len(answers.good) < group.w:
             raise self._rounds.failure(answers, group.w)
-        self._reach(state, certificate(answers))
         self._rounds.tell(range(group.n), Certified(certificate(answers)))
+        self._reach(state, certificate(answers))
 
     def _reach(self, state: State, certificate: Certificate) -> None:
         """Store a certified state, and tell those who wait for the entry in flight what became of it."""
-        entry = self._records.pending
+        entry, before = self._records.pending, self._records.state
         self._store(Reached(state, certificate))
-        self._reached_at_ms = self._context.now_ms
-        if entry is None or self._records.pending is not None:
-            return
-        for wish in self._flying:
-            wish.is_certified = certificate.entry_hash == entry_hash(self._group, entry)
-            wish.refusal = Refusal(Trouble.INTERRUPTED, "the members hold a newer log than the host did")
-        self._flying = []
+        self._reached_at_ms, self._is_woken = self._context.now_ms, True
+        is_ours = entry is not None and certificate.entry_hash == entry_hash(self._group, entry)
+        if entry is not None and self._records.pending is None:
+            for wish in self._flying:
+                wish.is_certified = is_ours
+                wish.refusal = Refusal(Trouble.INTERRUPTED, "the members hold a newer log than the host did")
+            self._flying = []
+        if self.leads and state.height > before.height:
+            self.on_reached(before, CertifiedEntry(entry, certificate) if entry and is_ours else None)
 
     def _store(self, item: Proposed | Reached) -> None:
         store(self._context.turn, self._group.wallet_id, item)

@@ -8,9 +8,12 @@ from cluster.machine.turn import Turn
 from cluster.messages.types import SignedMessage
 from cluster.records.channels import ChannelHostRecord
 from lightning.log.state import Proposal, State
-from lightning.log.steps import Certificate, Entry
+from lightning.log.steps import Certificate, Entry, Upgrade
 from lightning.values import Value, decode, encode
 from lightning.views import ChannelView
+
+PAYMENT_RULES = 2
+"""The first version of the log's rules that has payments."""
 
 
 class Proposed(Value, frozen=True, tag="proposed"):
@@ -102,6 +105,12 @@ class HostRecords:
         self.pending: Entry | None = None
         self.notes: dict[bytes, Note] = {}
         self._payloads: dict[bytes | str, bytes] = {}
+
+    @property
+    def is_upgrading(self) -> bool:
+        """True if the log has the rules with payments, or the entry in flight brings them."""
+        steps = () if self.pending is None else self.pending.steps
+        return self.state.rules >= PAYMENT_RULES or any(isinstance(step, Upgrade) for step in steps)
 
     def apply(self, payload: bytes) -> None:
         """Take a new or replayed record's payload."""

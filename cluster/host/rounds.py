@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
 from typing import Generic, TypeVar
 
-from cluster.channels.orders import BEHIND, NOT_READY, AskNonces, CatchUp, Order, Orders, Refused, Reply
+from cluster.channels.orders import BEHIND, NOT_READY, AskNonces, CatchUp, Order, Refused, Reply
 from cluster.host.context import Context
 from cluster.host.jobs import Job
 from cluster.host.members import Members
+from cluster.host.outbox import Inbox, Outbox
 from cluster.host.records import HostRecords
 from cluster.host.troubles import Trouble
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.kinds import Kind
 from lightning.group import Group
-from lightning.values import Refusal, encode
+from lightning.values import Refusal
 
 RESEND_MS = 2_000
 ROUND_MS = 15_000
@@ -59,28 +59,20 @@ class Rounds:
 
     def __init__(self, group: Group, context: Context, members: Members, records: HostRecords) -> None:
         self._group, self._context, self._members, self._records = group, context, members, records
-        self._replies: dict[bytes, dict[int, Reply]] = {}
+        self._outbox = Outbox(group, context, members)
         self._caught_up_ms: dict[int, int] = {}
 
     def send(self, members: Iterable[int], orders: Sequence[Order], session_id: bytes) -> None:
-        """Send orders to those of `members` that can be reached."""
-        body, reachable = ChannelPayload(encode(Orders(tuple(orders)))), self._members.reachable()
-        for member in members:
-            if member in reachable:
-                try:
-                    self._context.turn.send(
-                        Kind.CHANNEL_ORDERS,
-                        self._group.members[member],
-                        body,
-                        wallet_id=self._group.wallet_id,
-                        session_id=session_id,
-                    )
-                except ValueError:  # too large; the round ends as if the member were silent
-                    return
+        """Send orders in a message of their own to those of `members` that can be reached."""
+        self._outbox.send(members, orders, session_id)
 
     def tell(self, members: Iterable[int], order: Order) -> None:
         """Send an order whose reply does not matter."""
-        self.send(members, (order,), self._context.turn.random())
+        self._outbox.put(members, order, None)
+
+    def flush(self) -> None:
+        """Send the orders of this turn, in one message for each member."""
+        self._outbox.flush()
 
     def catch_up(self, member: int) -> None:
         """Send a member the newest certified state, unless it was sent a moment ago."""
@@ -91,11 +83,10 @@ class Rounds:
             self.tell((member,), CatchUp(records.state, records.certificate))
 
     def take_replies(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> None:
-        """Keep a member's reply for the round that waits for it."""
+        """Keep a member's replies for the rounds that wait for them."""
         if any(isinstance(reply, Refused) and reply.tag == BEHIND for reply in replies):
             self.catch_up(member)
-        if session_id in self._replies and replies:
-            self._replies[session_id][member] = replies[0]
+        self._outbox.take_replies(member, session_id, replies)
 
     def ask(
         self,
@@ -108,28 +99,55 @@ class Rounds:
         is_enough: Callable[[Answers[_R]], bool] = lambda answers: True,
     ) -> Job[Answers[_R]]:
         """Ask `members`, or all, until `need` valid replies are enough, or no more can be expected."""
-        answers = Answers[_R](set(range(self._group.n) if members is None else members))
-        session_id, pause_ms = b"", RESEND_MS
+        (answers,) = yield from self.ask_each(
+            (order,),
+            kind,
+            need=need,
+            members=members,
+            is_valid=lambda index, member, reply: is_valid(member, reply),
+            is_enough=lambda index, answers: is_enough(answers),
+        )
+        return answers
+
+    def ask_each(
+        self,
+        orders: Sequence[Order],
+        kind: type[_R],
+        *,
+        need: int,
+        members: Iterable[int] | None = None,
+        is_valid: Callable[[int, int, _R], bool] = lambda index, member, reply: True,
+        is_enough: Callable[[int, Answers[_R]], bool] = lambda index, answers: True,
+        on_end: Callable[[int, Answers[_R]], None] = lambda index, answers: None,
+    ) -> Job[list[Answers[_R]]]:
+        """Do `ask` for many orders at once. The functions get an order's index; `on_end` as soon as its round ends."""
+        asked = set(range(self._group.n) if members is None else members)
+        outcomes = [Answers[_R](set(asked)) for _ in orders]
+        open_ones, inbox = dict(enumerate(outcomes)), Inbox()
+        pause_ms, reachable = RESEND_MS, [-1]  # so that the first pass looks at every round
         send_at_ms = started_ms = self._context.now_ms
         while True:
-            now_ms, replies = self._context.now_ms, self._replies.get(session_id, {})
-            for member in answers.waiting & replies.keys():
-                answers.add(member, replies.pop(member), kind, is_valid)
-            expected = answers.waiting.intersection(self._members.reachable())
-            is_hopeless = len(answers.good) + len(expected) < need and self._is_explained(answers)
-            is_done = len(answers.good) >= need and is_enough(answers)
-            if is_done or is_hopeless or not expected or now_ms - started_ms >= ROUND_MS:
-                self._replies.pop(session_id, None)
-                return answers
+            now_ms, before, reachable = self._context.now_ms, reachable, self._members.reachable()
+            is_late = now_ms - started_ms >= ROUND_MS
+            touched = dict.fromkeys(open_ones if is_late or reachable != before else ())
+            while inbox:
+                index, member, reply = inbox.popleft()
+                if index in open_ones and member in outcomes[index].waiting:
+                    outcomes[index].add(member, reply, kind, partial(is_valid, index))
+                    touched[index] = None
+            for index in touched:
+                is_done = len(outcomes[index].good) >= need and is_enough(index, outcomes[index])
+                if is_done or is_late or self._is_hopeless(outcomes[index], need, reachable):
+                    on_end(index, open_ones.pop(index))
+            if not open_ones:
+                return outcomes
             if now_ms >= send_at_ms:
                 send_at_ms = now_ms + pause_ms
                 # A repeat replaces the nonces, so a late reply to the order before must not count.
-                if not session_id or isinstance(order, AskNonces):
-                    self._replies.pop(session_id, None)
-                    session_id = self._context.turn.random()
-                    self._replies[session_id] = {}
-                    pause_ms *= 2 if isinstance(order, AskNonces) else 1
-                self.send(sorted(expected), (order,), session_id)
+                if isinstance(orders[0], AskNonces):
+                    inbox, pause_ms = Inbox(), 2 * pause_ms
+                for index, answers in open_ones.items():
+                    self._outbox.put(sorted(answers.waiting), orders[index], (inbox, index))
             yield
 
     def ask_quorum(
@@ -177,6 +195,10 @@ class Rounds:
     def is_refused(self, answers: Answers[_R], need: int) -> bool:
         """Return True if so many members have finally refused that asking again cannot find `need` others."""
         return len(answers.refused.keys() - answers.waiting) > self._group.n - need
+
+    def _is_hopeless(self, answers: Answers[_R], need: int, reachable: Iterable[int]) -> bool:
+        expected = answers.waiting.intersection(reachable)
+        return not expected or (len(answers.good) + len(expected) < need and self._is_explained(answers))
 
     def _is_explained(self, answers: Answers[_R]) -> bool:
         """Return True if an honest member is among those who finally refused for one reason."""

@@ -33,6 +33,8 @@ class Trouble(StrEnum):
     INTERRUPTED = "channel-interrupted"
     MUST_CLOSE = "channel-must-close"
     FAULT = "channel-host-fault"
+    ENTRY_FULL = "channel-entry-full"
+    OLD_MEMBER = "channel-member-old"
     MEMBERS_ASLEEP = "members-asleep"
     MEMBER_FAULT = "member-fault"
     PEER_UNREACHABLE = "peer-unreachable"

@@ -8,6 +8,7 @@ from functools import partial
 from msgspec.structs import replace
 
 from cluster.channels.orders import Replies
+from cluster.channels.payments import AddInvoices, AskInvoices, AskQuote, PayInvoices
 from cluster.channels.requests import (
     BookPiece,
     CancelChannel,
@@ -24,18 +25,24 @@ from cluster.host.channel import ChannelWorkers
 from cluster.host.claims import ClaimLeader
 from cluster.host.context import Context
 from cluster.host.hosted import Hosted, WalletParts
+from cluster.host.htlcs import PayerSide
 from cluster.host.jobs import Worker
 from cluster.host.log_leader import LogLeader
 from cluster.host.members import Members
+from cluster.host.news import blank_news, send_news
+from cluster.host.next_entry import NextEntry
 from cluster.host.peers import Peers, Talk
-from cluster.host.records import HostRecords, Note
+from cluster.host.records import PAYMENT_RULES, HostRecords, Note
 from cluster.host.rounds import Rounds
 from cluster.host.status import status_of
 from cluster.host.troubles import Trouble, shown
+from cluster.host.upgrading import ask_upgrade, check_upgradable
 from cluster.messages.codec import Message
 from frost.keys import ThresholdKey
 from lightning.group import Group
 from lightning.log.queries import has_uncounted_revocation
+from lightning.log.state import State
+from lightning.log.steps import CertifiedEntry, Upgrade
 from lightning.values import Refusal
 from lightning.wire import messages as wire
 
@@ -54,11 +61,15 @@ class HostedWallet:
         self._channels: dict[bytes, ChannelWorkers] = {}
         self._awake: set[int] = set()
         self._tidied_height = -1
+        self.payer: PayerSide | None = None
+        log.fill, log.on_reached = self._fill, self._reached
 
     @property
     def is_busy(self) -> bool:
         """True while something waits for a reply or a short timer."""
-        is_waiting = any(worker.is_busy for worker in self._workers())
+        is_waiting = any(worker.is_busy for worker in self._workers()) or bool(
+            self.payer and self.payer.is_busy
+        )
         return is_waiting or (self.parts.log.leads and has_uncounted_revocation(self.parts.records.state))
 
     @property
@@ -92,6 +103,8 @@ class HostedWallet:
         if report is not None:
             parts.members.take_report(member, report)
             self._claims.report(member, report.claims, parts.context.now_ms)
+            if self.payer and parts.log.leads:
+                self.payer.take_report(member, report)
             if report.height < parts.records.state.height and parts.log.is_at_rest:
                 parts.rounds.catch_up(member)
         if replies.replies and not self._claims.receive(member, session_id, replies.replies):
@@ -119,6 +132,30 @@ class HostedWallet:
         self.run()
         return replace(status_of(self.parts, self._channels), book_bytes=book_bytes, refused=refused)
 
+    def answer_payments(
+        self, asks: AskQuote | PayInvoices | AddInvoices | AskInvoices, message: Message
+    ) -> None:
+        """Carry out a client's request about payments or invoices, and answer it."""
+        self._follow_records()
+        try:
+            requests.check_host(self._usable_parts())
+            if isinstance(asks, AskQuote):
+                check_upgradable(self.parts)
+            elif not isinstance(asks, AskInvoices):
+                ask_upgrade(self.parts)
+            if self.payer and isinstance(asks, AskQuote | PayInvoices):
+                self.payer.answer(asks, message)
+        except Refusal as refusal:
+            send_news(self.parts, message, replace(blank_news(self.parts), refused=shown(refusal)))
+
+    def _fill(self, entry: NextEntry) -> None:
+        if self.parts.wants_upgrade and entry.state.rules < PAYMENT_RULES:
+            entry.add_each([Upgrade(PAYMENT_RULES)])
+
+    def _reached(self, before: State, proof: CertifiedEntry | None) -> None:
+        if self.payer:
+            self.payer.certified(before, proof)
+
     def run(self) -> int | None:
         """Do all that is due. Return when the claims next need a turn, if they do."""
         parts, now_ms = self.parts, self.parts.context.now_ms
@@ -128,8 +165,10 @@ class HostedWallet:
         self._awake = awake
         for _ in range(_MAX_PASSES):
             self._follow_records()
-            if not [worker for worker in self._workers() if worker.run(now_ms)]:
+            has_paid = bool(self.payer and parts.log.leads and self.payer.run(now_ms))
+            if not [worker for worker in self._workers() if worker.run(now_ms)] and not has_paid:
                 break
+        parts.rounds.flush()
         self._delete_used_books()
         for batch in self._claims.tick(now_ms, parts.context.turn.random):
             parts.rounds.send((batch.member,), batch.orders, batch.session_id)
@@ -169,10 +208,11 @@ class HostedWallet:
             if note.channel not in self._channels:
                 self._channels[note.channel] = ChannelWorkers(Hosted(self.parts, note))
         for channel_id, workers in list(self._channels.items()):
+            self.parts.channels[channel_id] = workers.hosted
             workers.keep_note()
             is_over = workers.hosted.logged is None and workers.hosted.note.opening is None
             if is_over and not any(worker.is_busy for worker in workers.all):
-                del self._channels[channel_id]
+                del self._channels[channel_id], self.parts.channels[channel_id]
 
     def _delete_used_books(self) -> None:
         parts = self.parts

@@ -42,5 +42,16 @@ class HostPaymentRecord(ChannelRecord, frozen=True):
     has_ended: bool
 
 
+class ChannelItemRecord(ChannelRecord, frozen=True):
+    """A value of the host about a payment, an invoice or an HTLC. It replaces those of its `shelf` with its `keys`.
+
+    A start replays the newest record of a key only if that `is_open`. Any other is found by the index.
+    """
+
+    shelf: str
+    keys: tuple[bytes, ...]
+    is_open: bool
+
+
 class ChannelsUnproven(Body, frozen=True):
     """A member of the wallet may have lost records, so it never again promises anything about its channels."""

@@ -40,6 +40,7 @@ from cluster.records.changes import (
 from cluster.records.channels import (
     ChannelEntryRecord,
     ChannelHostRecord,
+    ChannelItemRecord,
     ChannelOpenedRecord,
     ChannelStateRecord,
     ChannelsUnproven,
@@ -459,6 +460,7 @@ KINDS: dict[str, type[Body]] = {
     "channel-unproven": ChannelsUnproven,
     "channel-host": ChannelHostRecord,
     "host-payment": HostPaymentRecord,
+    "channel-item": ChannelItemRecord,
     "visit": OfflineRunRecord,
     "keygen-dealt": KeygenDealt,
     "pool-moved": PoolMoved,

@@ -10,7 +10,7 @@ from typing import Protocol
 
 from cluster.messages.codec import BadMessage, header_of, stored_message
 from cluster.messages.kinds import Request, SignedMessage
-from cluster.records.channels import HostPaymentRecord
+from cluster.records.channels import ChannelItemRecord, HostPaymentRecord
 from cluster.records.journal import (
     AnswerRecord,
     ClosedRecord,
@@ -101,6 +101,11 @@ def swaps_mark(wallet_id: bytes) -> bytes:
     return _mark(b"w", wallet_id, b"")
 
 
+def channel_item_mark(wallet_id: bytes, shelf: str, key: bytes) -> bytes:
+    """Return the index key of a value that a channel wallet's host has stored."""
+    return _mark(b"h", wallet_id, shelf.encode() + b"/" + key)
+
+
 def _mark(kind: bytes, wallet_id: bytes, about: bytes) -> bytes:
     return kind + tagged_hash("assent/past", kind, wallet_id, about)[:_BYTES]
 
@@ -131,6 +136,8 @@ def _marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:
             yield from {payee_mark(wallet_id, script) for script, _ in entry.payments}
         case SwapRecord():
             yield from (invoice_mark(entry.payment_hash), swaps_mark(wallet_id))
+        case ChannelItemRecord(is_open=False):
+            yield from (channel_item_mark(wallet_id, entry.shelf, key) for key in entry.keys)
         case SwapLocked():
             yield invoice_mark(entry.payment_hash)
         case _:

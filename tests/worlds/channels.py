@@ -14,7 +14,7 @@ from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
 from cluster.channels.group import group_of
-from cluster.channels.orders import Orders, Replies
+from cluster.channels.orders import NOT_READY, Orders, Refused, Replies
 from cluster.channels.requests import (
     BookPiece,
     CloseChannel,
@@ -292,16 +292,18 @@ class Cluster(Nodes):
         message = self._open(envelope)
         header = message.header
         if header.kind is Kind.CHANNEL_ORDERS:
-            self._orders[header.session_id] = decode(message.body.payload, Orders).orders[0]
+            self._orders[header.session_id] = decode(message.body.payload, Orders).orders
             return envelope
         sent, is_report = decode(message.body.payload, Replies), header.session_id == NO_ID
-        honest = sent.report if is_report else sent.replies[0]
-        told = self.tamper(
-            self.node_names.index(envelope.sender), self._orders.get(header.session_id), honest
-        )
-        if told is honest or told is None:
-            return None if told is None else envelope
-        body = ChannelPayload(encode(Replies(report=told) if is_report else Replies((told,))))
+        honest = (sent.report,) if is_report else sent.replies
+        orders = self._orders.get(header.session_id) or [None] * len(honest)
+        member = self.node_names.index(envelope.sender)
+        told = tuple(self.tamper(member, *pair) for pair in zip(orders, honest, strict=True))
+        if told == honest or not any(told):
+            return envelope if any(told) else None
+        # The host asks again after this reply, as it does after silence.
+        told = tuple(reply or Refused(NOT_READY, "silent") for reply in told)
+        body = ChannelPayload(encode(Replies(report=told[0]) if is_report else Replies(told)))
         signed = seal_message(header, body, self.seats[envelope.sender].identity)
         return Envelope(envelope.sender, envelope.addressee, signed.letter, signed.signature)
 
