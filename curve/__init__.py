@@ -7,7 +7,7 @@ or transactions, and never generates randomness: the caller always passes entrop
 from curve.bip32 import bip32_tweak, lone_child
 from curve.bip340 import schnorr_sign, schnorr_verify
 from curve.context import IllegalCall, InternalFault, blind
-from curve.ecdsa import ecdsa_sign
+from curve.ecdsa import ecdsa_recover, ecdsa_sign, ecdsa_verify
 from curve.hash import tagged_hash
 from curve.musig import (
     KeyAggregate,
@@ -33,6 +33,8 @@ __all__ = [
     "schnorr_sign",
     "schnorr_verify",
     "ecdsa_sign",
+    "ecdsa_verify",
+    "ecdsa_recover",
     "Tweak",
     "TweakContext",
     "tweaked_key",

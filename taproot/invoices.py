@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 
-from curve import Point
+from curve import Point, ecdsa_recover, ecdsa_verify
+from taproot import bolt11
 from taproot.scripts import address_to_script, script_to_address
 from taproot.spend import MAX_MONEY_SATS, NODE, Invoice, Network, Unproven, node_of
 
@@ -13,6 +15,8 @@ MAX_INVOICE_CHARS = 7_089
 
 _HALF_ORDER = 0x7FFFFFFFFFFFFFFFFFFFFFFFFFFFFFFF5D576E7357A4501DDFE92F46681B20A0
 _LATEST_S = 2**36
+_DEFAULT_LIFE_S = 3_600
+_FIXED_WORDS = {"p": 52, "s": 52, "h": 52, "n": 53}
 
 
 class NotProven(ValueError):
@@ -34,51 +38,94 @@ def read_invoice(typed: str, network: Network | None = None) -> Invoice:
     Raises:
         NotProven: the invoice is invalid, or is not for `network`.
     """
-    from btclib_wallet.bolt11 import Bolt11Invoice
+    return read_fields(typed, network)[0]
 
-    text = _normalise(typed)
+
+def read_fields(typed: str, network: Network | None = None) -> tuple[Invoice, bolt11.Fields]:
+    """Parse an invoice as `read_invoice` does, and also return its checked fields."""
+    invoice, fields = _read(_normalise(typed))
+    if network not in {None, invoice.network}:
+        raise NotProven(
+            "invoice-network",
+            f"the invoice is for {invoice.network.value}, which is not this wallet's network",
+        )
+    return invoice, fields
+
+
+def first_field(fields: bolt11.Fields, letter: str) -> str | None:
+    """Return the words of the first field with this letter, or None."""
+    return next((words for other, words in fields if other == letter), None)
+
+
+@lru_cache(maxsize=256)  # a payment's invoice is read at several steps
+def _read(text: str) -> tuple[Invoice, bolt11.Fields]:
     try:
-        decoded = Bolt11Invoice.from_invoice(text, check_validity=False)
-        decoded.signature.assert_valid()
-        # btclib hashes its own re-encoding, so a non-canonical invoice would yield a different payee.
-        is_canonical = decoded.to_invoice() == text
-    except Exception:
+        decoded = bolt11.decode(text)
+    except ValueError:
         raise NotProven("invoice-form", "the invoice cannot be read; check that it is complete") from None
-    if decoded.signature.s > _HALF_ORDER:
+    if int.from_bytes(decoded.signature[32:]) > _HALF_ORDER:
         raise NotProven(
             "invoice-signature",
             "the invoice's signature has a high S value, so implementations disagree on its payee",
         )
     try:
-        decoded.assert_valid()
-        payee = decoded.payee
-    except Exception as error:
-        raise NotProven(
-            "invoice-form", f"the invoice is not valid: {ascii(str(error))[1:-1][:120]}"
-        ) from None
-    sats = -(-(decoded.amount_msat or 0) // 1000)
-    if not is_canonical or sats > MAX_MONEY_SATS:
+        fields = _checked(decoded.fields)
+        payee, payment_hash = _payee(decoded, fields.get("n")), bolt11.bytes_of(fields["p"])
+        words = bolt11.bytes_of(fields.get("d", "")).decode()
+    except ValueError as error:
+        reason = "its description is not UTF-8" if isinstance(error, UnicodeError) else error
+        raise NotProven("invoice-form", f"the invoice is not valid: {reason}") from None
+    sats = -(-decoded.msat // 1000)
+    if not decoded.is_shortest or sats > MAX_MONEY_SATS:
         raise NotProven(
             "invoice-form", "the invoice's amount is too large, or not written in its shortest form"
         )
-    invoice_network = Network.TESTNET4 if decoded.network == "testnet" else Network(decoded.network)
-    if network not in {None, invoice_network}:
-        raise NotProven(
-            "invoice-network",
-            f"the invoice is for {invoice_network.value}, which is not this wallet's network",
-        )
-    expires_s = min(decoded.timestamp + decoded.expiry, _LATEST_S)
-    return Invoice(
-        text,
-        invoice_network,
-        payee,
-        sats,
-        decoded.payment_hash,
-        decoded.timestamp,
-        expires_s,
-        decoded.description or "",
-        decoded.amount_msat or 0,
+    life_s = bolt11.number_of(fields["x"]) if "x" in fields else _DEFAULT_LIFE_S
+    made_s, expires_s = decoded.made_s, min(decoded.made_s + life_s, _LATEST_S)
+    invoice = Invoice(
+        text, decoded.network, payee, sats, payment_hash, made_s, expires_s, words, decoded.msat
     )
+    return invoice, decoded.fields
+
+
+def _checked(fields: bolt11.Fields) -> dict[str, str]:
+    """Return the first field of each letter. Raise ValueError if two readers could disagree on one."""
+    first: dict[str, str] = {}
+    for letter, words in fields:
+        if letter in first and letter in "psdhn":
+            raise ValueError(f"it has more than one field `{letter}`")
+        if len(words) != _FIXED_WORDS.get(letter, len(words)) or (letter in "xc9" and words[:1] == "q"):
+            raise ValueError(f"its field `{letter}` has the wrong length")
+        first.setdefault(letter, words)
+    if "p" not in first or "s" not in first:
+        raise ValueError("it lacks a payment hash or a payment secret")
+    if ("d" in first) == ("h" in first):
+        raise ValueError("it needs either a description or the hash of one")
+    for letter in "shm":
+        bolt11.bytes_of(first.get(letter, ""))
+    _check_features(bolt11.number_of(first.get("9", "")))
+    return first
+
+
+def _check_features(features: int) -> None:
+    from btclib_wallet.bolt9 import unknown_even_bits, unmet_dependencies
+
+    if unknown := unknown_even_bits(features):
+        raise ValueError(f"it has the unknown even feature bit {unknown[0]}")
+    if unmet := unmet_dependencies(features):
+        raise ValueError("its feature {} requires feature {}".format(*unmet[0]))
+
+
+def _payee(decoded: bolt11.Decoded, stated: str | None) -> bytes:
+    if stated is None:
+        key = ecdsa_recover(decoded.digest, decoded.signature, decoded.recovery_id)
+    else:
+        key = Point.from_bytes(bolt11.bytes_of(stated))
+        if decoded.recovery_id > 3 or not ecdsa_verify(key, decoded.digest, decoded.signature):
+            key = None
+    if key is None:
+        raise ValueError("its signature is wrong")
+    return key.to_bytes()
 
 
 def _normalise(typed: str) -> str:
