@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Protocol
 
 from cluster.host.jobs import Job
@@ -12,6 +12,8 @@ from cluster.host.ports import Books
 from cluster.machine.turn import Turn
 from cluster.records.past import RecordLog
 from cluster.roster.roster import Roster
+from lightning.gossip.graph import Graph
+from lightning.node_key import NodeKey
 
 SETTLE_MS = 15_000
 """How long after its start the host expects that members have yet to report."""
@@ -40,6 +42,8 @@ class Context:
     node_id: bytes = bytes(33)
     listens: str = ""
     books: Books | None = None
+    key: NodeKey | None = None
+    graph: Graph = field(default_factory=Graph)
     _turn: Turn | None = None
     _started_ms: int = 0
 

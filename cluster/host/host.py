@@ -25,7 +25,9 @@ from cluster.records.channels import ChannelHostRecord, ChannelItemRecord
 from cluster.wallets.channel_wallet import channel_spec
 from cluster.wallets.frost import FrostKey
 from cluster.wallets.wallet import Wallet
+from lightning.gossip.graph import Graph
 from lightning.group import certifying_quorum
+from lightning.node_key import NodeKey
 from lightning.values import Refusal, decode, encode
 
 BUSY_POLL_MS, IDLE_POLL_MS = 250, 1_000
@@ -45,6 +47,7 @@ class Host:
         self._peers = Peers()
         self.wallets: dict[bytes, HostedWallet] = {}
         self._wanted: dict[bytes, str] = {}
+        self._partners: set[bytes] = set()
         self._due_ms = self._offer_at_ms = 0
         self._reported: set[str] = set()
 
@@ -134,10 +137,15 @@ class Host:
         """True if a channel wallet names this coordinator as its host."""
         return any(wallet.parts.log.leads for wallet in self.wallets.values())
 
-    def attach(self, node_id: bytes, listens: str, books: Books) -> None:
-        """Give the host its Lightning node id, the address at which it listens (or ""), and its books."""
-        self._context.node_id, self._context.listens, self._context.books = node_id, listens, books
+    def attach(self, key: NodeKey, listens: str, books: Books, graph: Graph) -> None:
+        """Give the host its node key, the address at which it listens (or ""), its books, and the public channels."""
+        self._context.node_id, self._context.listens, self._context.books = key.node_id, listens, books
+        self._context.key, self._context.graph = key, graph
         self._due_ms = 0
+
+    def partners(self) -> set[bytes]:
+        """Return the peers with which we have a channel."""
+        return self._partners
 
     def handle(self, event: PeerEvent, turn: Turn) -> None:
         """Take note of an event. The end of the turn acts on it."""
@@ -194,7 +202,8 @@ class Host:
         for connection in self._peers.connections() if self._context.is_settled else ():
             if connection.peer in stalled and connection.peer not in served:
                 connection.hang_up()
-        self._peers.prune(served.keys() | stalled.keys(), self._context.now_ms)
+        self._partners = served.keys() | stalled.keys()
+        self._peers.prune(self._partners, self._context.now_ms)
         self._wanted = {peer: address for peer, address in served.items() if address}
 
 

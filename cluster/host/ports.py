@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Protocol
 
@@ -10,7 +10,9 @@ if TYPE_CHECKING:
     from cluster.machine.turn import Turn
     from lightning.book import BookHeader
     from lightning.dealing import Book
+    from lightning.gossip.graph import Graph
     from lightning.group import Group
+    from lightning.node_key import NodeKey
     from lightning.wire.features import Features
     from lightning.wire.fields import Message
 
@@ -29,7 +31,10 @@ class Connected:
 
 @dataclass(frozen=True, slots=True)
 class Received:
-    """A message other than `init`, `ping` and `pong` has arrived."""
+    """A message other than `init`, `ping`, `pong` and gossip has arrived.
+
+    The one exception is a `channel_update` that the peer itself has signed, for a channel that is not announced.
+    """
 
     connection: int
     message: Message
@@ -99,8 +104,14 @@ class PeerSide(Protocol):
     def is_named(self) -> bool:
         """True if a channel wallet names this coordinator as its host. Otherwise it needs no sockets and no books."""
 
-    def attach(self, node_id: bytes, listens: str, books: Books) -> None:
-        """Give the host its Lightning node id, the address at which it listens (or ""), and its books."""
+    def attach(self, key: NodeKey, listens: str, books: Books, graph: Graph) -> None:
+        """Give the host its node key, the address at which it listens (or ""), its books, and the public channels.
+
+        The process adds gossip to `graph` between the host's turns.
+        """
+
+    def partners(self) -> Collection[bytes]:
+        """Return the peers with which we have a channel. Only they are asked for gossip, and may send much."""
 
     def handle(self, event: PeerEvent, turn: Turn) -> None:
         """Take note of an event. Call it through `Coordinator.visited`."""

@@ -77,11 +77,13 @@ class ChannelHost:
     def _attach(self, host: PeerSide, do: Do) -> PeerLinks:
         from cluster.process.book_files import BookFiles
         from cluster.process.peer_links import PeerLinks
+        from lightning.gossip.graph import Graph
+        from lightning.node_key import NodeKey
 
         config, identity = self._party.config, self._keys.lightning_key()
         self._links = links = PeerLinks(config.network, identity, config.socks, self._wake)
         listens = self._listen(links, config.lightning_listen)
-        host.attach(identity.point().to_bytes(), listens, BookFiles(self._party.datadir.books_dir))
+        host.attach(NodeKey(identity), listens, BookFiles(self._party.datadir.books_dir), Graph())
         do(self._coordinator.tick)
         return links
 

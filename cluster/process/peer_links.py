@@ -16,6 +16,7 @@ from cluster.process.peer_socket import LINGER_S, PeerSocket
 from cluster.transport import Bucket
 from curve import Point, SecretScalar
 from lightning.wire.codec import WireError
+from lightning.wire.gossip import Gossip
 from lightning.wire.messages import ALL_CHANNELS, Warn
 from lightning.wire.session import Session
 
@@ -172,7 +173,7 @@ class PeerLinks:
                 self._end(older, "the peer has connected again")
             link.announced = peer
             self._events.append(Connected(number, peer, features))
-        self._events += (Received(number, message) for message in messages)
+        self._events += (Received(number, message) for message in messages if not isinstance(message, Gossip))
 
     def _end(self, number: int, reason: str | None) -> None:
         """End a connection, and tell the host the reason, unless there is none because the host asked for it."""

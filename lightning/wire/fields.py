@@ -39,10 +39,13 @@ Signature = Annotated[bytes, _SIGNATURE]
 Signatures = Annotated[tuple[bytes, ...], counted_form(_SIGNATURE)]
 Onion = Annotated[bytes, bytes_form(1366)]
 Blob = Annotated[bytes, BLOB]
+Rest = Annotated[bytes, REST]
+"""All remaining bytes. Gossip is signed with whatever follows its known fields."""
 
 # The types of TLV records. A message annotates each with its number, and None means that the record is absent.
 TlvBytes = Annotated[bytes | None, REST]
 TlvHashes = Annotated[tuple[bytes, ...] | None, repeated_form(_HASH)]
+TlvScid = Annotated[int | None, number_form(8)]
 TlvKey = Annotated[bytes | None, bytes_form(33, points=1)]
 TlvNonce = Annotated[bytes | None, _NONCE]
 TlvNonces = Annotated[tuple[tuple[bytes, bytes], ...] | None, repeated_form(pair_form(_HASH, _NONCE))]

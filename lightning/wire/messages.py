@@ -31,11 +31,13 @@ from lightning.wire.fields import (
     TlvNonces,
     TlvPsig,
     TlvPsigWithNonce,
+    TlvScid,
     UncheckedKey,
     read_fields,
     write_fields,
 )
 from lightning.wire.fields import Message as Message  # noqa: PLC0414
+from lightning.wire.gossip import ChannelUpdate as ChannelUpdate  # noqa: PLC0414
 
 NO_SIGNATURE = bytes(64)
 """What Taproot channels put in the fields for ECDSA signatures."""
@@ -48,7 +50,7 @@ _ALL_MSAT = 21 * 10**17
 
 
 class Ignored(Message, frozen=True):
-    """Gossip (BOLT 7), or a message of an unknown odd type."""
+    """Gossip that is malformed or of no use to us, or a message of an unknown odd type."""
 
     number: int
     payload: bytes
@@ -156,11 +158,15 @@ class FundingSigned(Message, tag=35, frozen=True):
 
 
 class ChannelReady(Message, tag=36, frozen=True):
-    """`channel_ready`. The point and the nonce are for the sender's commitment 1."""
+    """`channel_ready`. The point and the nonce are for the sender's commitment 1.
+
+    The sender forwards to us by `alias`, if it gives one.
+    """
 
     channel_id: Hash
     next_point: Key
     nonce: Annotated[TlvNonce, 4] = None
+    alias: Annotated[TlvScid, 1] = None
 
 
 class Shutdown(Message, tag=38, frozen=True):
@@ -300,6 +306,8 @@ def decode_message(data: bytes) -> Message:
     try:
         return read_fields(_KINDS[number], reader)
     except WireError as fault:
+        if number in _GOSSIP:  # the peer may only have relayed it
+            return Ignored(number, data[2:])
         raise WireError(f"malformed {_KINDS[number].__name__}: {fault}") from None
 
 

@@ -9,7 +9,7 @@ from functools import partialmethod
 import pytest
 from msgspec.structs import replace
 from ui.test_acts import Page
-from worlds.channels import NODE_ID, Shelf
+from worlds.channels import NODE_ID, NODE_KEY, Shelf
 from worlds.homely import Home
 from worlds.http_api import PaperApi
 from worlds.pairings import raises_code
@@ -31,6 +31,7 @@ from cluster.process.control_socket import ControlServer
 from cluster.requests.channel_payloads import MAX_CHANNELS_SHOWN, ChannelsShown, GetChannels
 from cluster.requests.phone_requests import read_phone_request
 from cluster.wallets.channel_wallet import TRUSTED
+from lightning.gossip.graph import Graph
 from lightning.views import Ending
 
 pytestmark = pytest.mark.slow
@@ -208,7 +209,7 @@ def test_a_client_without_a_channel_wallet_shows_none_and_loads_no_channel_code(
 
 
 def test_a_real_host_answers_with_its_members(home, pocket):
-    home.world.seats["coord"].machine.host.attach(NODE_ID, "127.0.0.1:9735", Shelf())
+    home.world.seats["coord"].machine.host.attach(NODE_KEY, "127.0.0.1:9735", Shelf(), Graph())
     home.world.run(ms=2_000)
     [listed] = assent.Wallet.open("client", passphrase=SECRET).channels()
     assert (listed.node_id, listed.listens, listed.channels) == (NODE_ID.hex(), "127.0.0.1:9735", ())

@@ -36,12 +36,14 @@ from cluster.messages.kinds import Request as Spending
 from cluster.records.channels import ChannelHostRecord
 from cluster.records.journal import read
 from cluster.requests.subject import describe
-from curve import Point, schnorr_verify
+from curve import SecretScalar, schnorr_verify
 from lightning.bolt3 import funding_script
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.dealing import Book, deal
+from lightning.gossip.graph import Graph
 from lightning.keys import basepoints
 from lightning.log.certificates import check_certified
+from lightning.node_key import NodeKey
 from lightning.publishing import unconfirmed
 from lightning.sightings import Mined, Sight, Trace, WalletCoin, advance
 from lightning.values import decode, encode
@@ -49,12 +51,8 @@ from lightning.wire.messages import decode_message, encode_message
 from policy.judging.facts import CoinFacts
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
-SATS, COINS_SATS, ADDRESS, NODE_ID = (
-    1_000_000,
-    (5_000_000, 200_000),
-    "127.0.0.1:9735",
-    Point.GENERATOR.to_bytes(),
-)
+NODE_KEY = NodeKey(SecretScalar.from_bytes((1).to_bytes(32)))
+SATS, COINS_SATS, ADDRESS, NODE_ID = 1_000_000, (5_000_000, 200_000), "127.0.0.1:9735", NODE_KEY.node_id
 REDIAL_MS, DAY_MS = 1_000, 86_400_000
 _ABOUT_CHANNELS = Kind.CHANNEL_ORDERS, Kind.CHANNEL_REPLIES
 
@@ -139,8 +137,9 @@ class Cluster(Nodes):
 
     faults = None
 
-    def __init__(self, t=2, n=3, *, books=1, spare=False, chain=None, node_id=NODE_ID):
-        self.is_built, self.books, self.node_id = False, Shelf(), node_id
+    def __init__(self, t=2, n=3, *, books=1, spare=False, chain=None, node_key=NODE_KEY):
+        self.is_built, self.books, self.node_id = False, Shelf(), node_key.node_id
+        self.node_key, self.graph = node_key, Graph()
         super().__init__(t, n, seed=int.from_bytes(fresh()[:4]))
         seats, self.now, self.wallet, _ = made(t, n)
         self.group, self.blocks, self.peer = group_of(self.wallet), chain or Chain(), BoltPeer()
@@ -204,7 +203,7 @@ class Cluster(Nodes):
         host = getattr(self.seats[HOST].machine, "host", None)
         if name == HOST and self.is_built and host is not None and host is not self._attached:
             self._attached = host
-            host.attach(self.node_id, "", self.books)
+            host.attach(self.node_key, "", self.books, self.graph)
         for action in host.take_actions() if name == HOST and host is not None else ():
             if action.connection == self.connection:
                 self.to_peer.append(action)

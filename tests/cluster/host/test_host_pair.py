@@ -7,6 +7,7 @@ from worlds.channels import COINS_SATS, Cluster
 from worlds.nested import number, scalar
 
 from cluster.channels.requests import Phase
+from lightning.node_key import NodeKey
 from lightning.views import Ending
 from lightning.wire.features import OUR_FEATURES
 
@@ -19,7 +20,7 @@ class Pair(Cluster):
     def __init__(self):
         self.other = None
         super().__init__()
-        other = self.other = Cluster(3, 4, chain=self.blocks, node_id=scalar(number()).point().to_bytes())
+        other = self.other = Cluster(3, 4, chain=self.blocks, node_key=NodeKey(scalar(number())))
         self._lead_ms = other.now.monotonic_ms - self.now.monotonic_ms
         self.peer, other.peer = _end(other, other.connect), _end(self, lambda: None)
         self.peer.receive, other.peer.receive = other.peer.outbox.append, self.peer.outbox.append

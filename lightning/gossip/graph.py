@@ -1,0 +1,109 @@
+"""The announced channels, and what each end asks for forwarding. It holds only what has been verified."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from lightning.values import U16, U32, Bytes33, Value
+
+MAX_PUBLIC_CHANNELS = 100_000
+"""About twice the channels of mainnet."""
+
+MAX_DOUBTS = 4_096
+DOUBT_S = 600
+NO_LIMIT_MSAT = 2**63 - 1
+
+
+class Edge(Value, frozen=True, gc=False):
+    """One direction of a channel, with the terms of `source`. The two limits are for each HTLC."""
+
+    source: Bytes33
+    target: Bytes33
+    scid: int
+    base_msat: U32
+    ppm: U32
+    delta: U16
+    min_msat: int = 0
+    max_msat: int = NO_LIMIT_MSAT
+    """It is 0 while the channel is disabled."""
+    timestamp: U32 = 0
+
+    def fee_msat(self, msat: int) -> int:
+        """Return the fee for forwarding `msat`."""
+        return self.base_msat + msat * self.ppm // 1_000_000
+
+
+class Ends(NamedTuple):
+    """The nodes of a channel in ascending order, and the Unix time at which we learned of it."""
+
+    first: bytes
+    second: bytes
+    learned_s: int
+
+
+class Doubt(NamedTuple):
+    """The edge from `source` has lately failed to carry `msat`."""
+
+    source: bytes
+    msat: int
+    until_s: int
+
+
+class Graph:
+    """Edges by node and short channel id. `changed` collects the channels that the disk does not have as they are."""
+
+    def __init__(self) -> None:
+        self.channels: dict[int, Ends] = {}
+        self.out_of: dict[bytes, dict[int, Edge]] = {}
+        self.into: dict[bytes, dict[int, Edge]] = {}
+        self.doubts: dict[int, Doubt] = {}
+        self.changed: set[int] = set()
+
+    def add_channel(self, scid: int, one: bytes, other: bytes, now_s: int = 0) -> bool:
+        """Add a channel without edges. Return False if it is known, or the graph is full."""
+        if scid in self.channels or len(self.channels) >= MAX_PUBLIC_CHANNELS:
+            return False
+        self.channels[scid] = Ends(one, other, now_s) if one < other else Ends(other, one, now_s)
+        self.changed.add(scid)
+        return True
+
+    def set_edge(self, edge: Edge) -> None:
+        """Add or replace one direction of a known channel."""
+        self.out_of.setdefault(edge.source, {})[edge.scid] = edge
+        self.into.setdefault(edge.target, {})[edge.scid] = edge
+        self.changed.add(edge.scid)
+
+    def edge(self, source: bytes, scid: int) -> Edge | None:
+        """Return the direction of a channel that starts at `source`, if it is known."""
+        edges = self.out_of.get(source)
+        return None if edges is None else edges.get(scid)
+
+    def edges(self, scid: int) -> Iterator[Edge]:
+        """Yield the known directions of a known channel."""
+        first, second, _ = self.channels[scid]
+        return (edge for node in (first, second) if (edge := self.edge(node, scid)) is not None)
+
+    def remove_channel(self, scid: int) -> None:
+        """Forget a known channel, and the nodes that have no other."""
+        for edge in list(self.edges(scid)):
+            for by_node, node in ((self.out_of, edge.source), (self.into, edge.target)):
+                del by_node[node][scid]
+                if not by_node[node]:
+                    del by_node[node]
+        del self.channels[scid]
+        self.changed.add(scid)
+
+    def doubt(self, edge: Edge, msat: int, now_s: int) -> None:
+        """Have all payments prefer other edges for a while, for `msat` or more. A doubt never rules one out."""
+        self.doubts.pop(edge.scid, None)
+        self.doubts[edge.scid] = Doubt(edge.source, msat, now_s + DOUBT_S)
+        self.drop_doubts(now_s)
+
+    def drop_doubts(self, now_s: int) -> None:
+        """Forget the doubts that are over, and the oldest of too many."""
+        while self.doubts:
+            scid, oldest = next(iter(self.doubts.items()))
+            if oldest.until_s > now_s and len(self.doubts) <= MAX_DOUBTS:
+                return
+            del self.doubts[scid]

@@ -1,0 +1,135 @@
+"""Reads what a payer needs from an invoice (BOLT 11), and writes our own invoices."""
+
+from __future__ import annotations
+
+import struct
+from contextlib import suppress
+
+from msgspec import Struct
+
+from curve import Point
+from lightning.node_key import NodeKey
+from lightning.values import U16, U32, Bytes33, Value
+from taproot import bolt11
+from taproot.invoices import MAX_INVOICE_CHARS, NotProven, first_field, read_fields
+from taproot.spend import Invoice, Network
+
+FINAL_DELTA = 144
+"""The blocks that an HTLC for one of our invoices must have left."""
+
+MAX_HINTS = 20
+"""The most paths of hints that are read or written."""
+
+_DEFAULT_DELTA = 18
+_ONION, _SECRET, _PARTS, _METADATA = 8, 14, 16, 48
+_OUR_FEATURES = 1 << _ONION | 1 << _SECRET | 1 << _PARTS + 1
+_HINT = struct.Struct(">33sQIIH")
+
+
+class Hint(Value, frozen=True):
+    """An unannounced channel from `source` towards the payee, and what `source` asks for forwarding."""
+
+    source: Bytes33
+    scid: int
+    base_msat: U32
+    ppm: U32
+    delta: U16
+
+
+Hints = tuple[tuple[Hint, ...], ...]
+"""Paths that each end at the payee."""
+
+
+class Payable(Struct, frozen=True):
+    """An invoice with an amount. `may_split` is True if the payee takes a payment in parts."""
+
+    invoice: Invoice
+    secret: bytes
+    final_delta: int
+    hints: Hints = ()
+    may_split: bool = False
+    metadata: bytes | None = None
+
+    @property
+    def msat(self) -> int:
+        """The amount."""
+        return self.invoice.amount_msat
+
+    @property
+    def payee(self) -> bytes:
+        """The node id that signed the invoice."""
+        return self.invoice.payee
+
+    @property
+    def payment_hash(self) -> bytes:
+        """The hash whose preimage is the receipt."""
+        return self.invoice.payment_hash
+
+
+class InvoiceTerms(Struct, frozen=True):
+    """What one of our invoices says. `secret` is the payment secret, which only payers may know."""
+
+    msat: int
+    payment_hash: bytes
+    secret: bytes
+    made_s: int
+    life_s: int
+    note: str = ""
+    hints: Hints = ()
+    final_delta: int = FINAL_DELTA
+
+
+def read_payable(text: str, network: str) -> Payable:
+    """Parse an invoice, expired or not. Raise NotProven if it is invalid, or channels cannot pay it."""
+    invoice, fields = read_fields(text, Network(network))
+    if not invoice.amount_msat:
+        raise NotProven("invoice-amount", "the invoice names no amount; ask for one that does")
+    features = bolt11.number_of(first_field(fields, "9") or "")
+    required = {bit for bit in range(0, features.bit_length(), 2) if features >> bit & 1}
+    if lacking := required - {_ONION, _SECRET, _PARTS, _METADATA}:
+        raise NotProven(
+            "invoice-form", f"the invoice requires feature {min(lacking)} of BOLT 9, which Assent lacks"
+        )
+    delta, metadata = first_field(fields, "c"), first_field(fields, "m")
+    return Payable(
+        invoice,
+        bolt11.bytes_of(first_field(fields, "s") or ""),
+        _DEFAULT_DELTA if delta is None else bolt11.number_of(delta),
+        tuple(path for letter, words in fields if letter == "r" and (path := _path(words)))[:MAX_HINTS],
+        bool(features >> _PARTS & 3),
+        None if metadata is None else bolt11.bytes_of(metadata),
+    )
+
+
+def write_invoice(key: NodeKey, network: str, terms: InvoiceTerms) -> str:
+    """Return the signed invoice, with the first `MAX_HINTS` paths. Raise ValueError if the terms do not fit."""
+    if terms.msat <= 0 or (len(terms.payment_hash), len(terms.secret)) != (32, 32):
+        raise ValueError("an invoice needs an amount, and a hash and a secret of 32 bytes")
+    fields = [
+        ("p", bolt11.bytes_words(terms.payment_hash)),
+        ("s", bolt11.bytes_words(terms.secret)),
+        ("d", bolt11.bytes_words(terms.note.encode())),
+        ("x", bolt11.number_words(terms.life_s)),
+        ("c", bolt11.number_words(terms.final_delta)),
+        ("9", bolt11.number_words(_OUR_FEATURES)),
+        *(("r", bolt11.bytes_words(b"".join(map(_packed, path)))) for path in terms.hints[:MAX_HINTS]),
+    ]
+    prefix, words = bolt11.unsigned(Network(network), terms.msat, terms.made_s, fields)
+    text = bolt11.encode(prefix, words, key.sign(bolt11.digest_of(prefix, words)))
+    if len(text) > MAX_INVOICE_CHARS:
+        raise ValueError(f"an invoice has at most {MAX_INVOICE_CHARS} characters")
+    return text
+
+
+def _packed(hint: Hint) -> bytes:
+    return _HINT.pack(hint.source, hint.scid, hint.base_msat, hint.ppm, hint.delta)
+
+
+def _path(words: str) -> tuple[Hint, ...]:
+    """Return the hints of one field, or none if it is malformed: another path may still lead to the payee."""
+    with suppress(ValueError, struct.error):
+        path = tuple(Hint(*values) for values in _HINT.iter_unpack(bolt11.bytes_of(words)))
+        for hint in path:
+            Point.from_bytes(hint.source)
+        return path
+    return ()

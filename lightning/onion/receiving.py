@@ -1,0 +1,86 @@
+"""Reads the onion of an incoming HTLC. We are only ever the payee: forwards, keysend and blinded paths fail."""
+
+from __future__ import annotations
+
+from hashlib import sha256
+
+from msgspec import Struct
+
+from lightning.node_key import NodeKey
+from lightning.onion.codes import Code
+from lightning.onion.failures import seal_failure
+from lightning.onion.packet import BadOnion, Peeled, peel
+from lightning.onion.payloads import AMOUNT, EXPIRY, METADATA, PAYMENT_DATA, read_truncated
+from lightning.wire.codec import Reader, WireError, bigsize
+from lightning.wire.messages import UpdateAddHtlc, UpdateFailHtlc, UpdateFailMalformedHtlc
+
+
+class Arrived(Struct, frozen=True):
+    """What the payer says about one part of `total_msat`. The HTLC has at least `msat` and `expiry`.
+
+    The receiver must still compare `payment_secret` and `total_msat` with its invoice, and the expiry with the chain.
+    """
+
+    shared_secret: bytes
+    msat: int
+    expiry: int
+    payment_secret: bytes
+    total_msat: int
+
+
+class _Unacceptable(Exception):
+    def __init__(self, code: Code, data: bytes = b"") -> None:
+        super().__init__(code.name.lower())
+        self.code, self.data = code, data
+
+
+def peel_add(key: NodeKey, add: UpdateAddHtlc) -> Arrived | UpdateFailHtlc | UpdateFailMalformedHtlc:
+    """Return what the payer says, or the message that fails the HTLC. A repeat gives the same result."""
+    try:
+        if add.path_key is not None:
+            raise BadOnion(Code.INVALID_ONION_BLINDING)
+        peeled = peel(key, add.onion, add.payment_hash)
+    except BadOnion as fault:
+        return UpdateFailMalformedHtlc(add.channel_id, add.id, sha256(add.onion).digest(), int(fault.code))
+    try:
+        return _checked(_read(peeled), add)
+    except _Unacceptable as fault:
+        return UpdateFailHtlc(
+            add.channel_id, add.id, seal_failure(peeled.shared_secret, fault.code, fault.data)
+        )
+
+
+def _read(peeled: Peeled) -> Arrived:
+    if peeled.inner is not None:
+        raise _Unacceptable(Code.UNKNOWN_NEXT_PEER)
+    try:
+        records = dict(Reader(peeled.payload or b"").records())
+    except WireError:
+        raise _invalid(0) from None
+    for number in records:
+        if number % 2 == 0 and number not in {AMOUNT, EXPIRY, PAYMENT_DATA, METADATA}:
+            raise _invalid(number)
+    msat, expiry = _number(records, AMOUNT, 8), _number(records, EXPIRY, 4)
+    total_msat = _number(records, PAYMENT_DATA, 8, start=32)
+    return Arrived(peeled.shared_secret, msat, expiry, records[PAYMENT_DATA][:32], total_msat)
+
+
+def _number(records: dict[int, bytes], number: int, size: int, start: int = 0) -> int:
+    if number not in records or len(records[number]) < start:
+        raise _invalid(number)
+    try:
+        return read_truncated(records[number][start:], size)
+    except WireError:
+        raise _invalid(number) from None
+
+
+def _invalid(number: int) -> _Unacceptable:
+    return _Unacceptable(Code.INVALID_ONION_PAYLOAD, bigsize(number) + bytes(2))
+
+
+def _checked(arrived: Arrived, add: UpdateAddHtlc) -> Arrived:
+    if add.expiry < arrived.expiry:
+        raise _Unacceptable(Code.FINAL_INCORRECT_CLTV_EXPIRY, add.expiry.to_bytes(4))
+    if add.msat < arrived.msat:
+        raise _Unacceptable(Code.FINAL_INCORRECT_HTLC_AMOUNT, add.msat.to_bytes(8))
+    return arrived

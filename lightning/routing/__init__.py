@@ -1,0 +1,1 @@
+"""Finds routes for a payment, and learns from those that fail."""
