@@ -68,6 +68,11 @@ def _read(text: str) -> tuple[Invoice, bolt11.Fields]:
             "invoice-signature",
             "the invoice's signature has a high S value, so implementations disagree on its payee",
         )
+    sats = -(-decoded.msat // 1000)
+    if not decoded.is_shortest or sats > MAX_MONEY_SATS:
+        raise NotProven(
+            "invoice-form", "the invoice's amount is too large, or not written in its shortest form"
+        )
     try:
         fields = _checked(decoded.fields)
         payee, payment_hash = _payee(decoded, fields.get("n")), bolt11.bytes_of(fields["p"])
@@ -75,11 +80,6 @@ def _read(text: str) -> tuple[Invoice, bolt11.Fields]:
     except ValueError as error:
         reason = "its description is not UTF-8" if isinstance(error, UnicodeError) else error
         raise NotProven("invoice-form", f"the invoice is not valid: {reason}") from None
-    sats = -(-decoded.msat // 1000)
-    if not decoded.is_shortest or sats > MAX_MONEY_SATS:
-        raise NotProven(
-            "invoice-form", "the invoice's amount is too large, or not written in its shortest form"
-        )
     life_s = bolt11.number_of(fields["x"]) if "x" in fields else _DEFAULT_LIFE_S
     made_s, expires_s = decoded.made_s, min(decoded.made_s + life_s, _LATEST_S)
     invoice = Invoice(
