@@ -1,4 +1,4 @@
-"""Gives a coordinator's host its sockets and books, from the turn in which a channel wallet first names it.
+"""Gives a coordinator's host its sockets, books and gossip, from the turn in which a channel wallet first names it.
 
 Every coordinator loads this module, so it imports channel code only then.
 """
@@ -20,6 +20,7 @@ from cluster.transport import Arrived
 
 if TYPE_CHECKING:
     from cluster.host.ports import PeerEvent, PeerSide
+    from cluster.process.gossip_work import GossipWork
     from cluster.process.peer_links import PeerLinks
 
 Do = Callable[[Callable[[Now, bytes], Step]], object]
@@ -39,16 +40,20 @@ class ChannelHost:
         self._coordinator, self._party, self._keys = coordinator, party, keys
         self._wake, self._on_notice = wake, on_notice
         self._links: PeerLinks | None = None
+        self._gossip: GossipWork | None = None
 
     def deliver(self, do: Do) -> None:
         """Tell the host what has happened on its connections. Call this at every turn. `do` is `Driver.do`."""
         host: PeerSide | None = self._coordinator.host
         if host is None or (self._links is None and not host.is_named):
             return
-        links = self._links or self._attach(host, do)
-        if events := links.events():
+        links, gossip = (
+            (self._links, self._gossip) if self._links and self._gossip else self._attach(host, do)
+        )
+        if events := gossip.sift(links.events(), links.favour(host.partners())):
             do(partial(self._coordinator.visited, partial(_tell, host, events)))
         links.want(host.wanted())
+        links.carry_out(gossip.work())
 
     def carry_out(self) -> None:
         """Do what the host has queued. Call this only when the records of all steps so far are committed."""
@@ -70,22 +75,25 @@ class ChannelHost:
         return False
 
     def close(self) -> None:
-        """Close all connections to peers."""
-        if self._links is not None:
-            self._links.close()
+        """Close all connections to peers, and save the gossip."""
+        for part in (self._links, self._gossip):
+            if part is not None:
+                part.close()
 
-    def _attach(self, host: PeerSide, do: Do) -> PeerLinks:
+    def _attach(self, host: PeerSide, do: Do) -> tuple[PeerLinks, GossipWork]:
         from cluster.process.book_files import BookFiles
+        from cluster.process.gossip_work import GossipWork
         from cluster.process.peer_links import PeerLinks
-        from lightning.gossip.graph import Graph
         from lightning.node_key import NodeKey
 
         config, identity = self._party.config, self._keys.lightning_key()
         self._links = links = PeerLinks(config.network, identity, config.socks, self._wake)
+        key, datadir = NodeKey(identity), self._party.datadir
+        self._gossip = gossip = GossipWork(datadir.gossip_file, config.network, key.node_id, self._wake)
         listens = self._listen(links, config.lightning_listen)
-        host.attach(NodeKey(identity), listens, BookFiles(self._party.datadir.books_dir), Graph())
+        host.attach(key, listens, BookFiles(datadir.books_dir), gossip.graph)
         do(self._coordinator.tick)
-        return links
+        return links, gossip
 
     def _listen(self, links: PeerLinks, address: str) -> str:
         """Return the address at which peers are accepted, or "". A failure must not stop the other wallets."""

@@ -6,7 +6,7 @@ import ipaddress
 import os
 import socket
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Container, Iterable, Mapping
 from itertools import count
 
 from chain.connector import Connector
@@ -16,7 +16,6 @@ from cluster.process.peer_socket import LINGER_S, PeerSocket
 from cluster.transport import Bucket
 from curve import Point, SecretScalar
 from lightning.wire.codec import WireError
-from lightning.wire.gossip import Gossip
 from lightning.wire.messages import ALL_CHANNELS, Warn
 from lightning.wire.session import Session
 
@@ -68,16 +67,28 @@ class PeerLinks:
         connected = {link.announced or link.dialled for link in self._open.values()}
         self._dialer.start_due(connected, self._clock())
 
+    def favour(self, partners: Container[bytes]) -> list[Connected]:
+        """Let the peers with channels send more than others, and return their open connections."""
+        favoured = []
+        for number, link in self._open.items():
+            link.is_partner = link.announced is not None and link.announced in partners
+            if link.is_partner and link.announced and link.session.features is not None:
+                favoured.append(Connected(number, link.announced, link.session.features))
+        return favoured
+
     def carry_out(self, actions: Iterable[PeerAction]) -> None:
         """Send messages and end connections. An action for a connection that has ended is dropped."""
+        written = set()
         for action in actions:
             if (link := self._open.get(action.connection)) is None:
                 continue
             if isinstance(action, Send):
                 link.session.send(action.message)
-                link.flush()
+                written.add(link)
             else:
                 self._end(action.connection, None)
+        for link in written:
+            link.flush()
 
     def events(self) -> list[PeerEvent]:
         """Do the I/O that is due, and return what the host must know."""
@@ -173,7 +184,7 @@ class PeerLinks:
                 self._end(older, "the peer has connected again")
             link.announced = peer
             self._events.append(Connected(number, peer, features))
-        self._events += (Received(number, message) for message in messages if not isinstance(message, Gossip))
+        self._events += (Received(number, message) for message in messages)
 
     def _end(self, number: int, reason: str | None) -> None:
         """End a connection, and tell the host the reason, unless there is none because the host asked for it."""

@@ -13,11 +13,14 @@ from lightning.wire.session import Session
 LINGER_S = 5.0
 """How long a connection that we ended stays, so that the peer gets our last messages."""
 
-_READ_BYTES = 4096
+_READ_BYTES, _PARTNER_READ_BYTES = 4096, 64 * 1024
 """The most that is read in one turn of the event loop."""
 
 _PER_SECOND, _AT_ONCE, _MESSAGE_COST = 64 * 1024, 512 * 1024, 256
 """A peer's allowance, in bytes that it sends or makes us send. A peer that has used it up is not read for a while."""
+
+_PARTNER_DISCOUNT = 16
+"""A peer with a channel may send this many times as much: about 500 payments a second."""
 
 
 def reason_of(error: OSError) -> str:
@@ -43,6 +46,7 @@ class PeerSocket:
         self.started_s = now_s
         self.announced: bytes | None = None
         """The peer's node id, once the host has been told of this connection."""
+        self.is_partner = False
         self._allowance = Bucket(_PER_SECOND, _AT_ONCE, now_s)
 
     def may_read(self, now_s: float) -> bool:
@@ -56,7 +60,7 @@ class PeerSocket:
             count, unsent = session.message_count, len(session.outgoing)
             messages = session.receive(data, now_s)
             replied = len(session.outgoing) - unsent
-            self._allowance.spend(replied + _MESSAGE_COST * (session.message_count - count))
+            self._spend(replied + _MESSAGE_COST * (session.message_count - count))
         session.tick(now_s)
         self.flush()
         return messages
@@ -93,7 +97,7 @@ class PeerSocket:
         if not self.may_read(now_s):
             return b""
         try:
-            data = self.socket.recv(_READ_BYTES)
+            data = self.socket.recv(_PARTNER_READ_BYTES if self.is_partner else _READ_BYTES)
         except BlockingIOError:
             return b""
         except ConnectionResetError:
@@ -105,5 +109,8 @@ class PeerSocket:
             raise WireError(
                 "the peer hung up" + (" in the handshake; is its node id right?" if is_early else "")
             )
-        self._allowance.spend(len(data))
+        self._spend(len(data))
         return data
+
+    def _spend(self, cost: int) -> None:
+        self._allowance.spend(cost / _PARTNER_DISCOUNT if self.is_partner else cost)

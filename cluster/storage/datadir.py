@@ -116,6 +116,11 @@ class DataDir:
         """The directory in which the host of channel wallets keeps their books, which are public."""
         return self.path / "books"
 
+    @property
+    def gossip_file(self) -> Path:
+        """The file in which the host of channel wallets keeps the public Lightning channels. It is a cache."""
+        return self.path / "gossip.sqlite3"
+
     def coins_file(self, wallet_id: bytes) -> Path:
         """Return the path of a wallet's database of UTXOs, labels and pending payments."""
         return self.path / f"coins-{wallet_id.hex()[:16]}.sqlite3"

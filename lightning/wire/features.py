@@ -11,6 +11,8 @@ Features = frozenset[int]
 """The numbers of the bits that are set. A feature is named by its even bit."""
 
 UPFRONT_SHUTDOWN_SCRIPT = 4
+GOSSIP_QUERIES = 6
+BASIC_MPP = 16
 SIMPLE_CLOSE = 60
 SIMPLE_TAPROOT = 80
 
@@ -19,7 +21,8 @@ _EXPECTED = (0, 8, 12, 14, 22, 26, 44)
 remote key, payment secrets, anchors, any segwit script at shutdown, and channel types."""
 
 OUR_FEATURES: Features = frozenset(
-    bit + 1 for bit in (*_EXPECTED, UPFRONT_SHUTDOWN_SCRIPT, SIMPLE_CLOSE, SIMPLE_TAPROOT)
+    bit + 1
+    for bit in (*_EXPECTED, UPFRONT_SHUTDOWN_SCRIPT, GOSSIP_QUERIES, BASIC_MPP, SIMPLE_CLOSE, SIMPLE_TAPROOT)
 )
 
 

@@ -32,10 +32,11 @@ def test_two_sessions_meet_and_talk_one_byte_at_a_time():
     assert exchange() == [FEE]
 
 
-def test_the_init_of_lnd_is_accepted_and_its_gossip_is_dropped():
+def test_the_init_of_lnd_is_accepted_and_its_node_announcements_are_dropped():
     peer = RawPeer(samples()["lnd 16"])
     assert offers(peer.session.features, SIMPLE_TAPROOT)
-    assert [peer.send(samples()[f"lnd {number}"]) for number in (256, 257, 258, 263, 265)] == [[]] * 5
+    counts = [len(peer.send(samples()[f"lnd {number}"])) for number in (256, 257, 258, 263, 265)]
+    assert counts == [1, 0, 1, 1, 1]
 
 
 def test_the_largest_message_arrives():

@@ -1,0 +1,146 @@
+"""Keeps the graph current from the peers with which we have channels, in small portions of work."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+from lightning.gossip.graph import Graph
+from lightning.gossip.pulling import Pull
+from lightning.gossip.verifying import MAX_AHEAD_S, is_signed_by, is_stale, take_announcement, take_update
+from lightning.wire.features import GOSSIP_QUERIES, Features, chain_hash, offers
+from lightning.wire.gossip import (
+    ChannelAnnouncement,
+    ChannelUpdate,
+    Gossip,
+    GossipTimestampFilter,
+    QueryChannelRange,
+    QueryShortChannelIds,
+    ReplyChannelRange,
+    ReplyShortChannelIdsEnd,
+)
+
+MAX_QUEUED = 2_048
+"""The most unverified messages of one peer. Further ones are dropped, and the next pull asks for them."""
+
+MAX_SPARE_BYTES = 256
+"""The most bytes of features and unknown fields in one message."""
+
+MAX_PULLS = 2
+PULL_EVERY_S = 3_600
+_RELAY_S = 600
+"""How old an update may be when a peer passes it on."""
+
+_SWEPT_AT_ONCE = 256
+
+
+@dataclass(slots=True)
+class _Source:
+    peer: bytes
+    answers_queries: bool
+    queue: deque[ChannelAnnouncement | ChannelUpdate] = field(default_factory=deque)
+    pull: Pull | None = None
+    due_s: int = 0
+    is_subscribed: bool = False
+
+
+class Intake:
+    """Takes gossip by connection number. The caller empties `outgoing` and `private`. Times are Unix times.
+
+    `private` collects the updates that a peer has signed for an unannounced channel, which may be one with us.
+    """
+
+    def __init__(self, graph: Graph, network: str, our_id: bytes) -> None:
+        self._graph, self._chain, self._our_id = graph, chain_hash(network), our_id
+        self._sources: dict[int, _Source] = {}
+        self._unswept: list[int] = []
+        self._sweep_s = 0
+        self.outgoing: list[tuple[int, Gossip]] = []
+        self.private: list[tuple[int, ChannelUpdate]] = []
+
+    @property
+    def has_queued(self) -> bool:
+        """True if messages wait for `verify`."""
+        return any(source.queue for source in self._sources.values())
+
+    def set_sources(self, connections: Mapping[int, tuple[bytes, Features]]) -> None:
+        """Set the connections whose gossip we want, each with the peer's node id and features."""
+        self._sources = {
+            number: self._sources.get(number) or _Source(peer, offers(features, GOSSIP_QUERIES))
+            for number, (peer, features) in connections.items()
+        }
+
+    def take(self, number: int, message: Gossip, now_s: int) -> None:
+        """Answer a query of any peer, or note what a source says. This verifies no signature."""
+        source = self._sources.get(number) if message.chain == self._chain else None
+        match message:
+            case QueryChannelRange(chain=chain, first_block=first, blocks=blocks):
+                self.outgoing.append((number, ReplyChannelRange(chain, first, blocks, 1, b"\x00")))
+            case QueryShortChannelIds(chain=chain):
+                self.outgoing.append((number, ReplyShortChannelIdsEnd(chain, 0)))
+            case ReplyChannelRange() if source and source.pull:
+                source.pull.take_list(message, now_s)
+            case ReplyShortChannelIdsEnd() if source and source.pull:
+                source.pull.take_end()
+            case ChannelAnnouncement() | ChannelUpdate() if source and len(source.queue) < MAX_QUEUED:
+                if len(message.rest) + len(getattr(message, "features", b"")) <= MAX_SPARE_BYTES:
+                    source.queue.append(message)
+
+    def verify(self, most: int, now_s: int) -> int:
+        """Verify up to `most` messages, from each source in turn, and return their number."""
+        count = 0
+        while count < most and self.has_queued:
+            for number, source in list(self._sources.items()):
+                if source.queue and count < most:
+                    count += 1
+                    self._verify(number, source.peer, source.queue.popleft(), now_s)
+                    self._sources[number] = self._sources.pop(
+                        number
+                    )  # so that it is the last in the next call
+        return count
+
+    def tick(self, now_s: int) -> None:
+        """Ask what is due, and forget a few channels that are too old."""
+        for number, source in self._sources.items():
+            if source.pull is not None:
+                self._go_on(number, source, source.pull, now_s)
+            elif source.answers_queries and now_s >= source.due_s and self._pulls() < MAX_PULLS:
+                source.pull = Pull(self._graph, self._chain, now_s)
+                self.outgoing.append((number, source.pull.first_query))
+        self._graph.drop_doubts(now_s)
+        self._sweep(now_s)
+
+    def _pulls(self) -> int:
+        return sum(source.pull is not None for source in self._sources.values())
+
+    def _go_on(self, number: int, source: _Source, pull: Pull, now_s: int) -> None:
+        if pull.is_done or pull.is_late(now_s):
+            source.pull, source.due_s = None, now_s + PULL_EVERY_S
+            if not source.is_subscribed:
+                source.is_subscribed, first_s = True, max(0, pull.started_s - _RELAY_S)
+                self.outgoing.append(
+                    (number, GossipTimestampFilter(self._chain, first_s, 2**32 - 1 - first_s))
+                )
+        elif not source.queue and (query := pull.next_query(now_s)) is not None:
+            self.outgoing.append((number, query))
+
+    def _verify(
+        self, number: int, peer: bytes, said: ChannelAnnouncement | ChannelUpdate, now_s: int
+    ) -> None:
+        if isinstance(said, ChannelAnnouncement):
+            take_announcement(self._graph, said, now_s)
+        elif said.scid in self._graph.channels:
+            take_update(self._graph, said, now_s)
+        else:
+            is_towards_us = said.channel_flags & 1 == (peer > self._our_id)
+            if is_towards_us and said.timestamp <= now_s + MAX_AHEAD_S and is_signed_by(peer, said):
+                self.private.append((number, said))
+
+    def _sweep(self, now_s: int) -> None:
+        if not self._unswept and now_s >= self._sweep_s:
+            self._unswept, self._sweep_s = list(self._graph.channels), now_s + PULL_EVERY_S
+        for scid in self._unswept[-_SWEPT_AT_ONCE:]:
+            if is_stale(self._graph, scid, now_s):
+                self._graph.remove_channel(scid)
+        del self._unswept[-_SWEPT_AT_ONCE:]
