@@ -11,12 +11,12 @@ from lightning.bolt3.scripts import state_key
 from lightning.book import Lock, Purpose, check_proven
 from lightning.group import Group
 from lightning.keys import revealed_point
-from lightning.log import updates
+from lightning.log import room, updates
 from lightning.log.certificates import vouches
 from lightning.log.opening import check_point, first_balances
 from lightning.log.sessions import our_commitment, our_session, terms_of
 from lightning.log.signers import rename
-from lightning.log.state import Channel, OurCommitment, Stage, TheirCommitment
+from lightning.log.state import Add, Channel, OurCommitment, Stage, TheirCommitment
 from lightning.log.steps import Certificate, Offered, Revoked, Sign, Take
 from lightning.log.tags import Tag
 from lightning.terms import Balances
@@ -102,6 +102,7 @@ def sign(channel: Channel, step: Sign) -> Channel:
         signed=step.updates,
         taken=(),
         returned=channel.taken,
+        our_next_htlc_id=channel.our_next_htlc_id + sum(isinstance(update, Add) for update in step.updates),
         took_last=False,
     )
 
@@ -175,7 +176,9 @@ def _our_next_balances(channel: Channel, offered: Offered) -> Balances:
     balances = updates.updated(before, ours=channel.acked, theirs=offered.updates)
     if has_adds:
         updates.check_incoming(terms.ours.limits, balances)
-        updates.check_reserve(terms, before, balances)
+        # The peer may have sent its adds before it saw ours, whose fee may therefore come out of its reserve.
+        removals = [update for update in channel.acked if not isinstance(update, Add)]
+        updates.check_reserve(terms, before, updates.updated(before, ours=removals, theirs=offered.updates))
     updates.check_fee_paid(terms, balances, terms.ours.limits.dust_sats)
     return balances
 
@@ -186,6 +189,8 @@ def _their_next_balances(channel: Channel, step: Sign) -> Balances:
     if not step.updates and not channel.taken:
         raise Refusal(Tag.COMMITMENT, "the peer's commitment would have no new update")
     updates.check_ours(channel, step.updates)
+    if amounts_msat := [update.htlc.msat for update in step.updates if isinstance(update, Add)]:
+        room.check_adds(channel, amounts_msat)
     terms = terms_of(channel)
     balances = updates.updated(channel.theirs[-1].balances, ours=step.updates, theirs=channel.taken)
     updates.check_fee_paid(terms, balances, terms.theirs.limits.dust_sats)

@@ -2,14 +2,18 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from enum import StrEnum
 
-from lightning.log.state import Channel, Fail, Stage, State
+from lightning.log import receiving, room, sizes
+from lightning.log.sessions import terms_of
+from lightning.log.state import Channel, Fail, Paying, Settle, Stage, State
+from lightning.log.steps import End
 from lightning.log.tags import Tag
 from lightning.log.updates import BADONION, irrevocable_incoming
+from lightning.terms import Htlc
 from lightning.values import Refusal
 
-LOW_BOOK_LOCKS = 256
 INVALID_ONION_KEY = BADONION | 0x4000 | 6
 """The failure code (BOLT 4) for an HTLC whose onion we do not read."""
 
@@ -33,7 +37,7 @@ def may_sign(channel: Channel) -> bool:
 
 
 def fails_due(channel: Channel) -> tuple[Fail, ...]:
-    """Return the updates for a `sign` that fails every HTLC which can be failed."""
+    """Return the updates for a `sign` that fails every irrevocable HTLC, in a wallet that accepts none."""
     return tuple(Fail(htlc.id, INVALID_ONION_KEY) for htlc in irrevocable_incoming(channel))
 
 
@@ -48,8 +52,78 @@ def has_uncounted_revocation(state: State) -> bool:
 
 
 def is_book_low(channel: Channel) -> bool:
-    """Return True if the channel should close before its book is used up. Exit locks run out first."""
-    return (1 << channel.proposal.book.bits) - channel.next_signers.exit_lock.number <= LOW_BOOK_LOCKS
+    """Return True if the channel should close before its book is used up."""
+    return room.is_book_low(channel)
+
+
+# Room for new HTLCs.
+
+
+def is_usable(channel: Channel) -> bool:
+    """Return True if the channel may take new HTLCs."""
+    return channel.stage is Stage.FUNDED and not channel.must_close and not is_book_low(channel)
+
+
+def spendable_msat(channel: Channel) -> int:
+    """Return the largest HTLC that we can add, once the channel has a free slot and may be signed."""
+    if not is_usable(channel):
+        return 0
+    return room.largest_htlc_msat(terms_of(channel), room.their_next_balances(channel), by_us=True)
+
+
+def receivable_msat(channel: Channel) -> int:
+    """Return the largest HTLC that a peer which follows BOLT 2 can add, once it has a free slot."""
+    if not is_usable(channel):
+        return 0
+    return room.largest_htlc_msat(terms_of(channel), room.their_next_balances(channel), by_us=False)
+
+
+def free_slots(channel: Channel) -> int:
+    """Return how many more HTLCs we can add."""
+    if not is_usable(channel):
+        return 0
+    return room.free_slots(terms_of(channel), room.their_next_balances(channel), by_us=True)
+
+
+def check_room(state: State, channel: Channel, amounts_msat: Sequence[int]) -> None:
+    """Raise Refusal unless the channel's next `sign` has room for new HTLCs of these amounts, one at least."""
+    room.check_adds(receiving.active_channel(state, channel.id), amounts_msat)
+    room.check_dust(state, channel, amounts_msat)
+    sizes.check_room(state, sizes.KEPT_FOR_PEERS_BYTES + sizes.HTLC_BYTES * len(amounts_msat))
+
+
+# HTLCs and their use.
+
+
+def unused_incoming(state: State, channel: Channel) -> tuple[Htlc, ...]:
+    """Return the peer's HTLCs that wait to be accepted or failed."""
+    accepted = receiving.accepted_ids(state, channel.id)
+    return tuple(htlc for htlc in irrevocable_incoming(channel) if htlc.id not in accepted)
+
+
+def settles_due(state: State, channel: Channel) -> tuple[Settle, ...]:
+    """Return the updates for a `sign` that settles every accepted HTLC which is not settled yet."""
+    accepted = receiving.accepted_ids(state, channel.id)
+    return tuple(Settle(htlc.id) for htlc in irrevocable_incoming(channel) if htlc.id in accepted)
+
+
+def known_preimages(state: State) -> dict[bytes, bytes]:
+    """Return the preimages of the state's payments and accepted invoices, by payment hash."""
+    known = {held.payment.payment_hash: held.preimage for held in state.payments if held.preimage}
+    return known | {each.invoice.payment_hash: each.preimage for each in state.accepted if each.preimage}
+
+
+def open_parts(state: State, channel_id: bytes) -> dict[int, Paying]:
+    """Return the payment of each open HTLC of ours in a channel, by the HTLC's id."""
+    return {part.id: held for held in state.payments for part in held.parts if part.channel == channel_id}
+
+
+def end_of(held: Paying) -> End:
+    """Return the step that ends a payment without open HTLCs."""
+    return End(held.payment, held.sent_msat, held.preimage)
+
+
+# Reconnections.
 
 
 def to_resend(channel: Channel, next_commitment: int, next_revocation: int) -> tuple[Resend, ...]:

@@ -6,6 +6,7 @@ from enum import StrEnum
 from typing import Annotated
 
 from msgspec import Meta
+from msgspec.structs import replace
 
 from lightning.book import BookHeader, Lock
 from lightning.terms import Balances, Htlc, Limits, Terms
@@ -25,6 +26,9 @@ from lightning.values import (
     Sats,
     Value,
 )
+
+PAYMENT_RULES = 2
+"""The version of the rules from which a wallet pays and is paid."""
 
 MAX_INDEXES = 1_000
 """Each channel takes one key index below this, for good."""
@@ -177,6 +181,10 @@ class Channel(Value, frozen=True):
     funding_inputs: Annotated[tuple[tuple[Bytes32, U32], ...], Meta(max_length=MAX_FUNDING_INPUTS)] = ()
     """The coins that our funding transaction spends, until the channel is funded or closed."""
     our_next_htlc_id: U63 = 0
+    signed_at: U63 = 0
+    """The height of the last `sign` under the rules for payments."""
+    first_payable_id: U63 = 0
+    """The id of the peer's first HTLC under the rules for payments."""
 
     @property
     def id(self) -> bytes:
@@ -208,7 +216,10 @@ class Part(Value, frozen=True):
 
 
 class Paying(Value, frozen=True):
-    """A payment of ours in the log. `parts` are its open HTLCs, and `sent_msat` is the sum of those paid out."""
+    """A payment of ours in the log. `parts` are its open HTLCs, and `sent_msat` is the sum of those paid out.
+
+    An HTLC is paid out as soon as the peer settles it, but is open until no live commitment has it if it fails.
+    """
 
     payment: Payment
     is_approved: bool = False
@@ -251,3 +262,15 @@ class State(Value, frozen=True):
     def channel(self, channel_id: bytes) -> Channel | None:
         """Return the channel with this id, or None."""
         return next((channel for channel in self.channels if channel.id == channel_id), None)
+
+    def paying(self, payment_id: bytes) -> Paying | None:
+        """Return the payment with this id, or None."""
+        return next((held for held in self.payments if held.payment.id == payment_id), None)
+
+    def accepted_for(self, payment_hash: bytes) -> Accepted | None:
+        """Return the accepted invoice with this hash, or None."""
+        return next((each for each in self.accepted if each.invoice.payment_hash == payment_hash), None)
+
+    def with_channel(self, changed: Channel) -> State:
+        """Return this state with another version of one of its channels."""
+        return replace(self, channels=tuple(changed if it.id == changed.id else it for it in self.channels))

@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from msgspec.structs import replace
-
 from lightning.bolt3.commitment import funder_pays_sats, untrimmed
-from lightning.log.state import Add, Bounds, Channel, Fail, SetFee, Update
+from lightning.log.state import Add, Bounds, Channel, Fail, SetFee, Settle, Update
 from lightning.log.tags import Tag
+from lightning.preimages import hash_of
 from lightning.terms import Balances, Htlc, Limits, Terms
 from lightning.values import Refusal
 
@@ -21,11 +20,21 @@ _FIRST_TIMESTAMP = 500_000_000
 
 def updated(balances: Balances, *, ours: Iterable[Update], theirs: Iterable[Update]) -> Balances:
     """Return the balances after updates that have been checked, except for whether their senders can pay."""
-    for update in ours:
-        balances = _after(balances, update, by_us=True)
-    for update in theirs:
-        balances = _after(balances, update, by_us=False)
-    return balances
+    msat, feerate = {True: balances.ours_msat, False: balances.theirs_msat}, balances.feerate
+    htlcs = {(htlc.is_ours, htlc.id): htlc for htlc in balances.htlcs}
+    for by_us, updates in ((True, ours), (False, theirs)):
+        for update in updates:
+            match update:
+                case Add(htlc=htlc):
+                    htlcs[by_us, htlc.id] = htlc
+                    msat[by_us] -= htlc.msat
+                case Fail():
+                    msat[not by_us] += htlcs.pop((not by_us, update.id)).msat
+                case Settle():
+                    msat[by_us] += htlcs.pop((not by_us, update.id)).msat
+                case SetFee():
+                    feerate = update.feerate
+    return Balances(msat[True], msat[False], feerate, tuple(htlcs.values()))
 
 
 def without_replaced_fees(updates: Sequence[Update]) -> tuple[Update, ...]:
@@ -37,37 +46,47 @@ def without_replaced_fees(updates: Sequence[Update]) -> tuple[Update, ...]:
 def check_theirs(channel: Channel, updates: Iterable[Update]) -> int:
     """Check each update of the peer by itself, and return the id of its next HTLC."""
     next_id = channel.their_next_htlc_id
+    offered = {htlc.id: htlc for ours in channel.ours[-1:] for htlc in ours.balances.htlcs if htlc.is_ours}
     for update in updates:
         match update:
-            case Add(htlc=htlc):
-                _check_add(htlc, next_id, channel.proposal.limits)
+            case Add():
+                _check_their_add(update, next_id, channel.proposal.limits)
                 next_id += 1
             case SetFee(feerate=feerate):
                 if channel.proposal.we_fund:
                     raise Refusal(Tag.FEE_RANGE, "the peer set the fee rate of a channel that we fund")
                 check_feerate(feerate, channel.proposal.bounds)
-            case Fail(id=htlc_id):
-                raise Refusal(Tag.COMMITMENT, f"the peer failed HTLC {htlc_id}, which we did not offer")
+            case Fail() | Settle():
+                if (htlc := offered.pop(update.id, None)) is None:
+                    reason = f"the peer removed HTLC {update.id}, which is none of ours in our commitment"
+                    raise Refusal(Tag.COMMITMENT, reason)
+                if isinstance(update, Settle):
+                    check_preimage(htlc, update.preimage)
     return next_id
 
 
+def check_preimage(htlc: Htlc, preimage: bytes | None) -> None:
+    """Raise Refusal unless the peer has the preimage of the HTLC that it settles."""
+    if preimage is None or hash_of(preimage) != htlc.payment_hash:
+        raise Refusal(Tag.SETTLED_PREIMAGE, f"the peer settled HTLC {htlc.id} without its preimage")
+
+
 def check_ours(channel: Channel, updates: Iterable[Update]) -> None:
-    """Raise Refusal unless each of our updates fails another irrevocable HTLC of the peer."""
-    open_ids = {htlc.id for htlc in irrevocable_incoming(channel)}
+    """Raise Refusal unless each of our updates adds our next HTLC, or removes an irrevocable one of the peer."""
+    next_id, open_ids = channel.our_next_htlc_id, {htlc.id for htlc in irrevocable_incoming(channel)}
     for update in updates:
         match update:
             case Add():
-                raise Refusal(Tag.PAYMENT_APPROVED, "this release makes no payments through channels")
+                _check_our_add(update, next_id)
+                next_id += 1
             case SetFee():
                 raise Refusal(Tag.FEE_RANGE, "this release never changes a channel's fee rate")
-            case Fail(id=htlc_id, code=code):
-                if htlc_id not in open_ids:
-                    raise Refusal(
-                        Tag.HTLC_ONE_USE, f"HTLC {htlc_id} is not irrevocable, or is already failed"
-                    )
-                if not code & BADONION:
-                    raise Refusal(Tag.COMMITMENT, f"failure code {code:#06x} lacks the bit BADONION")
-                open_ids.remove(htlc_id)
+            case Fail() | Settle():
+                if update.id not in open_ids:
+                    reason = f"HTLC {update.id} is not irrevocable, or is already removed"
+                    raise Refusal(Tag.HTLC_ONE_USE, reason)
+                _check_our_removal(update)
+                open_ids.remove(update.id)
 
 
 def live_balances(channel: Channel) -> list[Balances]:
@@ -75,11 +94,19 @@ def live_balances(channel: Channel) -> list[Balances]:
     return [ours.balances for ours in channel.ours] + [theirs.balances for theirs in channel.theirs]
 
 
+def live_ids(channel: Channel, *, is_ours: bool) -> set[int]:
+    """Return the ids of one side's HTLCs that any live commitment has."""
+    return {htlc.id for each in live_balances(channel) for htlc in each.htlcs if htlc.is_ours == is_ours}
+
+
 def irrevocable_incoming(channel: Channel) -> tuple[Htlc, ...]:
     """Return the peer's HTLCs that every live commitment of both sides has."""
     live = live_balances(channel)
-    first = live[0].htlcs if live else ()
-    return tuple(htlc for htlc in first if not htlc.is_ours and all(htlc in each.htlcs for each in live))
+    htlcs = [htlc for each in live[:1] for htlc in each.htlcs if not htlc.is_ours]
+    for each in live[1:]:
+        ids = {htlc.id for htlc in each.htlcs if not htlc.is_ours}
+        htlcs = [htlc for htlc in htlcs if htlc.id in ids]
+    return tuple(htlcs)
 
 
 def check_feerate(feerate: int, bounds: Bounds) -> None:
@@ -121,32 +148,32 @@ def _spendable_msat(terms: Terms, balances: Balances, dust_sats: int) -> tuple[i
     return balances.ours_msat - our_msat, balances.theirs_msat - their_msat
 
 
-def _check_add(htlc: Htlc, next_id: int, limits: Limits) -> None:
-    if htlc.is_ours:
+def _check_their_add(add: Add, next_id: int, limits: Limits) -> None:
+    htlc = add.htlc
+    if htlc.is_ours or add.payment is not None:
         raise Refusal(Tag.PAYMENT_APPROVED, "the peer's updates add an HTLC at our cost")
-    if htlc.id != next_id:
-        raise Refusal(Tag.COMMITMENT, f"the peer's next HTLC has id {next_id}, not {htlc.id}")
-    if htlc.expiry >= _FIRST_TIMESTAMP:
-        raise Refusal(Tag.COMMITMENT, f"HTLC {htlc.id} expires at a time instead of a block")
+    _check_id_and_expiry(htlc, next_id, "the peer's")
     if htlc.msat < (least_msat := max(1, limits.htlc_min_msat)):
         raise Refusal(Tag.HTLC_IN_FLIGHT, f"HTLC {htlc.id} has {htlc.msat:,} msat, less than {least_msat:,}")
 
 
-def _after(balances: Balances, update: Update, *, by_us: bool) -> Balances:
-    match update:
-        case Add(htlc=htlc):
-            return _credit(replace(balances, htlcs=(*balances.htlcs, htlc)), -htlc.msat, to_us=by_us)
-        case Fail(id=htlc_id):
-            (failed,) = (htlc for htlc in balances.htlcs if (htlc.is_ours, htlc.id) == (not by_us, htlc_id))
-            kept = tuple(htlc for htlc in balances.htlcs if htlc is not failed)
-            return _credit(replace(balances, htlcs=kept), failed.msat, to_us=failed.is_ours)
-        case SetFee(feerate=feerate):
-            return replace(balances, feerate=feerate)
-        case _:
-            raise Refusal(Tag.LOG_STEP, "version 1 of the rules has no payments")
+def _check_our_add(add: Add, next_id: int) -> None:
+    if not add.htlc.is_ours or add.payment is None:
+        raise Refusal(
+            Tag.PAYMENT_APPROVED, "we add only HTLCs of our own, for payments that members approved"
+        )
+    _check_id_and_expiry(add.htlc, next_id, "our")
 
 
-def _credit(balances: Balances, msat: int, *, to_us: bool) -> Balances:
-    if to_us:
-        return replace(balances, ours_msat=balances.ours_msat + msat)
-    return replace(balances, theirs_msat=balances.theirs_msat + msat)
+def _check_id_and_expiry(htlc: Htlc, next_id: int, whose: str) -> None:
+    if htlc.id != next_id:
+        raise Refusal(Tag.COMMITMENT, f"{whose} next HTLC has id {next_id}, not {htlc.id}")
+    if htlc.expiry >= _FIRST_TIMESTAMP:
+        raise Refusal(Tag.COMMITMENT, f"HTLC {htlc.id} expires at a time instead of a block")
+
+
+def _check_our_removal(update: Fail | Settle) -> None:
+    if isinstance(update, Settle) and update.preimage is not None:
+        raise Refusal(Tag.COMMITMENT, "a settle of ours holds no preimage")
+    if isinstance(update, Fail) and update.code and not update.code & BADONION:
+        raise Refusal(Tag.COMMITMENT, f"failure code {update.code:#06x} lacks the bit BADONION")

@@ -8,37 +8,42 @@ from msgspec.structs import replace
 
 from frost.nested import NestedSession
 from lightning.group import Group
-from lightning.log import commitments, opening
+from lightning.log import commitments, exchange, opening, paying, receiving, sizes
 from lightning.log.certificates import check_certified, check_verdicts
 from lightning.log.signers import rename
-from lightning.log.state import Channel, Stage, State
+from lightning.log.state import PAYMENT_RULES, Channel, Stage, State
 from lightning.log.steps import (
+    Accept,
     Certificate,
     Drop,
+    End,
     Entry,
+    Fact,
     FactKind,
     Fund,
     Offered,
     Open,
+    Pay,
+    Preimage,
     Rename,
     Revoked,
     Seen,
     Sign,
     Step,
     Take,
+    Upgrade,
 )
 from lightning.log.tags import Tag
-from lightning.log.updates import live_balances
-from lightning.values import Refusal, encode
+from lightning.values import MAX_CHANNELS, Refusal, encode
 
-RULES = 1
-"""The version of the rules in this package."""
+RULES = PAYMENT_RULES
+"""The newest version of the rules in this package. It also follows every older one."""
 
 MAX_ENTRY_BYTES, MAX_STATE_BYTES = 200 * 1024, 780 * 1024
 """A state, its certificate and an entry fit one message."""
 
-MAX_WALLET_HTLCS = 300
-"""The most HTLCs in all channels together. With it, no step that removes one can exceed `MAX_STATE_BYTES`."""
+MAX_FIRST_STEPS = 4 * MAX_CHANNELS
+"""The most steps of an entry under version 1 of the rules. Release 10 reads no more."""
 
 # Verdicts never expire, so no stage may come back. An abandoned channel that is funded after all takes no updates,
 # or old verdicts that it is resolved could remove it with our money.
@@ -55,18 +60,25 @@ def apply(group: Group, state: State, entry: Entry) -> State:
     if entry.height != state.height + 1:
         raise Refusal(Tag.LOG_ORDER, f"entry {entry.height} does not follow height {state.height}")
     _check_size(entry, MAX_ENTRY_BYTES, "the entry")
-    return apply_steps(group, begin(group, state, entry.certificate), entry.steps)
+    after = apply_steps(group, begin(group, state, entry.certificate), entry.steps)
+    if after.rules < PAYMENT_RULES and len(entry.steps) > MAX_FIRST_STEPS:
+        raise Refusal(Tag.LOG_STEP, f"version 1 of the rules allows {MAX_FIRST_STEPS} steps in an entry")
+    return after
 
 
 def begin(group: Group, state: State, certificate: Certificate | None) -> State:
     """Return what the steps of the next entry start from: its height, and the revocations that now count."""
-    if state.rules != RULES:
+    if not 1 <= state.rules <= RULES:
         raise Refusal(Tag.LOG_ORDER, f"the log follows version {state.rules} of the rules; update Assent")
     check_certified(group, state, certificate)
     if certificate is None:
         return replace(state, height=1)
     channels = tuple(commitments.count_revocation(group, certificate, channel) for channel in state.channels)
-    return replace(state, height=state.height + 1, channels=channels)
+    after = paying.without_old_marks(replace(state, height=state.height + 1, channels=channels))
+    for before, channel in zip(state.channels, channels, strict=True):
+        if len(channel.ours) < len(before.ours):
+            after = exchange.without_removed(after, channel)
+    return after
 
 
 def apply_steps(group: Group, state: State, steps: Iterable[Step]) -> State:
@@ -93,24 +105,53 @@ def known_channel(state: State, channel_id: bytes) -> Channel:
 def _apply_step(group: Group, state: State, step: Step) -> State:
     match step:
         case Open():
-            return opening.open_channel(group, state, step)
+            return _with_room(opening.open_channel(group, state, step))
         case Drop():
             return _drop(state, known_channel(state, step.channel))
         case Fund():
             channel, coin_id = opening.fund(group, state, known_channel(state, step.channel), step)
-            return _with(replace(state, used_ids=(*state.used_ids, coin_id)), channel)
+            return replace(state, used_ids=(*state.used_ids, coin_id)).with_channel(channel)
         case Take():
-            return _take(group, state, step)
+            return exchange.take(group, state, known_channel(state, step.offered.channel), step)
         case Sign():
-            return _with(state, commitments.sign(known_channel(state, step.channel), step))
+            return exchange.sign(state, known_channel(state, step.channel), step)
         case Revoked():
-            return _with(state, commitments.revoked(known_channel(state, step.channel), step))
+            return exchange.revoked(state, known_channel(state, step.channel), step)
         case Rename():
-            return _with(state, rename(group, known_channel(state, step.channel), step.signers))
+            return state.with_channel(rename(group, known_channel(state, step.channel), step.signers))
         case Seen():
             return _seen(group, state, step)
+        case Upgrade():
+            return _upgrade(state, step.rules)
         case _:
-            raise Refusal(Tag.LOG_STEP, "version 1 of the rules has no payments")
+            return _apply_payment_step(group, state, step)
+
+
+def _apply_payment_step(group: Group, state: State, step: Pay | End | Accept | Preimage) -> State:
+    if state.rules < PAYMENT_RULES:
+        raise Refusal(Tag.LOG_STEP, "version 1 of the rules has no payments")
+    match step:
+        case Pay():
+            return paying.pay(group, state, step)
+        case End():
+            return paying.end(state, step)
+        case Accept():
+            return receiving.accept(group, state, step)
+        case Preimage():
+            return paying.with_preimages(state, (step.preimage,))
+
+
+def _upgrade(state: State, rules: int) -> State:
+    if not state.rules + 1 == rules <= RULES:
+        raise Refusal(Tag.LOG_STEP, f"the log cannot go from version {state.rules} of the rules to {rules}")
+    channels = (replace(channel, first_payable_id=channel.their_next_htlc_id) for channel in state.channels)
+    return _with_room(replace(state, rules=rules, channels=tuple(channels)))
+
+
+def _with_room(state: State) -> State:
+    if state.rules >= PAYMENT_RULES:
+        sizes.check_room(state)
+    return state
 
 
 def _drop(state: State, channel: Channel) -> State:
@@ -120,21 +161,11 @@ def _drop(state: State, channel: Channel) -> State:
     return _without(state, channel)
 
 
-def _take(group: Group, state: State, step: Take) -> State:
-    state = _with(state, commitments.take(group, known_channel(state, step.offered.channel), step))
-    if (count := sum(map(_htlc_count, state.channels))) > MAX_WALLET_HTLCS:
-        reason = f"the wallet's channels would have {count} HTLCs, and the limit is {MAX_WALLET_HTLCS}"
-        raise Refusal(Tag.HTLC_COUNT, reason)
-    return state
-
-
-def _htlc_count(channel: Channel) -> int:
-    return len({(htlc.is_ours, htlc.id) for balances in live_balances(channel) for htlc in balances.htlcs})
-
-
 def _seen(group: Group, state: State, step: Seen) -> State:
     channel, kind = known_channel(state, step.fact.channel), step.fact.kind
     check_verdicts(group, step.fact, step.verdicts)
+    if kind not in _STAGES or step.fact.htlc is not None:
+        return _seen_htlc(state, channel, step.fact)
     before, after = _STAGES[kind]
     if channel.stage not in before:
         raise Refusal(Tag.LOG_STEP, f"a channel that is {channel.stage} cannot become {kind}")
@@ -143,16 +174,25 @@ def _seen(group: Group, state: State, step: Seen) -> State:
     if after is Stage.FUNDED and not (channel.ours and channel.theirs):
         raise Refusal(Tag.LOG_STEP, "a channel cannot become funded before both first commitments are signed")
     inputs = channel.funding_inputs if after is Stage.ABANDONED else ()
-    return _with(state, replace(channel, stage=after, funding_inputs=inputs))
+    return state.with_channel(replace(channel, stage=after, funding_inputs=inputs))
 
 
-def _with(state: State, changed: Channel) -> State:
-    channels = tuple(changed if channel.id == changed.id else channel for channel in state.channels)
-    return replace(state, channels=channels)
+def _seen_htlc(state: State, channel: Channel, fact: Fact) -> State:
+    if fact.kind in _STAGES or fact.htlc is None or fact.htlc not in paying.open_ids(state, channel.id):
+        raise Refusal(Tag.LOG_STEP, f"the fact {fact.kind} is about no open HTLC of a payment")
+    if channel.stage is not Stage.CLOSED:
+        raise Refusal(
+            Tag.LOG_STEP, f"an HTLC ends on chain only in a closed channel, and this is {channel.stage}"
+        )
+    close = paying.with_paid if fact.kind is FactKind.HTLC_CLAIMED else paying.with_failed
+    return close(state, channel.id, (fact.htlc,))
 
 
 def _without(state: State, removed: Channel) -> State:
-    return replace(state, channels=tuple(channel for channel in state.channels if channel.id != removed.id))
+    # Nobody can tell any more who took an HTLC that is still open, so its payment must not count as failed.
+    state = paying.with_paid(state, removed.id, paying.open_ids(state, removed.id))
+    channels = tuple(channel for channel in state.channels if channel.id != removed.id)
+    return receiving.without_finished(replace(state, channels=channels))
 
 
 def _check_size(value: Entry | State, most: int, what: str) -> None:

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_log import World, tag_of
 
-from lightning.log import validator
+from lightning.log import exchange, validator
 from lightning.log.state import MAX_FUNDING_INPUTS, MAX_INDEXES, Add, Fail, SetFee, State
 from lightning.log.steps import Entry, FactKind, Open, Rename, Seen
 from lightning.log.tags import Tag
@@ -90,7 +90,7 @@ def test_the_largest_state_stays_within_its_limit():
     """Otherwise peers could fill the state until no step, not even a fail or a close, is accepted."""
     world = World().open()
     channel, big = world.channel, 2**62
-    count = -(-validator.MAX_WALLET_HTLCS // MAX_CHANNELS)
+    count = -(-exchange.MAX_WALLET_HTLCS // MAX_CHANNELS)
     htlcs = (Htlc(False, big, 10**18, bytes(32), 2**31, bytes(32)),) * count
     balances = replace(channel.ours[0].balances, ours_msat=10**18, theirs_msat=10**18, htlcs=htlcs)
     adds, fails = (*map(Add, htlcs), SetFee(2**31)), (Fail(big, 2**15),) * count

@@ -1,0 +1,78 @@
+"""Applies `take`, `sign` and `revoked` to a wallet: to the channel, and to the payments and invoices that it holds."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from lightning.group import Group
+from lightning.log import commitments, paying, receiving, room, sizes
+from lightning.log.state import PAYMENT_RULES, Add, Channel, Fail, Settle, State
+from lightning.log.steps import Revoked, Sign, Take
+from lightning.log.tags import Tag
+from lightning.log.updates import live_ids
+from lightning.values import Refusal
+
+MAX_WALLET_HTLCS = 300
+"""The most HTLCs of peers in all channels together."""
+
+
+def take(group: Group, state: State, channel: Channel, step: Take) -> State:
+    """Return the state with our next commitment. An HTLC that the peer settles in it counts as sent at once."""
+    state, updates = state.with_channel(commitments.take(group, channel, step)), step.offered.updates
+    if any(isinstance(update, Add) for update in updates):
+        _check_incoming_room(state)
+    if settled := {update.id: update.preimage or b"" for update in updates if isinstance(update, Settle)}:
+        state = paying.with_paid(paying.with_preimages(state, settled.values()), channel.id, settled)
+    return state
+
+
+def sign(state: State, channel: Channel, step: Sign) -> State:
+    """Return the state with the peer's next commitment. Each HTLC that we add in it becomes a part of a payment."""
+    signed = commitments.sign(channel, step)
+    receiving.check_removals(state, channel.id, step.updates)
+    if state.rules >= PAYMENT_RULES:
+        signed = replace(signed, signed_at=state.height)
+    elif any(isinstance(update, Fail) and not update.code for update in step.updates):
+        raise Refusal(Tag.COMMITMENT, "version 1 of the rules fails HTLCs only as malformed")
+    adds = [update for update in step.updates if isinstance(update, Add)]
+    if not adds:
+        return state.with_channel(signed)
+    after = paying.with_adds(state, channel.id, adds).with_channel(signed)
+    room.check_dust(state, channel, [add.htlc.msat for add in adds])
+    sizes.check_room(after, sizes.KEPT_FOR_PEERS_BYTES)
+    return after
+
+
+def revoked(state: State, channel: Channel, step: Revoked) -> State:
+    """Return the state without the peer's older commitment."""
+    after = commitments.revoked(channel, step)
+    check_sign_certified(state, channel)
+    return without_removed(state.with_channel(after), after)
+
+
+def check_sign_certified(state: State, channel: Channel) -> None:
+    """Raise Refusal for a `revoked` in the entry of its `sign`. An honest peer waits for our signature.
+
+    A `take` after both would put updates of ours that are not certified into our commitment. Members pre-sign
+    that, and may exit with it, even if a rival entry is certified that pays the same payment again, ends it as
+    failed, or accepts the HTLC that this one fails.
+    """
+    if channel.signed_at == state.height:
+        raise Refusal(Tag.PREVIOUS_REVOKED, "the peer revoked its commitment before we signed the next")
+
+
+def without_removed(state: State, channel: Channel) -> State:
+    """Return the state after a channel has lost a live commitment, and with it perhaps the last trace of HTLCs."""
+    # A part that was settled is no longer open, so these were failed.
+    if failed := paying.open_ids(state, channel.id) - live_ids(channel, is_ours=True):
+        state = paying.with_failed(state, channel.id, failed)
+    return receiving.without_finished(state)
+
+
+def _check_incoming_room(state: State) -> None:
+    count = sum(len(live_ids(channel, is_ours=False)) for channel in state.channels)
+    if count > MAX_WALLET_HTLCS:
+        reason = f"the wallet's channels would have {count} HTLCs, and the limit is {MAX_WALLET_HTLCS}"
+        raise Refusal(Tag.HTLC_COUNT, reason)
+    if state.rules >= PAYMENT_RULES:
+        sizes.check_room(state)

@@ -1,0 +1,131 @@
+"""The rules for being paid: `accept`, what may become of an incoming HTLC, and when a preimage may be opened."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+
+from msgspec.structs import replace
+
+from lightning.group import Group
+from lightning.log import room
+from lightning.log.commitments import check_may_continue
+from lightning.log.sizes import MAX_ACCEPTED_PARTS
+from lightning.log.state import Accepted, Channel, Fail, InvoiceLock, Part, Settle, Stage, State, Update
+from lightning.log.steps import Accept
+from lightning.log.tags import Tag
+from lightning.log.updates import irrevocable_incoming, live_ids
+from lightning.preimages import check_invoice_lock
+from lightning.terms import Htlc
+from lightning.values import Refusal
+
+EXIT_BLOCKS = 36
+"""Members exit this long before an accepted HTLC expires."""
+
+REACH_BLOCKS = 12
+"""The time within which members are assumed to reach each other while an HTLC is open."""
+
+
+def accept(group: Group, state: State, step: Accept) -> State:
+    """Return the state in which HTLCs are bound to an invoice. They are never failed, so its lock may be opened."""
+    invoice = step.invoice
+    if state.accepted_for(invoice.payment_hash) is not None:
+        raise Refusal(Tag.HTLC_ONE_USE, "other HTLCs are already accepted for this invoice")
+    check_distinct(step.htlcs)
+    if len(step.htlcs) + sum(len(each.parts) for each in state.accepted) > MAX_ACCEPTED_PARTS:
+        raise Refusal(Tag.HTLC_COUNT, f"the wallet holds at most {MAX_ACCEPTED_PARTS} accepted HTLCs")
+    parts, htlcs = [], []
+    for channel_id in dict.fromkeys(channel_id for channel_id, _ in step.htlcs):
+        channel = active_channel(state, channel_id)
+        found = acceptable(channel, [htlc_id for each, htlc_id in step.htlcs if each == channel_id])
+        room.check_dust(state, channel, [htlc.msat for htlc in found])
+        parts += [Part(channel_id, htlc.id, htlc.msat, htlc.expiry) for htlc in found]
+        htlcs += found
+    check_paid(invoice, htlcs)
+    check_invoice_lock(group.key, invoice)
+    return replace(state, accepted=(*state.accepted, Accepted(invoice, tuple(parts))))
+
+
+def check_distinct(htlcs: Sequence[tuple[bytes, int]]) -> None:
+    """Raise Refusal if one HTLC would count twice. It cannot pay two invoices, since it has one hash."""
+    if len(set(htlcs)) != len(htlcs):
+        raise Refusal(Tag.HTLC_ONE_USE, "the invoice's payment names an HTLC twice")
+
+
+def active_channel(state: State, channel_id: bytes) -> Channel:
+    """Return a channel. Raise Refusal unless it is funded and takes updates."""
+    channel = state.channel(channel_id)
+    if channel is None or channel.stage is not Stage.FUNDED:
+        raise Refusal(
+            Tag.ACTIVE_UTXO, f"channel {channel_id.hex()[:16]} is not open, so its HTLCs pay nothing"
+        )
+    check_may_continue(channel)
+    return channel
+
+
+def acceptable(channel: Channel, htlc_ids: Sequence[int]) -> list[Htlc]:
+    """Return incoming HTLCs by id. Raise Refusal unless every commitment that can be mined has them."""
+    found = {htlc.id: htlc for htlc in irrevocable_incoming(channel)}
+    for htlc_id in htlc_ids:
+        if htlc_id not in found:
+            raise Refusal(Tag.HTLC_ONE_USE, f"HTLC {htlc_id} is not irrevocable, or is already removed")
+        # Version 1 lets a rival entry fail an HTLC and pre-sign our commitment without it, all at once.
+        if htlc_id < channel.first_payable_id:
+            raise Refusal(Tag.HTLC_ONE_USE, f"HTLC {htlc_id} came before the wallet could be paid")
+    return [found[htlc_id] for htlc_id in htlc_ids]
+
+
+def check_paid(invoice: InvoiceLock, htlcs: Sequence[Htlc]) -> None:
+    """Raise Refusal unless the invoice's preimage will bring us its whole amount."""
+    if any(htlc.payment_hash != invoice.payment_hash for htlc in htlcs):
+        raise Refusal(Tag.PREIMAGE_PAID, "an HTLC has another payment hash than the invoice")
+    if (paid_msat := sum(htlc.msat for htlc in htlcs)) < invoice.msat:
+        raise Refusal(
+            Tag.PREIMAGE_PAID, f"the HTLCs pay {paid_msat:,} of the invoice's {invoice.msat:,} msat"
+        )
+
+
+def accepted_ids(state: State, channel_id: bytes) -> set[int]:
+    """Return the ids of the peer's HTLCs in a channel that are accepted."""
+    return {part.id for each in state.accepted for part in each.parts if part.channel == channel_id}
+
+
+def check_removals(state: State, channel_id: bytes, updates: Iterable[Update]) -> None:
+    """Raise Refusal unless our updates settle only accepted HTLCs, and fail only others."""
+    accepted = accepted_ids(state, channel_id)
+    for update in updates:
+        if isinstance(update, Fail) and update.id in accepted:
+            raise Refusal(Tag.HTLC_FAIL, f"HTLC {update.id} is accepted, so its payer may have the preimage")
+        if isinstance(update, Settle) and update.id not in accepted:
+            raise Refusal(Tag.PREIMAGE_PAID, f"HTLC {update.id} is not accepted for an invoice")
+
+
+def without_finished(state: State) -> State:
+    """Forget the accepted invoices of whose HTLCs no live commitment has any."""
+    if not state.accepted:
+        return state
+    live = {channel.id: live_ids(channel, is_ours=False) for channel in state.channels}
+    kept = (
+        each for each in state.accepted if any(part.id in live.get(part.channel, ()) for part in each.parts)
+    )
+    return replace(state, accepted=tuple(kept))
+
+
+def blocks_needed(group: Group) -> int:
+    """Return how many blocks an accepted HTLC must have left for a member to open its preimage."""
+    return EXIT_BLOCKS + REACH_BLOCKS * group.t
+
+
+def check_in_time(
+    group: Group, state: State, accepted: Accepted, tip: int, is_unspent: Callable[[bytes], bool]
+) -> None:
+    """Raise Refusal unless we can still claim every HTLC of an invoice, by one member's fresh view of the chain.
+
+    `is_unspent` tells by a channel's id whether that view has its funding coin, confirmed and unspent.
+    """
+    for part in accepted.parts:
+        channel = state.channel(part.channel)
+        if channel is None or channel.stage is not Stage.FUNDED or not is_unspent(part.channel):
+            raise Refusal(Tag.HTLC_IN_TIME, f"channel {part.channel.hex()[:16]} is closed or closing")
+        if part.expiry - tip < blocks_needed(group):
+            reason = f"HTLC {part.id} expires at block {part.expiry}, and the chain is at {tip}"
+            raise Refusal(Tag.HTLC_IN_TIME, f"{reason}; it must have {blocks_needed(group)} blocks left")
