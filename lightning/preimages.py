@@ -7,12 +7,20 @@ from hashlib import sha256
 
 from curve import Point, SecretScalar, tagged_hash
 from frost.locks import check_lock, holds_secret, make_lock, unlock
-from lightning.log.state import InvoiceLock
-from lightning.log.tags import Tag
-from lightning.values import Refusal
+from lightning.values import Bytes32, LockBytes, Msat, Refusal, Value
 
 PURPOSE = 2
 """The purpose in the label of a preimage. Those of a book's locks are 0 and 1."""
+
+PAID_TAG = "policy-preimage-paid"
+
+
+class InvoiceLock(Value, frozen=True):
+    """The locked preimage of one of our invoices. The lock's label has the hash and the amount."""
+
+    payment_hash: Bytes32
+    msat: Msat
+    lock: LockBytes
 
 
 def hash_of(preimage: bytes) -> bytes:
@@ -50,7 +58,7 @@ def check_invoice_lock(key: bytes, invoice: InvoiceLock) -> None:
         check_lock(invoice.lock, invoice_label(key, invoice.payment_hash, invoice.msat))
     except ValueError:
         reason = "the invoice's lock was not made for this wallet, payment hash and amount"
-        raise Refusal(Tag.PREIMAGE_PAID, reason) from None
+        raise Refusal(PAID_TAG, reason) from None
 
 
 def unlock_preimage(t: int, key: bytes, invoice: InvoiceLock, openings: Mapping[int, bytes]) -> bytes | None:

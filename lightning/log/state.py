@@ -9,6 +9,7 @@ from msgspec import Meta
 from msgspec.structs import replace
 
 from lightning.book import BookHeader, Lock
+from lightning.preimages import InvoiceLock as InvoiceLock  # noqa: PLC0414
 from lightning.terms import Balances, Htlc, Limits, Terms
 from lightning.values import (
     MAX_CHANNELS,
@@ -226,14 +227,6 @@ class Paying(Value, frozen=True):
     parts: Annotated[tuple[Part, ...], Meta(max_length=MAX_PARTS)] = ()
     sent_msat: Msat = 0
     preimage: Bytes32 | None = None
-
-
-class InvoiceLock(Value, frozen=True):
-    """The locked preimage of one of our invoices. The lock's label has the hash and the amount."""
-
-    payment_hash: Bytes32
-    msat: Msat
-    lock: LockBytes
 
 
 class Accepted(Value, frozen=True):
