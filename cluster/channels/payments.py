@@ -27,9 +27,13 @@ class AskQuote(Value, frozen=True, tag="quote"):
 
 
 class PayInvoices(Value, frozen=True, tag="pay"):
-    """The client's signed `Request` messages, each with a payment order. A known one gets its news again."""
+    """The client's signed `Request` messages, each with a payment order. A known one gets its news again.
+
+    If they `are_withdrawn`, none gets a further HTLC, and each ends with a proof even if the host never saw it.
+    """
 
     requests: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_BATCH)]
+    are_withdrawn: bool = False
 
 
 class NewInvoice(Value, frozen=True):

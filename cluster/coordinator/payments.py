@@ -73,7 +73,7 @@ class PaymentRecords:
 
 
 class PaymentDesk:
-    """The coordinator's side of `cluster.host.paying.desk.Desk`."""
+    """The coordinator's side of `cluster.host.desk.Desk`."""
 
     def __init__(
         self,

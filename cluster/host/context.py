@@ -6,8 +6,8 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from cluster.host.desk import Desk
 from cluster.host.jobs import Job
-from cluster.host.paying.desk import Desk
 from cluster.host.ports import Books
 from cluster.machine.turn import Turn
 from cluster.records.past import RecordLog

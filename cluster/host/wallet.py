@@ -31,6 +31,7 @@ from cluster.host.log_leader import LogLeader
 from cluster.host.members import Members
 from cluster.host.news import blank_news, send_news
 from cluster.host.next_entry import NextEntry
+from cluster.host.paying.payer import Payer
 from cluster.host.peers import Peers, Talk
 from cluster.host.records import PAYMENT_RULES, HostRecords, Note
 from cluster.host.rounds import Rounds
@@ -61,7 +62,7 @@ class HostedWallet:
         self._channels: dict[bytes, ChannelWorkers] = {}
         self._awake: set[int] = set()
         self._tidied_height = -1
-        self.payer: PayerSide | None = None
+        self.payer: PayerSide | None = Payer(self.parts)
         log.fill, log.on_reached = self._fill, self._reached
 
     @property
