@@ -1,4 +1,4 @@
-"""Decides which fee a member accepts for a claim, which it bids itself, and which coins pay for an anchor child.
+"""Decides which fee a member accepts for a claim, which it bids itself, and which wallet coins pay it.
 
 A member's limit is twice the recent blocks' rate. It bids half its limit, so members whose rates differ agree.
 """
@@ -29,7 +29,8 @@ _MAX_STEPS = 64
 class Held(Value, frozen=True):
     """A fully signed transaction that a member has held since its tip was `height`.
 
-    `kind` is None for a spend of the funding coin. `steps` says how often the limit had grown by then.
+    `kind` is None for a spend of the funding coin. `steps` says how often the limit had grown by then. `vout` is as
+    in a `Claim`.
     """
 
     channel: bytes
@@ -37,22 +38,37 @@ class Held(Value, frozen=True):
     tx: Tx
     height: int
     steps: int = 0
+    vout: int | None = None
+
+
+def claimed_outputs(tx: Tx) -> list[Outpoint]:
+    """Return what a claim spends besides wallet coins."""
+    return [spend.outpoint for spend in tx.inputs if spend.txid == tx.inputs[0].txid]
 
 
 class Pricing:
-    """The fees for one duty. `held` is the member's signed claim of this kind, if it has one.
+    """The fees for one duty. `held` is the member's signed claim of this kind and HTLC, if it has one.
 
     For an anchor, `parent_height` is the member's tip when it got the signed commitment.
     """
 
     def __init__(self, duty: Duty, sight: Sight, held: Held | None = None, parent_height: int = 0) -> None:
         self.duty, self._sight, self._parent_height = duty, sight, parent_height
+        outpoints = {source.spend.outpoint for source in duty.sources}
+        held = held if held is not None and not outpoints.isdisjoint(claimed_outputs(held.tx)) else None
         self.held = held if held is not None and self._may_confirm(held.tx) else None
-        self.steps = self._grown()
+        # A claim that is rebuilt without an input keeps the limit that it had reached.
+        self.steps = (
+            0 if held is None or not duty.deadline else self._grown(held) if self.held else held.steps
+        )
 
     def limit_sats(self, coins: int) -> int:
         """Return the highest fee that the member signs for a claim with this number of wallet coins."""
-        return self._fee_sats(2 * self._bid_rate(self.steps), coins)
+        limit_sats, urgent_sats = self._fee_sats(2 * self._bid_rate(self.steps), coins), self.duty.urgent_sats
+        if urgent_sats is None:
+            return limit_sats
+        # A small HTLC must not cost half of the whole balance, which has no deadline.
+        return min(limit_sats, max(self._fee_sats(2 * self._bid_rate(0), coins), urgent_sats // 2))
 
     def check(self, fee_sats: int, coins: int) -> None:
         """Raise Refusal unless nodes relay a claim with this fee, and it is within the limit."""
@@ -68,37 +84,39 @@ class Pricing:
     def propose(self, busy: Container[Outpoint] = (), reserved: Container[Outpoint] = ()) -> Claim | None:
         """Return the claim that the member wants signed now, or None.
 
-        An anchor child never spends the `busy` coins of other children. It spends the `reserved` coins of signed
-        payments only if the rest cannot pay.
+        It never spends the `busy` coins of other claims. It spends the `reserved` coins of signed payments
+        only if the rest cannot pay.
         """
         duty = self.duty
-        for coins in self._coin_choices(busy, reserved) if duty.kind is ClaimKind.ANCHOR else [()]:
+        for coins in self._coin_choices(busy, reserved) if duty.kind.needs_coins else [()]:
             fee_sats = self._bid_sats(len(coins))
             if fee_sats is None:
                 return None
-            if duty.source.output.sats + sum(coin.sats for coin in coins) - fee_sats >= DUST_SATS:
-                outpoints = tuple(coin.outpoint for coin in coins)
-                return Claim(duty.channel, duty.kind, duty.source.spend.txid, fee_sats, outpoints, duty.point)
+            if duty.free_sats + sum(coin.sats for coin in coins) - fee_sats >= DUST_SATS:
+                txid, outpoints = duty.source.spend.txid, tuple(coin.outpoint for coin in coins)
+                return Claim(
+                    duty.channel, duty.kind, txid, fee_sats, outpoints, duty.point, duty.vout, duty.clues
+                )
         return None
 
     def lacks_coins(self) -> bool:
-        """Return True if the commitment needs an anchor child, and all the wallet's confirmed coins cannot pay one."""
-        return self.duty.kind is ClaimKind.ANCHOR and self._bid_sats(1) is not None and self.propose() is None
+        """Return True if the claim needs wallet coins now, and all the confirmed ones cannot pay for it."""
+        return self.duty.kind.needs_coins and self._bid_sats(1) is not None and self.propose() is None
 
     def _may_confirm(self, tx: Tx) -> bool:
-        unspent = {coin.outpoint for coin in self._sight.coins}
-        is_same = tx.inputs[0].outpoint == self.duty.source.spend.outpoint
-        return is_same and all(spend.outpoint in unspent for spend in tx.inputs[1:])
+        claimed, coins = claimed_outputs(tx), {coin.outpoint for coin in self._sight.coins}
+        trace = self._sight.traces[self.duty.channel]
+        if self.duty.kind.is_second_level and not all(map(trace.is_unspent, claimed)):
+            return False
+        return all(spend.outpoint in coins for spend in tx.inputs[len(claimed) :])
 
-    def _grown(self) -> int:
+    def _grown(self, held: Held) -> int:
         """Count the blocks near the deadline that passed over a signed claim which paid the bid of their time.
 
         Other blocks do not count, or a leader could raise the limit by withholding the signature.
         """
-        if self.held is None or not self.duty.deadline:
-            return 0
-        steps, paid_sats = self.held.steps, self.held.tx.fee_sats()
-        blocks = self._sight.tip - max(self.held.height, self.duty.deadline - URGENT_BLOCKS)
+        steps, paid_sats = held.steps, held.tx.fee_sats()
+        blocks = self._sight.tip - max(held.height, self.duty.deadline - URGENT_BLOCKS)
         last = min(steps + blocks, _MAX_STEPS)
         while steps < last and paid_sats >= self._fee_sats(self._bid_rate(steps), 0):
             steps += 1

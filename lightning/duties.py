@@ -15,11 +15,12 @@ from lightning.bolt3.scripts import Tree
 from lightning.bolt3.tx import REPLACEABLE, Input, Tx
 from lightning.claims import Duty, Source, is_worth_claiming, most_fee_sats
 from lightning.group import Group
+from lightning.htlc_duties import HtlcOutputs, Knowledge, second_level_due
 from lightning.keys import Role
 from lightning.log.state import Channel, Stage
 from lightning.log.steps import FactKind
-from lightning.sightings import Sight, Taken, Trace
-from lightning.terms import Terms
+from lightning.sightings import Sight, Trace
+from lightning.terms import Htlc, Terms
 from lightning.views import MAX_FEE_COINS, ChannelView, ClaimKind, Ending
 
 SETTLED_DEPTH = 6
@@ -35,12 +36,15 @@ FUNDING_WAIT_BLOCKS = 2_016
 class Reading(Struct, frozen=True):
     """What a spend of the funding coin is, and each of its outputs that we can take, now or later.
 
-    `is_known` is False for a commitment that the member cannot place. It may then have more of ours.
+    `is_known` is False for a commitment that the member cannot place. It may then have more of ours. `point` is its
+    per-commitment point, and `secret` is that point's if the peer has revoked it.
     """
 
     ending: Ending
     duties: tuple[Duty, ...] = ()
     is_known: bool = True
+    point: bytes | None = None
+    secret: bytes | None = None
 
 
 class Standing:
@@ -53,19 +57,33 @@ class Standing:
         sight: Sight,
         published: Sequence[Tx] = (),
         point: bytes | None = None,
+        knowledge: Knowledge | None = None,
     ) -> None:
-        """Raise KeyError unless `sight` has a trace of the channel. `point` is as for `read_spend`."""
+        """Raise KeyError unless `sight` has a trace of the channel. `point` is as for `read_spend`.
+
+        Without `knowledge` the log has no payments, so no HTLC is ours to take.
+        """
         self._group, self._channel, self._sight, self._published = group, channel, sight, published
         self._trace = sight.traces[channel.id]
         self._terms, self._closing = self._trace.watch.terms, self._trace.closing
         closing = self._closing
         self._reading = read_spend(group, channel, closing.tx, closing.height, point) if closing else None
+        self._knowledge, self.htlcs = knowledge, None
+        if (reading := self._reading) and reading.point and knowledge is not None:
+            is_ours = reading.ending is Ending.OURS
+            self.htlcs = HtlcOutputs(
+                group, channel, self._trace, knowledge, reading.point, is_ours, reading.secret
+            )
+        self._all = (*reading.duties, *(self.htlcs.duties() if self.htlcs else ())) if reading else ()
 
     def duties(self) -> list[Duty]:
         """Return the outputs that a transaction in the next block can take, or should pay for."""
         if self._closing is None:
             return self._anchor_duties()
-        return [duty for duty in self._waiting() if duty.first_height <= self._sight.tip + 1]
+        due = [duty for duty in self._waiting() if duty.first_height <= self._sight.tip + 1]
+        return [duty for duty in due if not duty.kind.is_second_level] + second_level_due(
+            due, self._sight.tip
+        )
 
     def facts(self) -> list[FactKind]:
         """Return what the member can state about the channel, and the log does not have yet."""
@@ -90,7 +108,7 @@ class Standing:
         reading = self._reading or read_spend(self._group, self._channel, tx, 0)
         waiting = self._waiting() if self._closing else reading.duties
         returned_sats = self._paid_directly(tx) if self._closing else 0
-        returned_sats += sum(taken.returned_sats for duty in reading.duties if (taken := self._taker(duty)))
+        returned_sats += self._swept_sats()
         return ChannelView(
             self._channel.id,
             funding_height,
@@ -111,28 +129,38 @@ class Standing:
     def _paid_directly(self, tx: Tx) -> int:
         return sum(output.sats for output in tx.outputs if output.script == self._trace.watch.wallet_script)
 
-    def _taker(self, duty: Duty) -> Taken | None:
-        return self._trace.taker(duty.source.spend.vout)
+    def _swept_sats(self) -> int:
+        """Return what claims have brought to the wallet. A second level only pays it the change of its own coins."""
+        swept = (duty.source.spend.outpoint for duty in self._all if not duty.kind.is_second_level)
+        return sum(
+            {taken.txid: taken.returned_sats for taken in map(self._trace.spender, swept) if taken}.values()
+        )
 
     def _waiting(self) -> list[Duty]:
-        duties = self._reading.duties if self._reading else ()
-        return [duty for duty in duties if self._taker(duty) is None]
+        return [duty for duty in self._all if self._trace.spender(duty.source.spend.outpoint) is None]
 
     def _anchor_duties(self) -> list[Duty]:
         tx = self._expected()
         ours = our_commitment(self._channel, tx.txid()) if tx else None
         if ours is None or not is_agreed_coin(self._trace):
             return []
-        return list(_anchor_duty(self._group, self._channel, ours))
+        known = self._knowledge
+        incoming = [
+            out.htlc for out in ours.htlcs if not out.htlc.is_ours and known and known.is_owed(out.htlc)
+        ]
+        return list(_anchor_duty(self._group, self._channel, ours, incoming))
 
     def _is_resolved(self) -> bool:
         if self._closing is None or self._reading is None:
             return False
-        vouts = {duty.source.spend.vout for duty in self._reading.duties}
+        takers = [self._trace.spender(duty.source.spend.outpoint) for duty in self._all]
         if not self._reading.is_known:
             outputs = enumerate(self._closing.tx.outputs)
-            vouts.update(vout for vout, output in outputs if output.sats > ANCHOR_SATS)
-        takers = [self._trace.taker(vout) for vout in vouts]
+            takers += [self._trace.taker(vout) for vout, output in outputs if output.sats > ANCHOR_SATS]
+        if self.htlcs is not None:
+            if not self.htlcs.is_followed:
+                return False
+            takers += map(self._trace.taker, self.htlcs.doubtful(self._sight.tip - FINAL_DEPTH))
         is_final = all(taken and self._sight.depth(taken.height) >= FINAL_DEPTH for taken in takers)
         return is_final and self._sight.depth(self._closing.height) >= FINAL_DEPTH
 
@@ -182,8 +210,22 @@ def is_anchor_child(group: Group, channel: Channel, tx: Tx, leaving_sats: int) -
         or [output.script for output in tx.outputs] != [script]
     ):
         return False
-    duties = _anchor_duty(group, channel, ours)
+    duties = _anchor_duty(group, channel, ours, [out.htlc for out in ours.htlcs if not out.htlc.is_ours])
     return any(duty.source.spend == tx.inputs[0] and leaving_sats <= most_fee_sats(duty) for duty in duties)
+
+
+def is_second_level(group: Group, channel: Channel, tx: Tx, leaving_sats: int) -> bool:
+    """Return True if `tx`, which cost the wallet `leaving_sats`, is a second level that members may have signed."""
+    ours = our_commitment(channel, tx.inputs[0].txid)
+    *seconds, change = tx.outputs
+    if ours is None or not 0 < len(tx.inputs) - len(seconds) <= MAX_FEE_COINS:
+        return False
+    expected = {out.second.inputs[0].outpoint: out.second.outputs[0] for out in ours.htlcs}
+    return (
+        [expected.get(spend.outpoint) for spend in tx.inputs[: len(seconds)]] == seconds
+        and change.script == keys.closing_script(group, channel.proposal.closing_index)
+        and 0 < 2 * leaving_sats <= sum(second.sats for second in seconds)
+    )
 
 
 def read_spend(group: Group, channel: Channel, tx: Tx, height: int, point: bytes | None = None) -> Reading:
@@ -198,22 +240,26 @@ def read_spend(group: Group, channel: Channel, tx: Tx, height: int, point: bytes
     if number is None:
         return Reading(Ending.MUTUAL, duties)
     if ours := our_commitment(channel, tx.txid()):
-        return Reading(Ending.OURS, tuple(_delayed_duty(group, channel, tx, ours.point, height)))
-    if point is not None and has_delayed_output(terms, tx, point):
-        return Reading(Ending.OURS, tuple(_delayed_duty(group, channel, tx, point, height)))
+        return Reading(
+            Ending.OURS, tuple(_delayed_duty(group, channel, tx, ours.point, height)), point=ours.point
+        )
+    if point is not None and is_our_point(terms, tx, point):
+        return Reading(Ending.OURS, tuple(_delayed_duty(group, channel, tx, point, height)), point=point)
     if tx.find(scripts.to_remote_of(terms.theirs.keys.payment).script) is not None:
         return Reading(Ending.OURS, duties, is_known=False)
     if (secret := shachain.secret(channel.their_secrets, number)) is not None:
         duties += tuple(_justice_duty(group, channel, tx, height, secret))
         # Without either output, it may be a commitment of ours that has the same number.
-        return Reading(Ending.REVOKED, duties, is_known=bool(duties))
+        return Reading(Ending.REVOKED, duties, bool(duties), keys.revealed_point(secret).to_bytes(), secret)
     theirs = (commitment.build(terms, t.balances, t.number, t.point, is_ours=False) for t in channel.theirs)
-    return Reading(Ending.THEIRS, duties, is_known=any(built.tx.txid() == tx.txid() for built in theirs))
+    point = next((built.point for built in theirs if built.tx.txid() == tx.txid()), None)
+    return Reading(Ending.THEIRS, duties, point is not None, point)
 
 
-def has_delayed_output(terms: Terms, tx: Tx, point: bytes) -> bool:
+def is_our_point(terms: Terms, tx: Tx, point: bytes) -> bool:
     """Return True if `tx` pays our delayed key for this per-commitment point. Raise ValueError if that is no point."""
-    return tx.find(commitment.trees(terms, point, is_ours=True).to_local.script) is not None
+    trees = commitment.trees(terms, point, is_ours=True)
+    return any(output.script in (trees.to_local.script, trees.local_anchor.script) for output in tx.outputs)
 
 
 def _terms(channel: Channel) -> Terms:
@@ -262,9 +308,16 @@ def _justice_duty(group: Group, channel: Channel, tx: Tx, height: int, secret: b
         yield from _sweep(channel, ClaimKind.JUSTICE, source, height + 1, height + terms.ours.limits.delay)
 
 
-def _anchor_duty(group: Group, channel: Channel, ours: Commitment) -> Iterator[Duty]:
+def _anchor_duty(
+    group: Group, channel: Channel, ours: Commitment, incoming: Sequence[Htlc]
+) -> Iterator[Duty]:
+    """Yield the duty to pay for our commitment. `incoming` are the peer's HTLCs in it that we can claim."""
     path = keys.state_path(group, Role.DELAYED, channel.proposal.index, ours.point)
-    for main in _delayed_duty(group, channel, ours.tx, ours.point, 0):
-        for source in _source(ours.tx, ours.trees.local_anchor, path, REPLACEABLE, None):
-            parent = ours.tx.witnessed((bytes(64),))
-            yield Duty(channel.id, ClaimKind.ANCHOR, source, main.secured_sats, parent=parent)
+    urgent_sats = sum(htlc.msat // 1000 for htlc in incoming)
+    secured_sats = urgent_sats + sum(out.htlc.msat // 1000 for out in ours.htlcs if out.htlc.is_ours)
+    secured_sats += sum(main.secured_sats for main in _delayed_duty(group, channel, ours.tx, ours.point, 0))
+    deadline, parent = min((htlc.expiry for htlc in incoming), default=0), ours.tx.witnessed((bytes(64),))
+    for source in _source(ours.tx, ours.trees.local_anchor, path, REPLACEABLE, None) if secured_sats else ():
+        yield Duty(
+            channel.id, ClaimKind.ANCHOR, source, secured_sats, 0, deadline, parent, urgent_sats=urgent_sats
+        )

@@ -84,6 +84,7 @@ def wallet_path(group: Group, branch: int, index: int) -> KeyPath:
     return child.then(tap_tweak(child.point(group)))
 
 
+@lru_cache(maxsize=128)
 def wallet_script(group: Group, branch: int, index: int) -> bytes:
     """Return the script of one of the wallet's addresses. A channel wallet has no script leaves."""
     return output_script(wallet_path(group, branch, index).point(group).xonly())

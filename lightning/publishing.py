@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from curve import schnorr_verify
 from lightning.bolt3 import commitment
 from lightning.bolt3.tx import Tx
-from lightning.claim_fees import Held
+from lightning.claim_fees import Held, claimed_outputs
 from lightning.claims import ClaimTag
 from lightning.duties import our_commitment
 from lightning.log.state import Channel
@@ -37,9 +37,9 @@ def check_funding_spend(channel: Channel, terms: Terms, tx: Tx) -> Tx:
 
 
 def keep(held: Sequence[Held], new: Held) -> tuple[Held, ...]:
-    """Return what a member holds for a channel after `new`: its commitments, a few closes, and a claim of each kind."""
+    """Return what a member holds for a channel after `new`: its commitments, a few closes, and each newest claim."""
     if new.kind is not None:
-        return (*(old for old in held if old.kind is not new.kind), new)
+        return (*(old for old in held if (old.kind, old.vout) != (new.kind, new.vout)), new)
     if any(old.tx.txid() == new.tx.txid() for old in held):
         return tuple(held)
     closes = [old for old in (*held, new) if old.kind is None and not commitment.is_marked(old.tx)]
@@ -61,7 +61,6 @@ def unconfirmed(held: Sequence[Held], trace: Trace | None) -> list[Tx]:
         return [item.tx for item in ordered if item.kind is not ClaimKind.ANCHOR]
     if trace.closing is None:
         return [item.tx for item in ordered if item.kind in (None, ClaimKind.ANCHOR)]
-    txid = trace.closing.tx.txid()
     # Once the commitment is in a block, its child would only cost a fee.
     sweeps = [item.tx for item in ordered if item.kind not in (None, ClaimKind.ANCHOR)]
-    return [tx for tx in sweeps if tx.inputs[0].txid == txid and trace.taker(tx.inputs[0].vout) is None]
+    return [tx for tx in sweeps if all(map(trace.is_unspent, claimed_outputs(tx)))]

@@ -7,10 +7,10 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from lightning.values import U32, Bytes32, Bytes33, Sats, Value
+from lightning.values import MAX_HTLCS, U16, U32, Bytes32, Bytes33, Bytes64, Sats, Value
 
 MAX_FEE_COINS = 3
-"""The most wallet coins that pay for one commitment."""
+"""The most wallet coins that pay for one commitment, or for one second-level transaction."""
 
 
 class Ending(StrEnum):
@@ -47,10 +47,51 @@ class ClaimKind(StrEnum):
     DELAYED = "delayed"
     TO_REMOTE = "to-remote"
     JUSTICE = "justice"
+    HTLC_SUCCESS = "htlc-success"
+    """The peer's HTLCs on our commitment, with their preimages, to the second level."""
+    HTLC_TIMEOUT = "htlc-timeout"
+    """Our expired HTLCs on our commitment, to the second level."""
+    SECOND_DELAYED = "second-delayed"
+    """The output of our second-level transaction, after its delay."""
+    REMOTE_SUCCESS = "remote-success"
+    """The peer's HTLC on its commitment, with the preimage."""
+    REMOTE_TIMEOUT = "remote-timeout"
+    """Our expired HTLC on the peer's commitment."""
+    HTLC_JUSTICE = "htlc-justice"
+    SECOND_JUSTICE = "second-justice"
+
+    @property
+    def is_about_htlcs(self) -> bool:
+        """True for the kinds that exist only under version 2 of the log's rules."""
+        return self not in (ClaimKind.ANCHOR, ClaimKind.DELAYED, ClaimKind.TO_REMOTE, ClaimKind.JUSTICE)
+
+    @property
+    def is_second_level(self) -> bool:
+        """True if the peer has signed the claim's HTLC inputs, each with its output."""
+        return self in (ClaimKind.HTLC_SUCCESS, ClaimKind.HTLC_TIMEOUT)
+
+    @property
+    def needs_coins(self) -> bool:
+        """True if wallet coins must pay the claim's fee."""
+        return self is ClaimKind.ANCHOR or self.is_second_level
+
+
+class HtlcClue(Value, frozen=True):
+    """What it takes to spend the HTLC output `vout` of a mined commitment. A member verifies it against the chain.
+
+    `is_ours` is True if we offered the HTLC. On our commitment, `signature` is the peer's for the second level.
+    """
+
+    vout: U16
+    is_ours: bool
+    payment_hash: Bytes32
+    expiry: U32
+    signature: Bytes64 | None = None
+    preimage: Bytes32 | None = None
 
 
 class Claim(Value, frozen=True):
-    """A transaction that takes one output of the commitment `txid` to the wallet. Each signer builds it itself."""
+    """A transaction that spends outputs of the transaction `txid` for the wallet. Each signer builds it itself."""
 
     channel: Bytes32
     kind: ClaimKind
@@ -58,4 +99,13 @@ class Claim(Value, frozen=True):
     fee_sats: Sats
     fee_coins: Annotated[tuple[tuple[Bytes32, U32], ...], Meta(max_length=MAX_FEE_COINS)] = ()
     point: Bytes33 | None = None
-    """For our delayed output, the per-commitment point. It lets a member that lacks the commitment find the output."""
+    """On our commitment, the per-commitment point. It lets a member that lacks the commitment find the outputs."""
+    vout: U16 | None = None
+    """For the kinds of which a channel has one claim for each HTLC, that HTLC's output in the commitment."""
+    htlcs: Annotated[tuple[HtlcClue, ...], Meta(max_length=MAX_HTLCS)] = ()
+    """The HTLC outputs that it spends."""
+
+    @property
+    def inputs(self) -> int:
+        """The number of inputs, and so of signatures."""
+        return max(1, len(self.htlcs)) + len(self.fee_coins)

@@ -39,7 +39,7 @@ from lightning.values import (
     Text,
     Value,
 )
-from lightning.views import ChannelView, Claim
+from lightning.views import MAX_FEE_COINS, ChannelView, Claim
 
 MAX_ORDERS = 4 * MAX_CHANNELS
 
@@ -320,7 +320,7 @@ class Parts(Value, frozen=True, tag="parts"):
 class ClaimParts(Value, frozen=True, tag="claim-parts"):
     """A signer's partial signature for each input, and an encoding of the transaction that it built."""
 
-    psigs: Annotated[tuple[Bytes32, ...], Meta(min_length=1, max_length=4)]
+    psigs: Annotated[tuple[Bytes32, ...], Meta(min_length=1, max_length=MAX_HTLCS + MAX_FEE_COINS)]
     built: RawTx
 
 

@@ -34,7 +34,11 @@ REPORT_LIFE_MS = 30_000
 MAX_ATTEMPTS = 4
 """The most attempts at a time for the claims of one member, so that a liar's claims cost little."""
 
-_Output = tuple[bytes, ClaimKind]
+_Output = tuple[bytes, ClaimKind, int | None]
+
+
+def _output(claim: Claim) -> _Output:
+    return claim.channel, claim.kind, claim.vout
 
 
 class Batch(NamedTuple):
@@ -89,7 +93,7 @@ class ClaimLeader:
         """Take the claims of a member's report in place of its earlier ones. Call it for empty reports too."""
         before, wishes = self._wishes.get(member, {}), {}
         for claim in claims:
-            output = claim.channel, claim.kind
+            output = _output(claim)
             wishes[output] = before.get(output) or _Wish(claim)
             wishes[output].claim = claim
         self._wishes[member], self._heard_ms[member] = wishes, now_ms
@@ -175,7 +179,7 @@ class ClaimLeader:
         try:
             if not attempt.nonces:
                 attempt.nonces = tuple(reply.nonces for reply in replies if isinstance(reply, Nonces))
-                check_nonces(attempt.signers, attempt.nonces, 1 + len(attempt.claim.fee_coins))
+                check_nonces(attempt.signers, attempt.nonces, attempt.claim.inputs)
                 return self._ask(attempt, SignClaim(attempt.claim, attempt.nonces), now_ms, random)
             raw = self._combine(attempt, [reply for reply in replies if isinstance(reply, ClaimParts)])
         except InvalidContributionError as fault:
@@ -195,13 +199,13 @@ class ClaimLeader:
         return built.signed(signatures).to_bytes()
 
     def _fail(self, attempt: _Attempt, culprits: Iterable[int], now_ms: int) -> list[Batch]:
-        del self._attempts[attempt.claim.channel, attempt.claim.kind]
+        del self._attempts[_output(attempt.claim)]
         attempt.wish.failures.update(culprits)
         attempt.wish.not_before_ms = now_ms + RETRY_MS
         return []
 
     def _succeed(self, attempt: _Attempt, now_ms: int) -> None:
-        output = attempt.claim.channel, attempt.claim.kind
+        output = _output(attempt.claim)
         del self._attempts[output]
         attempt.wish.tries[attempt.signers] -= 1
         self._faulty.difference_update(attempt.signers)

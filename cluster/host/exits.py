@@ -26,7 +26,10 @@ def exit_due(hosted: Hosted) -> Action | None:
     note, channel = hosted.note, hosted.logged
     if channel is None or not channel.ours or note.exit_tx or _is_spent(hosted):
         return None
-    return partial(_exit, hosted) if note.forcing or hosted.wallet.members.exiting(hosted.id) else None
+    height, reports = hosted.wallet.records.state.height, hosted.wallet.members.reports().values()
+    # A member that is behind may see an HTLC as overdue that was settled while it slept. It is caught up first.
+    is_awaited = any(hosted.id in report.exiting and report.height >= height for report in reports)
+    return partial(_exit, hosted) if note.forcing or is_awaited else None
 
 
 def publish_due(hosted: Hosted) -> Action | None:

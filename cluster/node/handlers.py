@@ -208,6 +208,7 @@ class Handlers:
                 self.heads,
                 self.chain,
                 self.channel_readers,
+                self._log,
             )
             self.listeners[Kind.CHANNEL_ORDERS] = self.channels.receive
             self.dealing.has_channels = self.channels.has_channels

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -12,7 +12,7 @@ from chain.blocks import without_witness
 from chain.source import ChainTx, Source
 from cluster.errors import StateError
 from cluster.storage.files import read_private, write_private
-from lightning.bolt3.tx import Output
+from lightning.bolt3.tx import Output, Tx
 from lightning.sightings import Mined, Trace, Watch, advance, rewind, watched_scripts, watched_txids
 from lightning.values import Value, decode, digest, encode
 
@@ -49,8 +49,17 @@ class ChannelScan:
         self._indexed: set[tuple[int, bytes]] = set()
         self._source: Source | None = None
 
-    def step(self, source: Source, tip: int, watches: Sequence[Watch]) -> bool:
-        """Undo what the backend no longer has, and scan one batch of blocks. Return True if more remain."""
+    def step(
+        self,
+        source: Source,
+        tip: int,
+        watches: Sequence[Watch],
+        second_scripts: Mapping[bytes, bytes] | None = None,
+    ) -> bool:
+        """Undo what the backend no longer has, and scan one batch of blocks. Return True if more remain.
+
+        `second_scripts` has the script of the second level by the txid of a mined commitment.
+        """
         if source.scanner != self._scanner:  # the earlier server may have left something out
             self._scanner, self._channels = source.scanner, {}
         self._channels = {watch: _checked(source, tip, self._channels.get(watch), watch) for watch in watches}
@@ -59,6 +68,7 @@ class ChannelScan:
             self._source, self._indexed = source, set()
             self._rewind_all(tip - 1)
         self._rescan_late(source, tip)
+        self._channels = {w: _following(done, second_scripts or {}) for w, done in self._channels.items()}
         behind = [progress.height for progress in self._channels.values() if progress.height < tip]
         if behind:
             # The channels that are nearly up to date go first, so a new channel's scan does not delay their claims.
@@ -123,6 +133,18 @@ def _checked(source: Source, tip: int, progress: _Progress | None, watch: Watch)
     return _Progress(Trace(watch), _before_birth(watch))
 
 
+def _following(progress: _Progress, second_scripts: Mapping[bytes, bytes]) -> _Progress:
+    """Return the progress up to the commitment's block if the script of its second level is new."""
+    trace, closing = progress.trace, progress.trace.closing
+    script = second_scripts.get(closing.tx.txid()) if closing else None
+    if closing is None or script is None or script == trace.second_script:
+        return progress
+    # A second level comes at least one block after its commitment. The later marks also vouch for that block.
+    return _Progress(
+        replace(rewind(trace, closing.height), second_script=script), closing.height, progress.marks
+    )
+
+
 def _before_birth(watch: Watch) -> int:
     # The block at the birth height may be replaced by one that has the funding transaction, and so may its parents.
     return max(watch.birth_height - 7, -1)
@@ -158,6 +180,13 @@ def _take_block(traces: list[Trace], height: int, transactions: Sequence[ChainTx
         if tx.txid in wanted or any(spend.txid in wanted for spend in tx.spends):
             spends = [(spend.txid, spend.vout) for spend in tx.spends]
             outputs = [Output(sats, script) for script, sats in tx.pays]
-            mined = Mined(tx.txid, spends, outputs, tx.minted, tx.raw and without_witness(tx))
+            mined = Mined(tx.txid, spends, outputs, tx.minted, tx.raw and without_witness(tx), _witnesses(tx))
             traces[:] = [advance(trace, height, mined) for trace in traces]
             wanted = {txid for trace in traces for txid in watched_txids(trace)}
+
+
+def _witnesses(tx: ChainTx) -> list[tuple[bytes, ...]]:
+    try:
+        return [spend.witness for spend in Tx.parse(tx.raw, most=len(tx.raw)).inputs]
+    except ValueError:  # the block is pruned
+        return []

@@ -143,7 +143,7 @@ class ChannelWatch:
         for wallet_id, (public, work) in self._work.items():
             followed = self._follow(wallet_id, public)
             try:
-                has_more |= followed.scan.step(source, tip.height, work.watches)
+                has_more |= followed.scan.step(source, tip.height, work.watches, work.second_scripts)
                 self._sights = {
                     **self._sights,
                     wallet_id: (self._sight(source, tip, followed, work), began),
@@ -221,7 +221,12 @@ def _broadcast(source: Source, tip: Tip, followed: _Followed, work: ChainWork) -
     due = [key for key, txs in wanted.items() if _is_due(offers.get(key), tip, txs, now_s)]
     if due:
         key = min(due, key=lambda key: offers[key].at_s if key in offers else 0.0)
-        failures = [failure for tx in wanted[key] if (failure := _offer(source, tx))]
+        last = offers.get(key)
+        # Each HTLC may bring a claim of its own, and the earlier ones need no second offer in one block.
+        taken = last.txids if last is not None and last.tip == tip.hash and not last.failure else ()
+        failures = [
+            failure for tx in wanted[key] if tx.txid() not in taken and (failure := _offer(source, tx))
+        ]
         offers[key] = _Offer(tip.hash, tuple(tx.txid() for tx in wanted[key]), now_s, "".join(failures[-1:]))
     return len(due) > 1
 

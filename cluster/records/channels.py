@@ -31,6 +31,13 @@ class ChannelTxRecord(ChannelRecord, frozen=True):
     """A signed transaction that a member broadcasts for a channel."""
 
 
+class ChannelHtlcsRecord(ChannelRecord, frozen=True):
+    """The HTLC outputs of the peer's commitment `number`, which justice needs. It is found by the index."""
+
+    channel: bytes
+    number: int
+
+
 class ChannelHostRecord(ChannelRecord, frozen=True):
     """What the host of a channel wallet must know after a restart."""
 

@@ -40,6 +40,7 @@ from cluster.records.changes import (
 from cluster.records.channels import (
     ChannelEntryRecord,
     ChannelHostRecord,
+    ChannelHtlcsRecord,
     ChannelItemRecord,
     ChannelOpenedRecord,
     ChannelStateRecord,
@@ -457,6 +458,7 @@ KINDS: dict[str, type[Body]] = {
     "channel-opened": ChannelOpenedRecord,
     "channel-verdict": ChannelVerdictRecord,
     "channel-tx": ChannelTxRecord,
+    "channel-htlcs": ChannelHtlcsRecord,
     "channel-unproven": ChannelsUnproven,
     "channel-host": ChannelHostRecord,
     "host-payment": HostPaymentRecord,

@@ -10,7 +10,7 @@ from typing import Protocol
 
 from cluster.messages.codec import BadMessage, header_of, stored_message
 from cluster.messages.kinds import Request, SignedMessage
-from cluster.records.channels import ChannelItemRecord, HostPaymentRecord
+from cluster.records.channels import ChannelHtlcsRecord, ChannelItemRecord, HostPaymentRecord
 from cluster.records.journal import (
     AnswerRecord,
     ClosedRecord,
@@ -86,6 +86,11 @@ def coin_mark(wallet_id: bytes, txid: bytes, vout: int) -> bytes:
     return _mark(b"c", wallet_id, txid + vout.to_bytes(4, "big"))
 
 
+def htlcs_mark(wallet_id: bytes, channel_id: bytes, number: int) -> bytes:
+    """Return the index key of the HTLC outputs of one commitment of a channel's peer."""
+    return _mark(b"j", wallet_id, channel_id + number.to_bytes(8, "big"))
+
+
 def payee_mark(wallet_id: bytes, script_pubkey: bytes) -> bytes:
     """Return the index key of the `signed` records that pay a script."""
     return _mark(b"p", wallet_id, script_pubkey)
@@ -140,5 +145,7 @@ def _marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:
             yield from (channel_item_mark(wallet_id, entry.shelf, key) for key in entry.keys)
         case SwapLocked():
             yield invoice_mark(entry.payment_hash)
+        case ChannelHtlcsRecord():
+            yield htlcs_mark(wallet_id, entry.channel, entry.number)
         case _:
             pass

@@ -51,6 +51,20 @@ class Commitment(Struct, frozen=True):
     htlcs: tuple[HtlcOutput, ...]
 
 
+class HtlcKeys(NamedTuple):
+    """The keys in the HTLC outputs of one commitment."""
+
+    revocation: Point
+    owner: Point
+    other: Point
+
+    def tree(self, payment_hash: bytes, expiry: int, *, is_offered: bool) -> Tree:
+        """Return the output of an HTLC that the commitment's owner has offered or accepted."""
+        if is_offered:
+            return scripts.offered(self.revocation, self.owner, self.other, payment_hash)
+        return scripts.accepted(self.revocation, self.owner, self.other, payment_hash, expiry)
+
+
 class _Row(NamedTuple):
     output: Output
     expiry: int = 0
@@ -100,6 +114,15 @@ def trees(terms: Terms, point: bytes, *, is_ours: bool) -> Trees:
     )
 
 
+def htlc_keys(terms: Terms, point: bytes, *, is_ours: bool) -> HtlcKeys:
+    """Return the HTLC keys of our or the peer's commitment with this per-commitment point."""
+    per_commitment = Point.from_bytes(point)
+    keys = (
+        scripts.state_key(Point.from_bytes(side.keys.htlc), per_commitment) for side in _sides(terms, is_ours)
+    )
+    return HtlcKeys(trees(terms, point, is_ours=is_ours).second_level.internal, *keys)
+
+
 @lru_cache(maxsize=128)
 def build(terms: Terms, balances: Balances, number: int, point: bytes, *, is_ours: bool) -> Commitment:
     """Return our or the peer's commitment with this number and per-commitment point.
@@ -110,7 +133,7 @@ def build(terms: Terms, balances: Balances, number: int, point: bytes, *, is_our
     if number >> 48:
         raise ValueError(f"commitment number {number} has more than 48 bits")
     fixed = trees(terms, point, is_ours=is_ours)
-    rows = _htlc_rows(terms, balances, Point.from_bytes(point), fixed.second_level.internal, is_ours)
+    rows = _htlc_rows(terms, balances, point, is_ours)
     rows += _main_rows(terms, balances, fixed, len(rows), is_ours)
     rows.sort(key=lambda row: (row.output, row.expiry))
     hidden = number ^ _obscurer(terms)
@@ -153,18 +176,13 @@ def _main_rows(terms: Terms, balances: Balances, fixed: Trees, htlcs: int, is_ou
     return rows
 
 
-def _htlc_rows(
-    terms: Terms, balances: Balances, point: Point, revocation: Point, is_ours: bool
-) -> list[_Row]:
-    owner, other = _sides(terms, is_ours)
-    owner_key = scripts.state_key(Point.from_bytes(owner.keys.htlc), point)
-    other_key = scripts.state_key(Point.from_bytes(other.keys.htlc), point)
-    rows = []
-    for htlc in untrimmed(balances, owner.limits.dust_sats):
-        if htlc.is_ours == is_ours:
-            tree = scripts.offered(revocation, owner_key, other_key, htlc.payment_hash)
-        else:
-            tree = scripts.accepted(revocation, owner_key, other_key, htlc.payment_hash, htlc.expiry)
+def _htlc_rows(terms: Terms, balances: Balances, point: bytes, is_ours: bool) -> list[_Row]:
+    htlcs = untrimmed(balances, _sides(terms, is_ours)[0].limits.dust_sats)
+    if not htlcs:
+        return []
+    keys, rows = htlc_keys(terms, point, is_ours=is_ours), []
+    for htlc in htlcs:
+        tree = keys.tree(htlc.payment_hash, htlc.expiry, is_offered=htlc.is_ours == is_ours)
         rows.append(_Row(Output(htlc.msat // 1000, tree.script), htlc.expiry, (htlc, tree)))
     return rows
 

@@ -213,10 +213,10 @@ class Watcher:
             self.membership = membership.Membership(
                 None, identity, {wallet_id: None}, wallet_id, self.continuity
             )
-        self.reserved, self.doubts_chain, self.records = set(), False, []
+        self.reserved, self.doubts_chain, self.records, self.archived = set(), False, [], {}
         secrets = ChannelSecrets(lambda _: parties.shares[index])
         self.claiming = Claiming(
-            self.membership, secrets, self.reserved.__contains__, lambda: self.doubts_chain
+            self.membership, secrets, self.reserved.__contains__, lambda: self.doubts_chain, self._find
         )
         for record in records:
             self._apply(record, wallet_id)
@@ -224,6 +224,9 @@ class Watcher:
     def know(self, *channels, used_ids=()):
         self.membership.promises = Promises(state=State(1, channels=channels, used_ids=used_ids))
         self.membership._channels = None
+
+    def _find(self, mark):
+        return self.archived.get(mark, ())
 
     def turn(self, now):
         return Turn(now, os.urandom(32), Head(), None, apply=self._apply)
@@ -287,7 +290,9 @@ class Watchers:
 
     def look(self):
         tip = self.chain.height
-        while self.scan.step(self.chain, tip, self.members[0].claiming.chain_work().watches):
+        works = [member.claiming.chain_work() for member in self.members]
+        scripts = {txid: script for work in works for txid, script in work.second_scripts.items()}
+        while self.scan.step(self.chain, tip, works[0].watches, scripts):
             pass
         coins = [
             WalletCoin(*outpoint, output.sats, *path)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from cluster.channels.orders import AskExit, ExitOpening
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
@@ -20,11 +22,21 @@ NOT_APPROVED = "channel-exit-not-approved"
 
 
 class Exits:
-    """Opens the exit locks of one wallet's channels, once a client or this node's owner has asked for that."""
+    """Opens the exit locks of one wallet's channels, if a client or this node's owner asks, or an HTLC is overdue.
 
-    def __init__(self, membership: Membership, secrets: ChannelSecrets) -> None:
+    An overdue HTLC is no stored approval. A member that slept may see one that was settled long ago.
+    """
+
+    def __init__(
+        self, membership: Membership, secrets: ChannelSecrets, is_overdue: Callable[[bytes], bool]
+    ) -> None:
+        self._is_overdue = is_overdue
         self._membership = membership
         self._secrets = secrets
+
+    def is_wanted(self, channel_id: bytes) -> bool:
+        """Return True if this member opens the channel's exit lock for any coordinator, without a request."""
+        return channel_id in self._membership.exits_approved or self._is_overdue(channel_id)
 
     def check_possible(self, channel_id: bytes) -> None:
         """Raise Refusal unless this member could open an exit lock of the channel now."""
@@ -44,11 +56,14 @@ class Exits:
         """Store and return the opening of the current exit lock, or of the later one that the order shows."""
         membership, group = self._membership, self._membership.group
         self.check_possible(order.channel)
-        if order.channel not in membership.exits_approved:
+        if not self.is_wanted(order.channel):
             raise Refusal(NOT_APPROVED, "neither a client nor this node's owner has asked to close by force")
         opened = promises.exit_to_open(group, membership.promises, order.channel, order.entry)
         book_id, lock = opened.channel.proposal.book.id, opened.commitment.signers.exit_lock
         point = self._secrets.opening(group, Purpose.EXIT, book_id, lock)
         if opened not in membership.promises.opened:
             membership.store(opened, turn)
+            if order.channel not in membership.exits_approved:
+                text = f"this node agrees to close channel {order.channel.hex()[:16]} by force: an HTLC is overdue"
+                turn.notify(Notice(order.channel, membership.wallet.charter.name, text, EXIT))
         return ExitOpening(opened.commitment, point)

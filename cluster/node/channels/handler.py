@@ -23,6 +23,8 @@ from cluster.node.vault import Vault
 from cluster.peers.heads import HeadHandler
 from cluster.records.clocks import ClockRecord
 from cluster.records.log import Body
+from cluster.records.past import RecordLog
+from cluster.records.snapshots import SnapshotRecord
 from cluster.roster.roster import Roster, digest
 from lightning.values import encode
 
@@ -42,11 +44,12 @@ class ChannelHandler:
         heads: HeadHandler,
         chain: ChainHandler,
         readers: list[bytes],
+        records: RecordLog,
     ) -> None:
         self._roster, self._identity = roster, identity
         self._secrets = ChannelSecrets.of(vault)
         self._judge, self._wallets, self._heads = judge, keygen.wallets, heads
-        self._chain, self._readers = chain, readers
+        self._chain, self._readers, self._records = chain, readers, records
         self.members: dict[bytes, Member] = {}
         self._reports: dict[bytes, Report] = {}
         self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}
@@ -57,7 +60,7 @@ class ChannelHandler:
         charter = self._wallets[wallet_id].first_charter
         continuity = Continuity(self._heads, charter, digest(codec.encode(charter)), is_new=is_new)
         membership = Membership(self._roster, self._identity, self._wallets, wallet_id, continuity)
-        self.members[wallet_id] = Member(membership, self._secrets, self._judge, self._chain)
+        self.members[wallet_id] = Member(membership, self._secrets, self._judge, self._chain, self._records)
 
     def has_channels(self, wallet_id: bytes) -> bool:
         """Return False if the wallet has no channel that holds coins, or soon may."""
@@ -76,6 +79,9 @@ class ChannelHandler:
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Pass a new or replayed record to the member of its wallet."""
+        if isinstance(entry, SnapshotRecord):
+            for member in self.members.values():
+                member.claiming.past.forget_recent()
         if wallet_id in self.members:
             self.members[wallet_id].apply(entry)
 

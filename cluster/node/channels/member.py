@@ -18,6 +18,7 @@ from cluster.node.channels.membership import Membership
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.node.channels.signing import ChannelSigner
 from cluster.records.log import Body
+from cluster.records.past import RecordLog
 from cluster.wallets.channel_wallet import channel_spec
 from lightning.bolt3.tx import Outpoint
 from lightning.log.certificates import sign_verdict
@@ -40,6 +41,7 @@ _OfAnyCoordinator = (
     | orders.AskClaimNonces
     | orders.SignClaim
     | orders.Publish
+    | orders.ShowPreimage
 )
 """What gets the wallet's coins back when the host is gone. `CatchUp` only passes on what is certified."""
 
@@ -57,14 +59,21 @@ class Member:
     """Carries out the orders about one wallet's channels."""
 
     def __init__(
-        self, membership: Membership, secrets: ChannelSecrets, judge: Judge, chain: ChainHandler
+        self,
+        membership: Membership,
+        secrets: ChannelSecrets,
+        judge: Judge,
+        chain: ChainHandler,
+        records: RecordLog,
     ) -> None:
         self.membership = membership
         self._judge = judge
         self.follower = Follower(membership, secrets)
         self.signer = ChannelSigner(membership, secrets)
-        self.exits = Exits(membership, secrets)
-        self.claiming = Claiming(membership, secrets, self._is_reserved, lambda: bool(chain.fault))
+        self.claiming = Claiming(
+            membership, secrets, self._is_reserved, lambda: bool(chain.fault), records.find
+        )
+        self.exits = Exits(membership, secrets, self.claiming.is_overdue)
         self.judging = Judging(membership, judge, self.claiming.view)
         self.warnings: tuple[str, ...] = ()
 
@@ -85,13 +94,12 @@ class Member:
 
     def report(self, turn: Turn) -> Report:
         """Return what the coordinators must know of this member, and tell its owner of new warnings."""
+        self.claiming.remember(turn)
         membership, fault, on_chain = self.membership, self.membership.fault(), self.claiming.report(turn.now)
         for text in (text for text in on_chain.warnings if text not in self.warnings):
             turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, AT_RISK))
         self.warnings = on_chain.warnings
-        approved = (
-            channel.id for channel in membership.state.channels if channel.id in membership.exits_approved
-        )
+        approved = (channel.id for channel in membership.state.channels if self.exits.is_wanted(channel.id))
         return Report(
             height=membership.state.height,
             tip=on_chain.tip,
@@ -105,6 +113,7 @@ class Member:
                 channel_id for channel_id in approved if not self.claiming.has_commitment(channel_id)
             ),
             trouble=(_SUSPENDED if self._is_host_suspended() else "") if fault is None else fault.reason,
+            preimages=self.claiming.preimages_for_log(),
         )
 
     def _given_up(self) -> Iterator[tuple[Fact, Verdict]]:
@@ -171,6 +180,8 @@ class Member:
                 return self.claiming.sign(order, coordinator)
             case orders.Publish():
                 return self.claiming.publish(order, turn)
+            case orders.ShowPreimage():
+                return self.claiming.show_preimage(order, turn)
 
     def _check_host(self, coordinator: bytes) -> None:
         if not self._is_host(coordinator):
@@ -194,7 +205,7 @@ class Member:
 
     def _exit(self, order: orders.AskExit, turn: Turn) -> Reply:
         self.exits.check_possible(order.channel)
-        if order.request is not None and order.channel not in self.membership.exits_approved:
+        if order.request is not None and not self.exits.is_wanted(order.channel):
             self.judging.check_close(order.channel, order.request, turn, force=True)
             self.exits.approve(order.channel, turn)
         return self.exits.open(order, turn)

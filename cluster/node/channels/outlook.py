@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -11,11 +11,16 @@ from lightning.bolt3.tx import Outpoint
 from lightning.claim_fees import Held, Pricing
 from lightning.claims import Duty
 from lightning.duties import Standing
+from lightning.htlc_deadlines import htlc_facts, overdue
+from lightning.htlc_duties import HtlcOutputs, Knowledge
 from lightning.log.certificates import sign_verdict
 from lightning.log.steps import Fact, Verdict
 from lightning.sightings import Sight, watch_of
 from lightning.values import MAX_CHANNELS
-from lightning.views import ChannelView, Claim, ClaimKind
+from lightning.views import ChannelView, Claim
+
+MAX_CLAIMS, MAX_CLUES = 3 * MAX_CHANNELS, 240
+"""The most claims in a report, and the most HTLC outputs in them. The others wait until these are signed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,6 +45,7 @@ class Outlook:
         held: Mapping[bytes, Sequence[Held]],
         points: Mapping[bytes, bytes],
         is_reserved: Callable[[Outpoint], bool],
+        knowledge_of: Callable[[bytes], Knowledge | None],
     ) -> None:
         self.sight = sight
         self._membership, self._held, self._is_reserved = membership, held, is_reserved
@@ -49,8 +55,10 @@ class Outlook:
             # A rival entry may have given the channel another funding coin since the scan.
             if trace is not None and trace.watch == watch_of(membership.group, channel):
                 published = [item.tx for item in held.get(channel.id, ()) if item.kind is None]
-                point = points.get(channel.id)
-                self._standings[channel.id] = Standing(membership.group, channel, sight, published, point)
+                knowledge = knowledge_of(channel.id) if published or trace.closing else None
+                self._standings[channel.id] = Standing(
+                    membership.group, channel, sight, published, points.get(channel.id), knowledge
+                )
         self._pricings = {key: list(map(self._pricing, it.duties())) for key, it in self._standings.items()}
 
     def covers(self, channel_id: bytes) -> bool:
@@ -65,6 +73,22 @@ class Outlook:
         """Return the channel's duties with their fees."""
         return self._pricings.get(channel_id, ())
 
+    def htlcs(self, channel_id: bytes) -> HtlcOutputs | None:
+        """Return the HTLC outputs of the channel's mined commitment, or None if the member cannot place one."""
+        return self._standings[channel_id].htlcs if self.covers(channel_id) else None
+
+    @cached_property
+    def second_scripts(self) -> dict[bytes, bytes]:
+        """The script of the second level, by the txid of each mined commitment with HTLC outputs."""
+        mined = map(self.htlcs, self._standings)
+        return {htlcs.txid: htlcs.second_script for htlcs in mined if htlcs and htlcs.second_script}
+
+    @cached_property
+    def overdue(self) -> set[bytes]:
+        """The channels that an HTLC forces to exit. A view that is old has a lower tip, so it is safe to use."""
+        member, tip = self._membership, self.sight.tip
+        return overdue(member.state, tip) | (overdue(member.newest, tip) if member.pending else set())
+
     def report(self, *, is_fresh: bool, states_facts: bool) -> OnChainReport:
         """Return what to report. A view that is not fresh has no tip and no fee rate."""
         tip, feerate = (self.sight.tip, self.sight.feerate) if is_fresh else (0, 0)
@@ -73,8 +97,9 @@ class Outlook:
 
     def _pricing(self, duty: Duty) -> Pricing:
         held = self._held.get(duty.channel, ())
-        claim = next((item for item in held if item.kind is duty.kind), None)
-        parents = [item.height for item in held if item.tx.txid() == duty.source.spend.txid]
+        claim = next((item for item in held if (item.kind, item.vout) == (duty.kind, duty.vout)), None)
+        published = (item for item in held if item.kind is None)
+        parents = [item.height for item in published if item.tx.txid() == duty.source.spend.txid]
         return Pricing(duty, self.sight, claim, min(parents, default=0))
 
     @cached_property
@@ -89,22 +114,41 @@ class Outlook:
         facts = [
             Fact(key, kind) for key in certified if self.covers(key) for kind in self._standings[key].facts()
         ]
+        for channel in member.state.channels:
+            if (htlcs := self.htlcs(channel.id)) is not None:
+                facts += htlc_facts(member.state, channel, htlcs, self.sight)
+        del facts[2 * MAX_CHANNELS :]
         return tuple((fact, sign_verdict(member.group, fact, member.index, member.sign)) for fact in facts)
 
     @cached_property
     def _claims(self) -> tuple[Claim, ...]:
+        claims: list[Claim] = []
+        clues = 0
+        for claim in self._proposals():
+            clues += len(claim.htlcs)
+            if len(claims) == MAX_CLAIMS or clues > MAX_CLUES:
+                break
+            claims.append(claim)
+        return tuple(claims)
+
+    def _proposals(self) -> Iterator[Claim]:
+        """Yield the claims, the most urgent first. No two share a coin, or they would replace each other."""
         pricings = [pricing for listed in self._pricings.values() for pricing in listed]
-        has_anchor = any(pricing.duty.kind is ClaimKind.ANCHOR for pricing in pricings)
-        reserved = self._reserved() if has_anchor else set()
-        # Two anchor children with a coin in common would replace each other.
-        users = {spend.outpoint: p.duty.channel for p in pricings if p.held for spend in p.held.tx.inputs}
-        claims = []
+        pricings.sort(key=lambda pricing: _urgency(pricing.duty))
+        reserved = self._reserved() if any(pricing.duty.kind.needs_coins for pricing in pricings) else set()
+        # Of two held claims with one coin, the more urgent keeps it.
+        users = {spend.outpoint: p for p in reversed(pricings) if p.held for spend in p.held.tx.inputs}
         for pricing in pricings:
-            busy = {outpoint for outpoint, user in users.items() if user != pricing.duty.channel}
-            if claim := pricing.propose(busy, reserved):
-                claims.append(claim)
-                users.update(dict.fromkeys(claim.fee_coins, claim.channel))
-        return tuple(claims[: 3 * MAX_CHANNELS])
+            others = {outpoint: user for outpoint, user in users.items() if user is not pricing}
+            claim = pricing.propose(others, reserved)
+            if claim is None and pricing.duty.deadline and pricing.duty.kind.needs_coins:
+                # A claim that can wait must not keep the last coin from one that cannot.
+                claim = pricing.propose(
+                    {coin for coin, user in others.items() if user.duty.deadline}, reserved
+                )
+            if claim is not None:
+                users.update(dict.fromkeys(claim.fee_coins, pricing))
+                yield claim
 
     def _reserved(self) -> set[Outpoint]:
         funding = {outpoint for channel in self._membership.channels for outpoint in channel.funding_inputs}
@@ -124,3 +168,10 @@ class Outlook:
                     f"{name}: no confirmed coin can pay for its forced close; fund the channel wallet"
                 )
         return tuple(warnings)
+
+
+def _urgency(duty: Duty) -> tuple[bool, bool, int]:
+    """Order the main outputs first, so that many HTLCs never crowd them out of a report, and then by deadline."""
+    if not duty.kind.is_about_htlcs and not duty.kind.needs_coins:
+        return False, False, 0
+    return True, not duty.deadline, duty.deadline

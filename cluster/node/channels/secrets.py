@@ -29,7 +29,7 @@ from lightning.values import Refusal, digest
 EXIT: Final = "exit"
 """The place of the nonce for our next commitment."""
 
-MAX_CLAIMS = 8
+MAX_CLAIMS = 32
 """The most claims of one channel for which one leader holds nonces. A further one replaces its oldest."""
 
 

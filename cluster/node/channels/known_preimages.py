@@ -1,0 +1,63 @@
+"""The preimages that a member knows: from the log, from witnesses, and from coordinators."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from cluster.node.channels.membership import Membership
+from lightning.htlc_deadlines import live_htlcs
+from lightning.log.state import State
+from lightning.preimages import hash_of
+
+
+class KnownPreimages:
+    """Holds, by hash, the preimages from outside the log, as long as a commitment or a payment has their hash."""
+
+    def __init__(self, membership: Membership) -> None:
+        self._membership = membership
+        self._stored: dict[bytes, bytes] = {}
+        self._shown: dict[bytes, bytes] = {}
+        """Those of HTLC outputs that only a claim has told of. Its sender keeps them."""
+
+    def by_hash(self) -> dict[bytes, bytes]:
+        """Return all that the member knows."""
+        states = self._membership.state, self._membership.newest
+        logged = {key: preimage for state in states for key, preimage in _in_log(state) if preimage}
+        return {**self._shown, **self._stored, **logged}
+
+    def new_among(self, items: Iterable[bytes]) -> list[bytes]:
+        """Return the items that are worth storing: preimages of HTLCs that are neither stored nor certified."""
+        hashed = {key: item for item in items if (key := hash_of(item)) not in self._stored}
+        if not hashed:
+            return []
+        wanted = self._wanted() - {key for key, preimage in _in_log(self._membership.state) if preimage}
+        return [item for key, item in hashed.items() if key in wanted]
+
+    def lacking_in_log(self) -> list[bytes]:
+        """Return the stored preimages of the certified state's payments and invoices that have none."""
+        logged = _in_log(self._membership.state) if self._stored else ()
+        return [self._stored[key] for key, preimage in logged if preimage is None and key in self._stored]
+
+    def add(self, preimage: bytes, *, is_stored: bool) -> bool:
+        """Take a preimage, and return True if it is new."""
+        known, key = self._stored if is_stored else self._shown, hash_of(preimage)
+        is_new = key not in known
+        known[key] = preimage
+        return is_new
+
+    def needs(self, preimage: bytes) -> bool:
+        """Return False, and forget the preimage, if no HTLC has its hash any more."""
+        if (key := hash_of(preimage)) in self._wanted():
+            return True
+        self._stored.pop(key, None)
+        return False
+
+    def _wanted(self) -> set[bytes]:
+        membership = self._membership
+        hashes = {htlc.payment_hash for channel in membership.channels for htlc in live_htlcs(channel)}
+        return hashes.union(key for key, _ in _in_log(membership.state))
+
+
+def _in_log(state: State) -> Iterator[tuple[bytes, bytes | None]]:
+    yield from ((paying.payment.payment_hash, paying.preimage) for paying in state.payments)
+    yield from ((accepted.invoice.payment_hash, accepted.preimage) for accepted in state.accepted)

@@ -1,0 +1,94 @@
+"""Decides when HTLCs force an exit, and what a mined commitment says about those of our payments."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from lightning.bolt3 import commitment, shachain
+from lightning.duties import SETTLED_DEPTH, our_commitment
+from lightning.htlc_duties import HtlcOutputs
+from lightning.log.state import Channel, Settle, State
+from lightning.log.steps import Fact, FactKind
+from lightning.sightings import Sight
+from lightning.terms import Htlc
+
+CLAIM_BLOCKS = 36
+"""How long before an accepted HTLC expires the channel is closed, so that the claim confirms in time."""
+
+GRACE_BLOCKS = 144
+"""How long after its expiry an HTLC of our payment may stay. Waiting loses nothing, and an exit costs fees."""
+
+
+def live_htlcs(channel: Channel) -> set[Htlc]:
+    """Return the HTLCs that any live commitment of either side has."""
+    balances = [ours.balances for ours in channel.ours] + [theirs.balances for theirs in channel.theirs]
+    return {htlc for each in balances for htlc in each.htlcs}
+
+
+def overdue(state: State, tip: int) -> set[bytes]:
+    """Return the ids of the channels that must exit at this height of the chain, because of an HTLC."""
+    due = set()
+    for channel in state.channels:
+        for live in (
+            *(ours.balances for ours in channel.ours),
+            *(theirs.balances for theirs in channel.theirs),
+        ):
+            if any(htlc.is_ours and tip >= htlc.expiry + GRACE_BLOCKS for htlc in live.htlcs):
+                due.add(channel.id)
+    for accepted in state.accepted:
+        for part in (part for part in accepted.parts if tip >= part.expiry - CLAIM_BLOCKS):
+            channel_now = state.channel(part.channel)
+            htlcs = live_htlcs(channel_now) if channel_now else ()
+            if any((htlc.is_ours, htlc.id) == (False, part.id) for htlc in htlcs):
+                due.add(part.channel)
+    return due
+
+
+def htlc_facts(certified: State, channel: Channel, outputs: HtlcOutputs, sight: Sight) -> Iterator[Fact]:
+    """Yield what a member can state about the open parts of payments in a channel of its `certified` state."""
+    closing = outputs.trace.closing
+    if closing is None or not outputs.is_followed or sight.depth(closing.height) < SETTLED_DEPTH:
+        return
+    open_ids = {
+        part.id for paying in certified.payments for part in paying.parts if part.channel == channel.id
+    }
+    for htlc in sorted(live_htlcs(channel), key=lambda htlc: htlc.id):
+        if htlc.is_ours and htlc.id in open_ids and (kind := _fate(channel, htlc, outputs, sight)):
+            yield Fact(channel.id, kind, htlc.id)
+
+
+def _fate(channel: Channel, htlc: Htlc, outputs: HtlcOutputs, sight: Sight) -> FactKind | None:
+    """Return what became of an HTLC. Equal HTLCs have equal outputs, so it is only what became of them all."""
+    vouts = [
+        vout
+        for vout, clue in outputs.clues.items()
+        if (clue.is_ours, clue.payment_hash, clue.expiry) == (True, htlc.payment_hash, htlc.expiry)
+        and outputs.tx.outputs[vout].sats == htlc.msat // 1000
+    ]
+    takers = [outputs.trace.taker(vout) for vout in vouts]
+    if not all(taken and sight.depth(taken.height) >= SETTLED_DEPTH for taken in takers):
+        return None
+    ours = list(map(outputs.is_taken_by_us, vouts))
+    if ours and not any(ours):
+        return FactKind.HTLC_CLAIMED
+    is_settled = any(
+        isinstance(update, Settle) and update.id == htlc.id for update in channel.taken + channel.returned
+    )
+    # A commitment outside the certified state may lack the HTLC because it has paid it out.
+    is_complete = outputs.clues.keys() >= set(outputs.vouts) and _is_certified(channel, outputs)
+    return FactKind.HTLC_GONE if all(ours) and is_complete and not is_settled else None
+
+
+def _is_certified(channel: Channel, outputs: HtlcOutputs) -> bool:
+    terms = outputs.trace.watch.terms
+    if outputs.is_ours:
+        return our_commitment(channel, outputs.txid) is not None
+    if outputs.is_revoked:
+        number = commitment.number_of(terms, outputs.tx)
+        trees = commitment.trees(terms, outputs.point, is_ours=False)
+        # Without an anchor of that point, it is a commitment of ours with the same number.
+        anchors = trees.local_anchor.script, trees.remote_anchor.script
+        is_theirs = any(output.script in anchors for output in outputs.tx.outputs)
+        return is_theirs and number is not None and shachain.secret(channel.their_secrets, number) is not None
+    theirs = (commitment.build(terms, t.balances, t.number, t.point, is_ours=False) for t in channel.theirs)
+    return any(built.tx.txid() == outputs.txid for built in theirs)
