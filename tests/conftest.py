@@ -56,7 +56,7 @@ def _keep_core_dumps() -> Iterator[None]:
 def _local_clusters_keep_their_ports() -> Iterator[None]:
     """Give local clusters reserved ports: a roster fixes its port, which the OS could reuse during a restart."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("assent.demo.local_cluster._free_port", free_port)
+        patch.setattr("assent.demo.local_cluster.free_port", free_port)
         yield
 
 

@@ -113,9 +113,11 @@ class ChainServer:
     def _transaction(self, txid: str) -> str:
         if txid in self.sent:
             return self.sent[txid].hex()
-        return next(
-            seen.raw.hex() for block in self._blocks for seen in block if seen.txid[::-1].hex() == txid
-        )
+        for block in self._blocks:
+            for seen in block:
+                if seen.txid[::-1].hex() == txid:
+                    return seen.raw.hex()
+        raise LookupError("no such transaction")
 
     def _proof(self, txid: str, height: int) -> object:
         ids = [seen.txid for seen in self._blocks[height]]

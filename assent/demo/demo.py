@@ -8,12 +8,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
 from pathlib import Path
-from textwrap import wrap
 
 from assent.demo.chain_server import ChainServer
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
+from assent.demo.narration import Narration
 from assent.demo.regtest import RegtestChain
 from chain.source import ChainTx
 from cluster.admin.pending import RequestShown
@@ -47,7 +46,6 @@ _KDF_MEMORY_MIB = MINIMUM_COST.memory_kib // 1024
 
 THRESHOLD = 2
 SHOWN_REASONS = 3
-WIDTH = 110
 WALLET = "savings"
 
 _DECISIONS = {
@@ -100,16 +98,13 @@ tiers:
 """The three nodes' policies: home and phone approve small payments to friends, and offline always asks its owner."""
 
 
-@dataclass
 class Demo:
     """One run of the demo in the new directory `root`. `tell` receives each line of the narration."""
 
-    root: Path
-    tell: Callable[[str], None]
-    _step: int = 0
-    _started: float = field(default_factory=time.monotonic)
-
     STEPS = 8
+
+    def __init__(self, root: Path, tell: Callable[[str], None]) -> None:
+        self.root, self._story = root, Narration(tell, self.STEPS)
 
     def run(self) -> dict[str, object]:
         """Run every step and return the results for `--json`. Raise ClusterError if a step does not go as expected."""
@@ -122,36 +117,41 @@ class Demo:
             return self._run(cluster, chain, server)
 
     def _run(self, cluster: LocalCluster, chain: RegtestChain, server: ChainServer) -> dict[str, object]:
-        self._next_step(
+        self._story.step(
             "Create five parties (three nodes, a coordinator, a client), each with its own seed and passphrase"
         )
         cluster.create()
-        self._next_step("Build the roster of their public keys; every owner would compare this fingerprint")
+        self._story.step("Build the roster of their public keys; every owner would compare this fingerprint")
         words = cluster.accept_roster()
-        self._note(" ".join(words))
-        self._next_step(
+        self._story.note(" ".join(words))
+        self._story.step(
             "Start four processes on loopback: the coordinator and the nodes home, phone and offline"
         )
         cluster.start(COORDINATOR, *cluster.nodes)
-        self._next_step(
+        self._story.step(
             f"Generate a {THRESHOLD}-of-3 key (ChillDKG); the private key never exists on any one device"
         )
-        created = cluster.make_wallet(WALLET, THRESHOLD, tell=self._note)
+        created = cluster.make_wallet(WALLET, THRESHOLD, tell=self._story.note)
         wallet = _wallet(cluster)
         address = wallet.address(WalletPath(0, 0))
-        self._note(f"first address: {address}")
-        self._next_step("Fund that address on a private chain that Bitcoin Core's validation code checks")
+        self._story.note(f"first address: {address}")
+        self._story.step("Fund that address on a private chain that Bitcoin Core's validation code checks")
         coin = _fund(chain, address)
-        self._note(f"received {coin.amount_sats:_}sat in block 1, then mined 100 more blocks")
-        self._next_step(
+        self._story.note(f"received {coin.amount_sats:_}sat in block 1, then mined 100 more blocks")
+        self._story.step(
             f"Pay {PAID_SATS:_}sat to a friend: home and phone approve automatically, offline asks its owner"
         )
         paid = self._pay(cluster, server)
-        self._next_step("Mine the payment, first with a corrupted signature and then as signed")
+        self._story.step("Mine the payment, first with a corrupted signature and then as signed")
         block = self._mine(chain, bytes.fromhex(str(paid["transaction"])))
-        self._next_step(f"Try to steal {STOLEN_SATS:_}sat: every node checks its own policy and refuses")
+        self._story.step(f"Try to steal {STOLEN_SATS:_}sat: every node checks its own policy and refuses")
         refused = self._steal(cluster, wallet, chain, bytes.fromhex(str(paid["transaction"])))
-        self._end(cluster)
+        self._story.end(
+            self.root,
+            f"assent descriptor --datadir {cluster.datadir(CLIENT)}",
+            f"assent policy show --datadir {cluster.datadir('phone')}",
+            "assent pages tutorial   (how to set this up on your own devices)",
+        )
         return {
             "descriptor": created["descriptor"],
             "address": address,
@@ -162,7 +162,7 @@ class Demo:
             "verdicts": paid["verdicts"],
             "block": {"height": chain.height, "hash": block},
             "refused": refused,
-            "seconds": round(time.monotonic() - self._started, 1),
+            "seconds": self._story.seconds,
             "files": str(self.root),
         }
 
@@ -178,8 +178,8 @@ class Demo:
             verdict = _latest_verdict(cluster, name, "approve", "ask")
             codes = verdict.codes
             verdicts.append({"node": name, "decision": verdict.decision, "codes": codes})
-            self._note(f"{name}: {_DECISIONS[verdict.decision]}")
-        self._note(f"signed by 2 of 3 nodes and broadcast: {paid['txid']}")
+            self._story.note(f"{name}: {_DECISIONS[verdict.decision]}")
+        self._story.note(f"signed by 2 of 3 nodes and broadcast: {paid['txid']}")
         return {**paid, "transaction": server.sent[str(paid["txid"])].hex(), "verdicts": verdicts}
 
     def _mine(self, chain: RegtestChain, transaction: bytes) -> str:
@@ -188,11 +188,11 @@ class Demo:
         try:
             chain.mine([bytes(bad)])
         except ChainError:
-            self._note("with one bit of the signature flipped: block rejected")
+            self._story.note("with one bit of the signature flipped: block rejected")
         else:
             raise ChainError("the chain accepted a block with an invalid signature")
         block = chain.mine([transaction])[::-1].hex()
-        self._note(f"as signed: confirmed in block {chain.height} ({block[:16]}…)")
+        self._story.note(f"as signed: confirmed in block {chain.height} ({block[:16]}…)")
         return block
 
     def _steal(
@@ -216,11 +216,11 @@ class Demo:
             verdict = _latest_verdict(cluster, name, "refuse")
             reasons = verdict.reasons
             verdicts.append({"node": name, "decision": verdict.decision, "reasons": reasons})
-            self._note(f"{name}: {_DECISIONS[verdict.decision]}")
+            self._story.note(f"{name}: {_DECISIONS[verdict.decision]}")
             for reason in reasons[:SHOWN_REASONS]:
-                self._note(f"    {reason}")
+                self._story.note(f"    {reason}")
             if len(reasons) > SHOWN_REASONS:
-                self._note(f"    and {len(reasons) - SHOWN_REASONS} more reasons")
+                self._story.note(f"    and {len(reasons) - SHOWN_REASONS} more reasons")
         return {"exit_code": done.code, "psbt": str(file), "verdicts": verdicts}
 
     def _psbt(
@@ -230,26 +230,6 @@ class Demo:
         file = self.root / f"{name}.psbt"
         file.write_bytes(psbt)
         return file
-
-    # Narration.
-
-    def _next_step(self, text: str) -> None:
-        self._step += 1
-        self.tell(f"[{self._step}/{self.STEPS}] {text}")
-
-    def _note(self, text: str) -> None:
-        margin = " " * (6 + len(text) - len(text.lstrip()))
-        for line in wrap(text.strip(), WIDTH, initial_indent=margin, subsequent_indent=margin + "  "):
-            self.tell(line)
-
-    def _end(self, cluster: LocalCluster) -> None:
-        self.tell("")
-        self.tell(f"Done in {time.monotonic() - self._started:.0f} s. The demo's files remain in")
-        self.tell(f"  {self.root}")
-        self.tell("Try next:")
-        self.tell(f"  assent descriptor --datadir {cluster.datadir(CLIENT)}")
-        self.tell(f"  assent policy show --datadir {cluster.datadir('phone')}")
-        self.tell("  assent pages tutorial   (how to set this up on your own devices)")
 
 
 def _fund(chain: RegtestChain, address: str) -> Coin:

@@ -28,7 +28,7 @@ from cluster.errors import ClusterError, StateError, error_of
 from cluster.process.control_socket import control_call
 from cluster.storage.datadir import DataDir
 
-__all__ = ["COORDINATOR", "CLIENT", "Done", "LocalCluster"]
+__all__ = ["COORDINATOR", "CLIENT", "Done", "LocalCluster", "free_port"]
 
 COORDINATOR = "coordinator"
 CLIENT = "laptop"
@@ -70,6 +70,7 @@ class LocalCluster:
         endpoint: the first coordinator's endpoint; if empty, a free port on loopback.
         bind: the address that it listens on, if that differs from `endpoint`.
         popen: starts a process, like `subprocess.Popen`.
+        has_anchors: True gives each node an anchor, as the members of a channel wallet need.
     """
 
     root: Path
@@ -82,6 +83,7 @@ class LocalCluster:
     endpoint: str = ""
     bind: str = ""
     popen: Callable[..., subprocess.Popen[bytes]] = subprocess.Popen
+    has_anchors: bool = False
 
     @property
     def nodes(self) -> tuple[str, ...]:
@@ -146,8 +148,10 @@ class LocalCluster:
         """Run `assent init` for every party. The seed phrases are discarded."""
         self.root.mkdir(mode=0o700, parents=True, exist_ok=True)
         options = {name: ["--role", "node", "--policy", str(self._profile(name))] for name in self.nodes}
+        for name in self.nodes if self.has_anchors else ():
+            options[name] += ["--anchor", str(self.root / f"{name}.anchor")]
         for name in (COORDINATOR, *self.spares):
-            options[name] = ["--role", "coordinator", "--listen", f"tcp://127.0.0.1:{_free_port()}"]
+            options[name] = ["--role", "coordinator", "--listen", f"tcp://127.0.0.1:{free_port()}"]
         if self.endpoint:
             bind = ["--bind", self.bind] if self.bind else []
             options[COORDINATOR] = ["--role", "coordinator", "--listen", self.endpoint, *bind]
@@ -166,6 +170,11 @@ class LocalCluster:
             self.run(name, *arguments, passphrase=True).need()
 
         self._each(options, init)
+
+    def configure(self, name: str, line: str) -> None:
+        """Add a line to the config.yaml of the party `name`."""
+        with DataDir(self.datadir(name), NETWORK).config_file.open("a", encoding="utf-8") as config:
+            config.write(f"{line}\n")
 
     def accept_roster(self) -> Sequence[str]:
         """Build the roster, accept it as every party, and return its fingerprint."""
@@ -186,6 +195,12 @@ class LocalCluster:
         On behalf of each node's owner, approve the wallet and confirm its backup.
         """
         process = self.begin(CLIENT, "wallet", "create", "--name", name, "--threshold", str(threshold), *more)
+        return self.approve_wallet(process, name, tell)
+
+    def approve_wallet(
+        self, process: subprocess.Popen[bytes], name: str, tell: Callable[[str], None] = lambda text: None
+    ) -> Mapping[str, object]:
+        """Act as each owner while the command `process` makes the wallet `name`. Return its JSON output."""
         try:
             for node, proposal in self._each_pending(process, WalletProposed):
                 self.approve(node, proposal.id)
@@ -293,7 +308,8 @@ def _done(code: int, out: bytes, err: bytes) -> Done:
     return Done(code, facts, err.decode(errors="replace"))
 
 
-def _free_port() -> int:
+def free_port() -> int:
+    """Return a port on loopback that nothing listens on now."""
     with socket.socket() as probe:
         probe.bind(("127.0.0.1", 0))
         return int(probe.getsockname()[1])
