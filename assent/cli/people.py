@@ -16,6 +16,7 @@ from assent.cli.output import Facts, Output, words_table
 from assent.cli.prompts import AFTER_APPROVAL, confirmed_by_user
 from assent.cli.request_rows import after_rejection, approval_rows, spend_rows
 from assent.events import Event, Level
+from cluster.admin.app_views import channel_payment_of
 from cluster.admin.request_details import named_payments, requester_says
 from cluster.errors import Refused
 from cluster.process.device_connection import PersonConnection
@@ -162,5 +163,6 @@ def _facts(request: OpenRequest, roster: Roster) -> Facts:
         "requester_says": requester_says(subject),
         "approvals": request.approvals,
         "match_words": request_words(subject.request_id),
+        **({"channel_payment": channel_payment_of(subject.spend)} if subject.is_channel_payment else {}),
         **Unusual.of(subject.spend, request.replaces).facts(),
     }

@@ -103,6 +103,7 @@ class _Endpoint:
                 wallet=path.get("name", ""),
                 payment=path.get("id", ""),
                 channel=path.get("channel", ""),
+                invoice=path.get("hash", ""),
                 has_left=lambda: connection.is_closed,
                 check_token=lambda: self._handlers.authenticate(_bearer(request)),
             )

@@ -6,6 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from assent._client.channel_money.invoices import OwnInvoice
 from assent._client.channel_overview import Channel, ChannelWallet
 from assent._client.holdings import Balance, Utxo
 from assent._client.payment_state.event_log import WalletEvent
@@ -30,8 +31,14 @@ __all__ = [
     "ErrorReply",
     "EventList",
     "EventQuery",
+    "InvoiceList",
+    "InvoicePaymentRequest",
+    "InvoiceQuery",
+    "InvoiceReply",
+    "InvoiceRequest",
     "Nothing",
     "OutputRequest",
+    "PaymentHash",
     "PaymentId",
     "PaymentList",
     "PaymentQuery",
@@ -44,9 +51,12 @@ __all__ = [
 ]
 
 MAX_BODY_BYTES = 1_000_000
+_MAX_MSAT = 2**53 - 1
+"""The largest amount that every JSON library reads exactly."""
 
 PaymentId = Annotated[str, Meta(pattern="^[0-9a-f]{32}$", max_length=32)]
 ChannelId = Annotated[str, Meta(pattern="^[0-9a-f]{64}$", max_length=64)]
+PaymentHash = Annotated[str, Meta(pattern="^[0-9a-f]{64}$", max_length=64)]
 _Key = Annotated[str, Meta(min_length=1, max_length=MAX_KEY_CHARS)]
 _Name = Annotated[str, Meta(max_length=MAX_NAME_CHARS)]
 _FeeRate = Annotated[float, Meta(ge=0.1, le=10_000)]  # the most that Bitcoin Core sends by default
@@ -90,6 +100,32 @@ class PaymentRequest(_Strict, frozen=True):
     within: _Blocks | None = None
     batch: bool = False
     replaces: _Key | None = None
+
+
+class InvoicePaymentRequest(_Strict, frozen=True):
+    """A Lightning invoice to pay through channels."""
+
+    key: _Key
+    invoice: Annotated[str, Meta(min_length=1, max_length=8_192)]
+    note: Annotated[str, Meta(max_length=MAX_NOTE_CHARS)] = ""
+    max_fee_msat: Annotated[int, Meta(ge=0, le=_MAX_MSAT)] | None = None
+    replaces: _Key | None = None
+
+
+class InvoiceRequest(_Strict, frozen=True):
+    """A Lightning invoice to create."""
+
+    key: _Key
+    amount_msat: Annotated[int, Meta(ge=1, le=_MAX_MSAT)]
+    note: Annotated[str, Meta(max_length=639)] = ""
+    life_s: Annotated[int, Meta(ge=1, le=2**31)] = 3600
+
+
+class InvoiceQuery(_Strict, frozen=True):
+    """Which invoices to list."""
+
+    limit: Annotated[int, Meta(ge=1, le=200)] = 50
+    before: PaymentHash | None = None
 
 
 class BumpRequest(_Strict, frozen=True):
@@ -141,6 +177,19 @@ class ChannelReply(Struct, frozen=True):
     wallet: str
     channel: Channel
     trusted: str
+
+
+class InvoiceReply(Struct, frozen=True):
+    """One of a channel wallet's own invoices."""
+
+    invoice: OwnInvoice
+
+
+class InvoiceList(Struct, frozen=True):
+    """A page of invoices, and the value of `before` for the next page."""
+
+    invoices: tuple[OwnInvoice, ...]
+    next: str | None
 
 
 class ErrorReply(Struct, frozen=True):

@@ -9,7 +9,8 @@ from assent.http.channel_descriptions import CHANNEL_SCHEMAS
 __all__ = ["ERRORS", "EXAMPLES", "INTRODUCTION", "PUBLIC_NAMES", "SCHEMAS"]
 
 INTRODUCTION = (
-    "The HTTP API of Assent's wallet service. Amounts are whole satoshis. A token can only request payments; the "
+    "The HTTP API of Assent's wallet service. Amounts are whole satoshis, or thousandths if their name ends in "
+    "`_msat`. A token can only request payments; the "
     "nodes' policies and owners decide. Requests are decoded strictly. Later releases may add fields, event types "
     "and error codes to replies. `assent pages api` shows the guide."
 )
@@ -18,7 +19,7 @@ ERRORS = {
     400: "The request is malformed, or has an unknown, repeated or mistyped field. It changed nothing.",
     401: "The token is missing, invalid or revoked.",
     403: "The token lacks the scope, or did not start this payment.",
-    404: "The token has no such wallet or channel, or the wallet no such payment.",
+    404: "The token has no such wallet or channel, or the wallet no such payment or invoice.",
     408: "The request arrived too slowly. It changed nothing.",
     409: "The request contradicts an earlier one, or the payment's status. It changed nothing.",
     410: "The cursor is from before the wallet database was rebuilt. Catch up from the payments, and start again.",
@@ -38,6 +39,7 @@ PUBLIC_NAMES = {
     "ErrorReply": "Error",
     "NodeVerdict": "Verdict",
     "OutputInfo": "Output",
+    "OwnInvoice": "Invoice",
     "PaymentInfo": "Payment",
     "Reason": "HealthReason",
     "ReasonCode": "HealthCode",
@@ -56,6 +58,8 @@ EXAMPLES: Mapping[str, object] = {
     "AddressRequest": {"key": "order-1042", "label": "Order 1042"},
     "BumpRequest": {"fee_rate": 12.5},
     "CancelRequest": {},
+    "InvoicePaymentRequest": {"key": "withdrawal-1043", "invoice": "lnbcrt500u1p..."},
+    "InvoiceRequest": {"key": "order-1043", "amount_msat": 50_000_000, "note": "Order 1043"},
     "PaymentRequest": {"key": "withdrawal-1042", "outputs": _OUTPUTS, "fee_rate": 2},
     "PreviewRequest": {"outputs": _OUTPUTS, "fee_rate": 2},
 }
@@ -230,6 +234,8 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "number": "The number that approvers may have to type, if this token started the payment.",
         "label": "The owner's label, which approvers do not see.",
         "invoice": "Set if it pays a Lightning invoice.",
+        "channel": "Set if it pays that through channels. It is then `broadcast` while its HTLCs are on their way, "
+        "and `confirmed` once the preimage is known.",
         "members": "If it is a batch, the number of payments in it; otherwise 0.",
         "retried_by": "The id of the later payment that retries this one, and may have paid its payees.",
     },
@@ -298,13 +304,14 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "network": "`mainnet`, `testnet4`, `signet` or `regtest`.",
     },
     "WalletEvent": {
-        "": "Something that happened to a payment or a deposit.",
+        "": "Something that happened to a payment, a deposit or an invoice.",
         "cursor": "Its position, for `after`.",
         "type": "What happened.",
         "time_ms": "When the service noticed it, in Unix milliseconds.",
         "wallet": "The wallet's name.",
         "payment": "Set for the types that start with `payment.`.",
         "deposit": "Set for the types that start with `deposit.`.",
+        "invoice": "Set for `invoice.paid`.",
     },
     **CHANNEL_SCHEMAS,
     "WalletList": {"": "The wallets that a token may use.", "wallets": "The wallets."},

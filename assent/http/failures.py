@@ -16,7 +16,7 @@ _CODES_BY_STATUS = {
     400: ("invalid-body", "invalid-query", "invalid-cursor"),
     401: ("missing-token", "invalid-token", "token-revoked"),
     403: ("missing-scope", "not-your-payment"),
-    404: ("unknown-route", "unknown-wallet", "unknown-payment", "unknown-channel"),
+    404: ("unknown-route", "unknown-wallet", "unknown-payment", "unknown-channel", "unknown-invoice"),
     405: ("wrong-method",),
     408: ("request-too-slow",),
     409: (

@@ -17,6 +17,7 @@ import msgspec
 
 from assent._client import holdings
 from assent._client.addresses import address_for_key
+from assent._client.channel_money.invoices import InvoiceWish, create_invoice, find_invoice, list_invoices
 from assent._client.channel_overview import channel_with_id
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.export import csv_lines
@@ -68,7 +69,7 @@ class Call(Generic[_Input]):
 
     Attributes:
         given: the decoded body of a POST, or the decoded query of a GET.
-        wallet, payment, channel: the name and the ids in the path, or "".
+        wallet, payment, channel, invoice: the name and the ids in the path, or "".
         has_left: returns True once the caller's connection has closed.
         check_token: raises if the token has been revoked since the request arrived.
     """
@@ -78,6 +79,7 @@ class Call(Generic[_Input]):
     wallet: str
     payment: str
     channel: str
+    invoice: str
     has_left: Callable[[], bool]
     check_token: Callable[[], Awaitable[object]]
 
@@ -105,6 +107,7 @@ class Handlers:
         self._reads = WalletThread(progress, datadir, "reads", _MOST_QUEUED)
         self._coins = WalletThread(progress, datadir, "coins", _MOST_QUEUED)
         self._chain = WalletThread(progress, datadir, "chain", _MOST_SLOW)
+        self._host = WalletThread(progress, datadir, "invoices", _MOST_QUEUED)
         self._exports = [WalletThread(progress, datadir, "export", _MOST_SLOW) for _ in range(_MOST_EXPORTS)]
         self._free_exports = list(self._exports)
         self._intake = Intake(self._writes, self._authority)
@@ -115,7 +118,7 @@ class Handlers:
 
     def close(self) -> None:
         """Close the wallets and end the threads."""
-        with_wallets = (self._writes, self._reads, self._coins, self._chain, *self._exports)
+        with_wallets = (self._writes, self._reads, self._coins, self._chain, self._host, *self._exports)
         for wallets in with_wallets:
             wallets.close()
         others = (self._checking, self._monitoring, self._channels.thread)
@@ -160,10 +163,14 @@ class Handlers:
         )
         return Reply(bodies.AddressReply(new.address, new.index, new.theft), 201 if is_new else 200)
 
-    async def create_payment(self, call: Call[bodies.PaymentRequest]) -> Reply:
+    async def create_payment(
+        self, call: Call[bodies.PaymentRequest] | Call[bodies.InvoicePaymentRequest]
+    ) -> Reply:
         """Queue a payment, or return the one that has its key."""
         accepted = await self._intake.submit(call.wallet, call.token, call.given)
         return Reply(_with_outcome(accepted.payment, call.token), 201 if accepted.is_new else 200)
+
+    pay_invoice = create_payment
 
     async def list_payments(self, call: Call[bodies.PaymentQuery]) -> Reply:
         """Return a page of payments."""
@@ -266,6 +273,27 @@ class Handlers:
         """Return one channel."""
         wallet, channel = channel_with_id(await self._channels.wallets(call.token), call.channel)
         return Reply(bodies.ChannelReply(wallet.wallet, channel, wallet.trusted))
+
+    async def create_invoice(self, call: Call[bodies.InvoiceRequest]) -> Reply:
+        """Return the invoice of a key."""
+        wish = InvoiceWish(call.given.amount_msat, call.given.note, call.given.life_s, call.given.key)
+        invoice, is_new = await self._host.run(
+            call.wallet, call.token, lambda wallet: create_invoice(self._session(wallet), wallet, wish)
+        )
+        return Reply(bodies.InvoiceReply(invoice), 201 if is_new else 200)
+
+    async def list_invoices(self, call: Call[bodies.InvoiceQuery]) -> Reply:
+        """Return a page of invoices."""
+        limit, before = call.given.limit, call.given.before
+        found = await self._reads.run(
+            call.wallet, call.token, lambda wallet: list_invoices(wallet, limit + 1, before=before)
+        )
+        return Reply(bodies.InvoiceList(found[:limit], found[-2].payment_hash if found[limit:] else None))
+
+    async def get_invoice(self, call: Call[bodies.Nothing]) -> Reply:
+        """Return one invoice."""
+        invoice = await self._reads.run(call.wallet, call.token, lambda w: find_invoice(w, call.invoice))
+        return Reply(bodies.InvoiceReply(invoice))
 
     async def get_metrics(self, call: Call[bodies.Nothing]) -> Reply:
         """Return the metrics of this device's processes."""

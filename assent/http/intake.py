@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from assent._client.payments.accepting import Accepted, Submission, accept
 from assent._client.payments.authority import Authority
 from assent._client.state import SyncedWallet
-from assent.http.bodies import PaymentRequest
-from assent.http.orders import payment_order
+from assent.http.bodies import InvoicePaymentRequest, PaymentRequest
+from assent.http.orders import invoice_order, payment_order
 from assent.http.threads import busy, in_time, settle
 from assent.http.wallets import WalletThread
 from cluster.errors import ClusterError
@@ -23,12 +23,14 @@ _MOST_WAITING = 1_000
 _MOST_OUTPUTS = 1_000
 """No further payment joins a commit that has this many outputs, so that the client's lock is soon free again."""
 
+_Request = PaymentRequest | InvoicePaymentRequest
+
 
 @dataclass(frozen=True, slots=True)
 class _Waiting:
     wallet: str
     token: TokenRecord
-    request: PaymentRequest
+    request: _Request
     result: asyncio.Future[Accepted]
 
 
@@ -40,7 +42,7 @@ class Intake:
         self._waiting = deque[_Waiting]()
         self._storing: asyncio.Task[None] | None = None
 
-    async def submit(self, wallet: str, token: TokenRecord, request: PaymentRequest) -> Accepted:
+    async def submit(self, wallet: str, token: TokenRecord, request: _Request) -> Accepted:
         """Return the payment once it is stored durably. Raise ClusterError if it is refused."""
         if len(self._waiting) >= _MOST_WAITING:
             raise busy()
@@ -64,7 +66,7 @@ class Intake:
                 others.append(waiting)
             elif not waiting.result.done():
                 group.append(waiting)
-                outputs += len(waiting.request.outputs)
+                outputs += len(waiting.request.outputs) if isinstance(waiting.request, PaymentRequest) else 1
         self._waiting = others
         return group
 
@@ -87,8 +89,10 @@ class Intake:
 
 
 def _submission(wallet: SyncedWallet, waiting: _Waiting) -> Submission | ClusterError:
+    token, request = waiting.token, waiting.request
     try:
-        order = payment_order(wallet, waiting.token, waiting.request)
+        if isinstance(request, InvoicePaymentRequest):
+            return Submission(invoice_order(wallet, token, request), token)
+        return Submission(payment_order(wallet, token, request), token, request.batch)
     except ClusterError as error:
         return error
-    return Submission(order, waiting.token, waiting.request.batch)

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from assent.http.bodies import ChannelId, ErrorReply, Nothing, PaymentId
+from assent.http.bodies import ChannelId, ErrorReply, Nothing, PaymentHash, PaymentId
 from assent.http.descriptions import ERRORS, EXAMPLES, INTRODUCTION, PUBLIC_NAMES, SCHEMAS
 from assent.http.routes import JSON, ROUTES, Route
 
@@ -22,6 +22,7 @@ _PATH_PARAMETERS = {
     "name": ("The wallet's name.", {"type": "string", "minLength": 1}),
     "id": ("The whole id of a payment or a batch.", msgspec.json.schema(PaymentId)),
     "channel": ("The whole id of a channel.", msgspec.json.schema(ChannelId)),
+    "hash": ("The payment hash of an invoice.", msgspec.json.schema(PaymentHash)),
 }
 _HEADERS = {
     401: {"WWW-Authenticate": {"description": "Asks for a bearer token.", "schema": {"type": "string"}}},

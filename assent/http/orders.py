@@ -5,17 +5,18 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
+from assent._client.channel_money.orders import channel_order
 from assent._client.fees import Fee
 from assent._client.payees import listed_payees
 from assent._client.payments.order import Order, output_of
 from assent._client.state import SyncedWallet
 from assent._client.values import rate_kvb
-from assent.http.bodies import OutputRequest, PaymentRequest, PreviewRequest
+from assent.http.bodies import InvoicePaymentRequest, OutputRequest, PaymentRequest, PreviewRequest
 from cluster.errors import UsageError
 from cluster.records.payments import Origin, PaymentKind, PaymentOutput
 from cluster.records.tokens import TokenRecord
 
-__all__ = ["fee_of", "payment_order", "preview_order"]
+__all__ = ["fee_of", "invoice_order", "payment_order", "preview_order"]
 
 
 def payment_order(wallet: SyncedWallet, token: TokenRecord, request: PaymentRequest) -> Order:
@@ -30,6 +31,19 @@ def payment_order(wallet: SyncedWallet, token: TokenRecord, request: PaymentRequ
         origin=Origin.TOKEN,
         device=token.name,
     )
+
+
+def invoice_order(wallet: SyncedWallet, token: TokenRecord, request: InvoicePaymentRequest) -> Order:
+    """Return the order to pay an invoice through channels. Raise UsageError if the invoice is invalid."""
+    order = Order(
+        PaymentKind.INVOICE,
+        key=request.key,
+        note=request.note,
+        replaces=request.replaces,
+        origin=Origin.TOKEN,
+        device=token.name,
+    )
+    return channel_order(order, request.invoice, wallet.book.wallet.network, request.max_fee_msat)
 
 
 def preview_order(wallet: SyncedWallet, request: PreviewRequest) -> Order:

@@ -19,6 +19,7 @@ from assent.phone import reports
 from assent.phone.books import BooksParts
 from assent.phone.channels import channels_shown
 from assent.phone.instructions import DeviceInstructions
+from assent.phone.lightning import DeviceLightning
 from assent.phone.tokens import Tokens
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import ClusterError, Refused, StateError, UsageError
@@ -28,6 +29,14 @@ from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.process.party import Party, opened
 from cluster.requests import wallet_payloads as payloads
 from cluster.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.requests.invoice_payloads import (
+    GetLightning,
+    InvoiceWishes,
+    LightningShown,
+    MakeInvoice,
+    PayQuoted,
+    QuoteInvoice,
+)
 from cluster.requests.phone_requests import (
     Declined,
     DraftPayment,
@@ -44,6 +53,7 @@ from cluster.requests.phone_requests import (
 )
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
+from cluster.wallets.channel_shape import PHONE_ROLE
 from taproot import RECEIVE, WalletPath
 
 __all__ = ["PhoneWalletService"]
@@ -58,6 +68,7 @@ _Instructing = (
     | payloads.DraftBump
     | payloads.ConfirmDraft
 )
+_AboutWallet = _Reading | _Receiving | _Instructing | payloads.QuoteFees
 
 _MAX_LABELLED = 32
 """How many of its latest addresses a device may label."""
@@ -86,6 +97,7 @@ class PhoneWalletService:
     barred: Callable[[], Collection[bytes]] = frozenset
     _instructions: DeviceInstructions = field(default_factory=DeviceInstructions)
     _books: BooksParts = field(default_factory=BooksParts)
+    _quotes: Tokens[None] = field(default_factory=Tokens)
     _addresses: Tokens[payloads.AddressTaken | None] = field(default_factory=Tokens)
     _handed: dict[tuple[bytes, str], deque[int]] = field(default_factory=dict)
 
@@ -109,14 +121,20 @@ class PhoneWalletService:
         return write_result(result, message, self.keys.identity())
 
     def _handle(self, sender: bytes, request: PhoneRequest) -> Result:
-        device, wish = self.roster.name_of(sender), request.wish
+        wish = request.wish
         if isinstance(wish, payloads.GetLane):
             return self._lane(sender, request.wallet_id)
         if isinstance(wish, payloads.GetPrice):
             return reports.price(self.datadir)
         if isinstance(wish, GetChannels):
-            return self._channels(sender)
-        with self._opened(request.wallet_id) as wallet:
+            return channels_shown(self.datadir, self.keys) if self._may_look(sender) else ChannelsShown(())
+        if isinstance(wish, InvoiceWishes):
+            return self._lightning(sender, request.wallet_id, wish)
+        return self._use_wallet(sender, request.wallet_id, wish)
+
+    def _use_wallet(self, sender: bytes, wallet_id: bytes, wish: _AboutWallet) -> Result:
+        device = self.roster.name_of(sender)
+        with self._opened(wallet_id) as wallet:
             self._check_allowed(wallet, sender, wish)
             if isinstance(wish, payloads.GetBooks):
                 return self._books.part(wallet, device, wish)
@@ -144,14 +162,33 @@ class PhoneWalletService:
         used = KnownWallet.of(entry).wallet.next_indexes
         return payloads.LaneGiven(lane.slot, lane.count, lane.start, *used, entry.made_ms)
 
-    def _channels(self, sender: bytes) -> ChannelsShown:
-        """Show the channels to whoever may read any wallet, because a phone cannot be a member of a channel wallet."""
+    def _may_look(self, sender: bytes) -> bool:
+        """Return True if a device may read any wallet. It may then see the channels, of which no phone is a member."""
         with opened(self.datadir, "client") as party:
             charters = [entry.charter for entry in wallets_of_client(party).wallets.values()]
         is_member = any(charter.participant(sender) is not None for charter in charters)
-        if not is_member and self.roster.role_of(sender) != "person":
-            return ChannelsShown(())
-        return channels_shown(self.datadir, self.keys)
+        return is_member or self.roster.role_of(sender) == "person"
+
+    def _lightning(self, sender: bytes, wallet_id: bytes, wish: InvoiceWishes) -> Result:
+        """Let a channel wallet's members use it, and the owner's phone, which cannot be a member."""
+        name, may_look = self.roster.name_of(sender), self._may_look(sender)
+        if isinstance(wish, GetLightning) and not may_look:
+            return LightningShown(())
+        is_phone = any(node.identity == sender and node.role == PHONE_ROLE for node in self.roster.nodes)
+
+        def check(wallet: SyncedWallet) -> None:
+            is_allowed = may_look
+            if isinstance(wish, MakeInvoice | QuoteInvoice | PayQuoted):
+                is_allowed &= is_phone or wallet.known.wallet.charter.participant(sender) is not None
+                self._check_not_barred(sender)
+            if isinstance(wish, QuoteInvoice | PayQuoted):
+                is_allowed &= self.payers is None or name in self.payers
+            if not is_allowed:
+                raise _not_a_payer(name)
+
+        with opened(self.datadir, "client") as party:
+            named = _entry_of(party, wallet_id).charter.name
+        return DeviceLightning(self.datadir, self.keys, name, check, self._quotes).answer(named, wish)
 
     def _check_allowed(self, wallet: SyncedWallet, sender: bytes, wish: Wish) -> None:
         name, is_member = (
@@ -165,12 +202,14 @@ class PhoneWalletService:
                 isinstance(wish, _Receiving) or self.payers is None or name in self.payers
             )
         if not is_allowed:
-            raise Refused(
-                f"{name} may not pay from this wallet; see `door.payers` in the coordinator's config.yaml",
-                code="not-a-payer",
-            )
+            raise _not_a_payer(name)
+        if not isinstance(wish, _Reading):
+            self._check_not_barred(sender)
+
+    def _check_not_barred(self, sender: bytes) -> None:
         # The nodes see only this client's name on a payment, so their own suspensions would not stop it.
-        if not isinstance(wish, _Reading) and sender in self.barred():
+        if sender in self.barred():
+            name = self.roster.name_of(sender)
             raise Refused(
                 f"{name} is suspended at the device that runs the wallet service; see `assent member list` there",
                 code="member-suspended",
@@ -247,6 +286,13 @@ def _entry_of(party: Party, wallet_id: bytes) -> Proposed:
     raise StateError(
         "the device that ran `assent start` does not have this wallet yet; run `assent wallet take` there",
         code="unknown-wallet",
+    )
+
+
+def _not_a_payer(name: str) -> Refused:
+    return Refused(
+        f"{name} may not pay from this wallet; see `door.payers` in the coordinator's config.yaml",
+        code="not-a-payer",
     )
 
 

@@ -9,6 +9,7 @@ from functools import partial
 from assent._client.boards import barred_parties
 from assent.events import Progress
 from assent.phone.channels import channels_shown
+from assent.phone.lightning import answer_dashboard
 from assent.phone.wallet_service import PhoneWalletService
 from assent.service.events import ServiceTrouble
 from assent.service.tasks import TaskThread
@@ -45,10 +46,13 @@ class DeviceRequests:
     def accept(self, request: Request) -> Deferred:
         """Queue a request from the control socket. Raise UsageError if it is not a device's request.
 
-        The dashboard on this device asks for `channels` here, because it does not keep the keys that a host wants.
+        The dashboard on this device asks for `channels` and `invoices` here, because it keeps no keys for a host.
         """
         if request.get("do") == "channels":
             return self._queue(lambda: encode(channels_shown(self._datadir, self._keys)))
+        if request.get("do") == "invoices":
+            wallet, wish = str(request.get("wallet")), str(request.get("wish"))
+            return self._queue(lambda: answer_dashboard(self._datadir, self._keys, wallet, wish))
         try:
             message = bytes.fromhex(str(request["errand"]))
         except (KeyError, ValueError):

@@ -10,7 +10,7 @@ from msgspec import Meta, Struct, ValidationError, convert
 from assent._client.export import Period, period_of
 from assent.ui.history import Direction
 from cluster.errors import UsageError
-from cluster.requests.wallet_payloads import Blocks, PaymentId
+from cluster.requests.wallet_payloads import Blocks, HexText, PaymentId
 
 _Short = Annotated[str, Meta(max_length=400)]
 _Long = Annotated[str, Meta(max_length=8_192)]
@@ -155,6 +155,44 @@ class DraftBump(_AboutWallet, frozen=True, tag="draft-bump"):
     payment: PaymentId
 
 
+class GetLightning(_AboutWallet, frozen=True, tag="lightning"):
+    """Get what the channel wallets can send and receive, and their newest payments and invoices."""
+
+    fresh: bool = False
+
+
+class QuoteInvoice(_AboutWallet, frozen=True, tag="quote-invoice"):
+    """Prepare the payment of an invoice through channels."""
+
+    to: _Long
+    note: _Long = ""
+
+
+class GetChannelPayment(_AboutWallet, frozen=True, tag="channel-payment"):
+    """Get one payment of the channel wallet `holder`."""
+
+    holder: _Short
+    payment: PaymentId
+
+
+class MakeInvoice(_AboutWallet, frozen=True, tag="make-invoice"):
+    """Create an invoice of the channel wallet `holder`."""
+
+    holder: _Short
+    amount: _Short
+    note: _Long = ""
+
+
+class GetInvoice(_AboutWallet, frozen=True, tag="invoice"):
+    """Get one invoice of the channel wallet `holder`."""
+
+    holder: _Short
+    hash: HexText
+
+
+AboutInvoices = GetLightning | QuoteInvoice | GetChannelPayment | MakeInvoice | GetInvoice
+
+
 class GetBalances(_AboutWallet, frozen=True, tag="balances"):
     """Get the balance over the last `days`, or over all time if that is 0."""
 
@@ -195,7 +233,7 @@ class Export(_Dated, frozen=True, tag="export-books"):
 Act = (
     State | GetCondition | Prove | Live | Lock | Ask | Pay | GetPrice | GetAlarms | DismissAlarm | GetHoldings
     | GetPayment | NewAddress | PaymentLink | ReadPayee | GetPayees | Draft | GetFees | DraftCancel | DraftBump
-    | GetBalances | GetHistory | Export | ListChannels
+    | GetBalances | GetHistory | Export | ListChannels | AboutInvoices
 )  # fmt: skip
 
 

@@ -18,6 +18,7 @@ from assent.ui import acts
 from assent.ui.addresses import Addresses
 from assent.ui.history import History, export_books
 from assent.ui.holdings import Holdings
+from assent.ui.invoices import Invoices
 from assent.ui.node_seat import NodeSeat
 from assent.ui.notes import Notes
 from assent.ui.own_service import OwnService
@@ -80,6 +81,7 @@ class Dashboard:
             Addresses(datadir, self._service, node, notes),
         )
         self._paying = Paying(self._service, node, notes, is_relayed=own is None)
+        self._invoices = Invoices(self._service)
         self._confirming: list[str] = []
 
     def is_confirming(self) -> bool:
@@ -122,6 +124,8 @@ class Dashboard:
                 return self._seat.ask(request, self._passphrases.use(secret) if secret else None)
         if self._treasurer is not None:
             self._treasurer.require_unlocked()  # also for what is cached
+        if isinstance(act, acts.AboutInvoices):
+            return self._use_invoice(act)
         if isinstance(act, _Sending):
             return self._send(act)
         return self._use_address(act) if isinstance(act, _AboutAddresses) else self._read(act)
@@ -141,9 +145,15 @@ class Dashboard:
             case acts.Pay():
                 self._confirming.append(act.spend)
                 try:
-                    return self._paying.pay(act.spend, self._passphrases.use(act.secret))
+                    paying = self._invoices if self._invoices.has_quote(act.spend) else self._paying
+                    return paying.pay(act.spend, self._passphrases.use(act.secret))
                 finally:
                     self._confirming.remove(act.spend)
+
+    def _use_invoice(self, act: acts.AboutInvoices) -> Facts:
+        if isinstance(act, acts.QuoteInvoice | acts.MakeInvoice) and not self._may_send:
+            raise not_allowed()
+        return self._invoices.answer(act)
 
     def _use_address(self, act: _AboutAddresses) -> Facts:
         if self._treasurer is not None:

@@ -28,15 +28,17 @@ from assent.phone import reports
 from assent.phone.books import BooksParts
 from assent.phone.channels import unanswered
 from assent.phone.instructions import DeviceInstructions
+from assent.phone.lightning import DeviceLightning, InvoiceAnswer, InvoiceQuestion
 from assent.phone.reports import HERE
 from assent.ui.passphrase import Owner
 from cluster.devices.activity import ListedRequest
 from cluster.errors import ClusterError, UsageError
-from cluster.messages.codec import decode
+from cluster.messages.codec import decode, encode
 from cluster.process.control_socket import control_call
 from cluster.process.party import Party, opened
 from cluster.requests import wallet_payloads as payloads
 from cluster.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.requests.invoice_payloads import InvoiceWishes, PayQuoted
 from cluster.requests.phone_requests import Result, Wish
 from cluster.storage.datadir import DataDir
 from cluster.wallets.wallet import Wallet
@@ -46,6 +48,9 @@ __all__ = ["OwnService"]
 
 _DRIVE_S = 24 * 3600
 """How long a payment is driven here if no wallet service runs, which is as long as it waits for approvals."""
+
+_HOST_S = 60.0
+"""How long the wallet service may take to ask a host."""
 
 _OTHERS_S = 300
 """How long drafts avoid the other clients' coins that a confirmation found. Only that has the keys to ask for them."""
@@ -88,6 +93,8 @@ class OwnService:
         """Answer a request. Errors are raised, and not returned."""
         if isinstance(wish, GetChannels):
             return self._channels()
+        if isinstance(wish, InvoiceWishes):
+            return self._lightning(name, wish, owner)
         # The terminal shows how a long sync goes. The page says all that concerns a payment.
         progress = self.progress if isinstance(wish, payloads.GetOverview) else ignore
         with self._opened(name, progress) as (party, wallet):
@@ -106,6 +113,19 @@ class OwnService:
         except ClusterError as error:
             return identity, unanswered(names, error.code)
         return identity, decode(bytes.fromhex(str(answer)), ChannelsShown)
+
+    def _lightning(self, name: str, wish: InvoiceWishes, owner: Owner | None) -> tuple[bytes, Result]:
+        """Store a payment with the owner's keys, and leave all else to the running wallet service."""
+        with opened(self.datadir, "client") as party:
+            identity = party.part.identity
+            if party.is_viewer:
+                raise viewer_has_no_channels()
+        if isinstance(wish, PayQuoted):
+            assert owner is not None  # `pay` takes the passphrase
+            return identity, DeviceLightning(self.datadir, owner.client).answer(name, wish)
+        request = {"do": "invoices", "wallet": name, "wish": encode(InvoiceQuestion(wish)).hex()}
+        answer = control_call(self.datadir.control_socket, request, _HOST_S)["answer"]
+        return identity, decode(bytes.fromhex(str(answer)), InvoiceAnswer).result
 
     def _answer(self, party: Party, wallet: SyncedWallet, wish: Wish, owner: Owner | None) -> Result:
         match wish:

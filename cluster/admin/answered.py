@@ -20,6 +20,7 @@ from cluster.records.journal import (
 )
 from cluster.records.log import Body, Record
 from cluster.requests.bad_request import BadRequest
+from cluster.requests.payment_orders import MAGIC
 from cluster.requests.subject import Subject, parse_request
 from cluster.wallets.wallet import Wallet
 from policy.judging.tags import OWNER_NO
@@ -117,8 +118,9 @@ class Answered:
 
         def pays(asked: Asked) -> bool:
             is_other = asked.wallet_id == subject.wallet.wallet_id and asked.spend_id != subject.spend_id
-            # An invoice holds its payee only in encoded form, so only scripts can be searched for.
-            if not is_other or not self.is_approved(asked) or not asked.mentions([payee]):
+            # An invoice holds its payee only in encoded form, so every order to pay one is parsed.
+            parts = [payee, MAGIC] if subject.is_channel_payment else [payee]
+            if not is_other or not self.is_approved(asked) or not asked.mentions(parts):
                 return False
             spend = asked.spend(wallets)
             return spend is not None and any(output.payee == payee for output in spend.outputs_to_others)

@@ -7,6 +7,7 @@ from collections.abc import Iterable
 
 from cluster.admin.facts import called, no_policy
 from cluster.admin.pending import (
+    InvoiceOrdered,
     InvoicePaid,
     Payment,
     PolicyWeighed,
@@ -24,6 +25,7 @@ from cluster.wallets.wallet import Wallet
 from taproot import RECEIVE, Network, Spend, WalletPath, payee_text
 
 __all__ = [
+    "channel_payment_of",
     "describe_policy",
     "invoices_of",
     "payments_of",
@@ -61,6 +63,16 @@ def invoices_of(spend: Spend) -> list[InvoicePaid]:
         for output in spend.outputs
         if output.swap is not None
     ]
+
+
+def channel_payment_of(spend: Spend) -> InvoiceOrdered | None:
+    """Return the invoice that a spend pays through channels, or None if it is a transaction."""
+    if (ordered := spend.channel_payment) is None:
+        return None
+    invoice = ordered.invoice
+    return InvoiceOrdered(
+        invoice.amount_msat, ordered.max_fee_msat, invoice.words, invoice.payment_hash.hex()
+    )
 
 
 def _payment(script: bytes, amount_sats: int, network: Network) -> Payment:

@@ -34,7 +34,10 @@ MAX_RELATED = 500
 
 
 def own_view(answered: Answered, wallets: Mapping[bytes, Wallet], now_ms: int) -> OwnView:
-    """Return the device's recent refusals, and its other requests that may concern the same payments."""
+    """Return the device's recent refusals, and its other requests that may concern the same payments.
+
+    Payments through channels are left out, because they have no transaction that a device could see signed.
+    """
     recent = [asked for asked in answered.newest() if asked.at_ms > now_ms - WATCHED_MS]
     chosen = {
         asked.id: asked
@@ -46,7 +49,7 @@ def own_view(answered: Answered, wallets: Mapping[bytes, Wallet], now_ms: int) -
     chosen |= {asked.id: asked for asked in recent[:MAX_RELATED] if asked.mentions(scripts)}
     transfers: dict[str, Transfer] = {}
     for asked in sorted(chosen.values(), key=lambda asked: asked.at_ms):
-        if (spend := asked.spend(wallets)) is not None:
+        if (spend := asked.spend(wallets)) is not None and spend.channel_payment is None:
             new = _transfer(answered, asked, spend, wallets[asked.wallet_id])
             first = transfers.get(new.txid, new)  # one transaction may be requested several times
             transfers[new.txid] = replace(first, is_signed=first.is_signed or new.is_signed)

@@ -23,6 +23,15 @@ class InvoicePaid(Struct, frozen=True):
     refund_height: int
 
 
+class InvoiceOrdered(Struct, frozen=True):
+    """A Lightning invoice to pay through channels, with the most that routing may cost. `words` are the payee's."""
+
+    amount_msat: int
+    max_fee_msat: int
+    words: str
+    payment_hash: str
+
+
 class Payment(Struct, frozen=True, omit_defaults=True):
     """A payment to one payee. `to` is an address, or `script:HEX` if the script has none.
 
@@ -83,7 +92,8 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     """A signing request, as shown to the node's owner.
 
     `number` is True if the owner, to approve, must type the number displayed on the requesting device. `unlocked` is
-    True if a token from `assent unlock` may be used to approve instead of the passphrase.
+    True if a token from `assent unlock` may be used to approve instead of the passphrase. A request with a
+    `channel_payment` has no transaction, and its `fee_sats` is the fee cap.
     """
 
     expires_at_ms: int
@@ -114,6 +124,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     awaited_roles: list[str] | None = None  # they must sign for another `awaited_ms`
     awaited_ms: int | None = None
     balance: BalanceUsed | None = None
+    channel_payment: InvoiceOrdered | None = None
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.admin.app_views import invoices_of
+from cluster.admin.app_views import channel_payment_of, invoices_of
 from cluster.admin.node_facts import replaced_here
 from cluster.admin.pending import RequestShown
 from cluster.admin.request_details import approvals_at_node, grounds_at_node, named_payments, requester_says
@@ -45,12 +45,13 @@ def request_shown(
         match_words=request_words(subject.request_id),
         sent_sats=subject.spend.sent_sats,
         fee_sats=subject.spend.fee_sats,
-        change_sats=subject.spend.change_sats,
+        change_sats=None if subject.is_channel_payment else subject.spend.change_sats,
         payments=named_payments(subject),
         invoices=invoices_of(subject.spend) or None,
         requester_says=requester_says(subject),
         approvals=None if now is None else approvals_at_node(node, ticket, now.wall_ms),
-        txid=subject.spend.txid_hex,
+        txid=subject.spend.txid_hex or None,
+        channel_payment=channel_payment_of(subject.spend),
     )
     grounds = {} if now is None else grounds_at_node(judge, ticket, now)
     return replace(shown, **unusual.facts(), **grounds)

@@ -64,6 +64,21 @@ ACTS: dict[str, Callable[[Phone, Call], Awaitable[dict[str, object]]]] = {
     "dismiss-alarm": lambda phone, call: phone.paying.alarms.dismiss(call["id"]),
     "price": lambda phone, call: phone.paying.price(fresh=call.get("fresh") is True),
     "channels": lambda phone, call: phone.paying.channels(fresh=call.get("fresh") is True),
+    "lightning": lambda phone, call: phone.paying.invoices.overview(
+        call["wallet"], fresh=call.get("fresh") is True
+    ),
+    "quote-invoice": lambda phone, call: phone.paying.invoices.quote(
+        call["wallet"], call["to"], call.get("note", "")
+    ),
+    "channel-payment": lambda phone, call: phone.paying.invoices.payment(
+        call["wallet"], call["holder"], call["payment"]
+    ),
+    "make-invoice": lambda phone, call: phone.paying.invoices.make(
+        call["wallet"], call["holder"], call["amount"], call.get("note", "")
+    ),
+    "invoice": lambda phone, call: phone.paying.invoices.invoice(
+        call["wallet"], call["holder"], call["hash"]
+    ),
     "draft-cancel": lambda phone, call: phone.paying.draft_cancel(call["wallet"], call["payment"]),
     "payment": lambda phone, call: phone.paying.payment(call["wallet"], call["payment"]),
     "new-address": lambda phone, call: phone.paying.new_address(call["wallet"]),

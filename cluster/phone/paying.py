@@ -17,6 +17,7 @@ from cluster.node.ticket import State
 from cluster.phone.drafting import Drafting, Shown
 from cluster.phone.first_device import Facts, OlderRelease, payment_facts
 from cluster.phone.host import Journal, PhoneHost
+from cluster.phone.invoices import InvoiceActs
 from cluster.phone.known_channels import KnownChannels
 from cluster.phone.node import PhoneNode
 from cluster.phone.own_approvals import OwnApprovals
@@ -26,7 +27,7 @@ from cluster.phone.person import PhonePerson
 from cluster.records.journal import RequestRecord, read
 from cluster.records.log import Record
 from cluster.requests.channel_payloads import ChannelsShown, GetChannels
-from cluster.requests.phone_requests import Pay, PaymentAccepted
+from cluster.requests.phone_requests import Pay, PaymentAccepted, Wanted, Wish
 from cluster.requests.psbt_id import psbt_id
 from cluster.requests.subject import Subject
 from cluster.requests.wallet_payloads import (
@@ -67,6 +68,9 @@ class Paying(Drafting):
         super().__init__(running, journal, world, carry)
         self._approvals = OwnApprovals(running, journal, world) if isinstance(running, PhoneNode) else None
         self._channels = KnownChannels()
+        self.invoices = InvoiceActs(
+            lambda name: called(name, self.running.wallets).public.network, self._ask_first
+        )
 
     async def holdings(self, name: str, *, fresh: bool) -> Facts:
         """Return a wallet's cached balance and history, or {} if none is cached. With `fresh`, fetch them first."""
@@ -145,6 +149,9 @@ class Paying(Drafting):
         Return the `payment`'s id ("" beside release 3), and the `id` of the signing request ("" if it has not
         arrived). `seed` unlocks the key share and is wiped afterwards.
         """
+        if self.invoices.has_quote(draft_id):  # the passkey only proves that the owner asks
+            seed.wipe()
+            return await self.invoices.pay(draft_id, self._ask_first)
         node, approvals, shown, self._shown = self.running, self._approvals, self._shown, None
         if shown is None or shown.id != draft_id or not isinstance(node, PhoneNode) or approvals is None:
             seed.wipe()
@@ -177,6 +184,9 @@ class Paying(Drafting):
         """Give the owner's stored approvals to the signing requests that have arrived for them."""
         if self._approvals is not None:
             await self._approvals.apply()
+
+    async def _ask_first(self, name: str, wish: Wish, kind: type[Wanted]) -> Wanted:
+        return (await self._first.ask_newer(called(name, self.running.wallets), wish, kind))[1]
 
     async def _approve(
         self, node: PhoneNode, approvals: OwnApprovals, shown: Shown, subject: Subject

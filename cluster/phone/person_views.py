@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from msgspec import to_builtins
 
 from cluster.admin.answered import Answered
-from cluster.admin.app_views import invoices_of
+from cluster.admin.app_views import channel_payment_of, invoices_of
 from cluster.admin.request_details import approvals_at_approver, named_payments, requester_says
 from cluster.admin.request_fields import text_of
 from cluster.admin.wallet_facts import wallet_facts
@@ -121,7 +121,8 @@ class ApproverViews:
                     subject, lambda payee: self.answered.has_paid(subject, payee, self.person.wallets)
                 )
             ),
-            "txid": spend.txid_hex,
+            "txid": spend.txid_hex or None,
+            "channel_payment": to_builtins(channel_payment_of(spend)),
             "asked_because": [{"why": "people"}],
             "invoices": to_builtins(invoices_of(spend)),
             "said": None if view.body is None else view.body.yes,

@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from cluster.errors import Misbehaviour, PeerError, Refused
 from cluster.messages.kinds import NO_ID, Request
 from cluster.requests.bad_request import BadRequest
+from cluster.requests.payment_orders import is_order
 from cluster.requests.subject import Subject, describe
 from cluster.wallets.wallet import Wallet
 from policy.profile.spend_words import HIGH_RATE
@@ -22,6 +23,8 @@ _FEE_SLACK_SATS = 1_000
 
 def read_draft(wallet: Wallet, psbt: bytes, client: bytes) -> Subject:
     """Parse a drafted PSBT as a node would, which proves that its inputs and change are the wallet's."""
+    if is_order(psbt):
+        raise PeerError("the first device sent a draft that is no transaction", code="invalid-draft")
     try:
         return describe(wallet, Request(psbt, "", NO_ID, None, ""), client)
     except BadRequest as error:

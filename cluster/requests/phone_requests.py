@@ -16,6 +16,7 @@ from cluster.errors import AuthenticationError, PeerError, Refused, error_of, on
 from cluster.messages.codec import Identity, decode, encode
 from cluster.messages.types import Bytes16, Bytes32, Bytes64, Count
 from cluster.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.requests.invoice_payloads import InvoiceResult, InvoiceWishWithoutOwner, PayQuoted
 from cluster.requests.wallet_payloads import (
     MAX_SATS,
     Accepted,
@@ -80,8 +81,9 @@ OldWish = GetBalance | DraftPayment | Pay
 _Harmless = (
     GetBalance | DraftPayment | GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice | GetChannels
     | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
+    | InvoiceWishWithoutOwner
 )  # fmt: skip
-Wish = _Harmless | Pay | ConfirmDraft
+Wish = _Harmless | Pay | ConfirmDraft | PayQuoted
 
 
 def needs_owner(wish: Wish) -> bool:
@@ -141,7 +143,7 @@ class Declined(Payload, frozen=True, tag="declined"):
 
 Result = (
     Holdings | PaymentDraft | PaymentAccepted | Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown
-    | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed
+    | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed | InvoiceResult
 )  # fmt: skip
 Wanted = TypeVar("Wanted", bound=Result)
 

@@ -3,6 +3,7 @@ import channels from "./en/channels.mjs";
 import common from "./en/common.mjs";
 import desk from "./en/desk.mjs";
 import errors from "./en/errors.mjs";
+import invoices from "./en/invoices.mjs";
 import joining from "./en/joining.mjs";
 import payments from "./en/payments.mjs";
 import settings from "./en/settings.mjs";
@@ -10,4 +11,4 @@ import wallet from "./en/wallet.mjs";
 
 export const locale = "en-GB";
 
-export const texts = { ...channels, ...common, ...desk, ...errors, ...joining, ...payments, ...settings, ...wallet };
+export const texts = { ...channels, ...common, ...desk, ...errors, ...invoices, ...joining, ...payments, ...settings, ...wallet };

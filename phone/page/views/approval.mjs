@@ -7,7 +7,7 @@ import { carry } from "./carry.mjs";
 import { fundingNote } from "./channels.mjs";
 import { remember } from "./payment-facts.mjs";
 import { awaitedRoles, whyAsked } from "./reasons.mjs";
-import { claim, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
+import { claim, detailRows, feeRows, invoiceClaims, invoicesOf, payees, totalRow, warnings } from "./spend.mjs";
 import { answerLines, answersTo } from "./timeline.mjs";
 
 const follow = (app, { wallet, id }) => app.go("payment", { wallet, request: id }, { replace: true });
@@ -34,7 +34,7 @@ async function freeze(app, wallet) {
 export const freezing = (app, wallet) => button(t("payment.freeze"), () => freeze(app, wallet), "wrong");
 
 function requesterSays(one) {
-  const note = one.requester_says?.note, hasClaims = note || one.payments.some((paid) => paid.unverified_name) || one.invoices?.some((invoice) => invoice.words);
+  const note = one.requester_says?.note, hasClaims = note || one.payments.some((paid) => paid.unverified_name) || invoicesOf(one).some((invoice) => invoice.words);
   return hasClaims && [claim("spend.note", note), invoiceClaims(one), el("p", { class: "unverified" }, t("approval.unverified", { name: asker(one.client) }))];
 }
 

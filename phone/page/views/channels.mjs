@@ -3,6 +3,7 @@ import { hideable, money } from "../amounts.mjs";
 import { address, banner, button, card, details, el, facts, notice } from "../dom.mjs";
 import { has, rich, t } from "../text.mjs";
 import { ago, firstDevice, grouped, length, names, quoted, short, visible } from "../words.mjs";
+import { capacityRows, lightningActivity, lightningButtons, lightningWallets } from "./lightning.mjs";
 import { claim } from "./spend.mjs";
 
 const FUNDED_DEPTH = 6, BLOCK_MS = 600_000;
@@ -25,7 +26,8 @@ export async function channelWallets(app, everyMs) {
   const { wallets } = await ask(false).catch(() => ({ wallets: [] }));
   isKnown = wallets.length > 0;
   const unreached = app.chores.every(isKnown ? everyMs : WITHOUT_CHANNELS_MS, "channels", () => ask(true));
-  return wallets.map((wallet) => ({ ...wallet, unreached }));
+  const figures = isKnown ? await lightningWallets(app, everyMs) : [];
+  return wallets.map((wallet) => ({ ...wallet, unreached, lightning: figures.find((one) => one.holder === wallet.wallet) }));
 }
 
 const hasEnded = ({ phase }) => ["closed", "failed"].includes(phase);
@@ -50,6 +52,7 @@ function totals(wallet) {
   const open = wallet.channels.filter((one) => one.is_certified && one.phase === "open"), returning = sum(wallet.channels, "waiting_sats");
   return [
     [t("channels.ours"), hideable(sum(open, "ours_sats"))],
+    ...capacityRows(wallet.lightning),
     [t("channels.returning"), returning > 0 && hideable(returning)],
     [t("channels.members"), t("channels.members.count", { awake: awake(wallet), all: wallet.members.length, needed: wallet.must_stay_on })],
   ];
@@ -150,6 +153,7 @@ export async function channels(app) {
     body: [
       wallets.map((wallet) => [
         walletCard(wallet),
+        wallet.lightning && [lightningButtons(app, wallet.lightning), lightningActivity(app, wallet.lightning)],
         wallet.channels.length > 0 && el("ul", { class: "channels" }, wallet.channels.map((one) => channelCard(one, wallet.height))),
         wallet.left_out > 0 && el("p", { class: "foot" }, t("channels.left-out", { count: wallet.left_out })),
       ]),
@@ -164,6 +168,7 @@ channels.live = true;
 export async function fundingNote(app, request) {
   const [, sats, peer] = request.why?.[0]?.match(FUNDING_LINE) ?? [];
   if (peer) return notice("info", el("p", {}, t("channel.funds", { amount: money(Number(sats.replace(/\D/g, ""))), peer: peerName(peer) })));
+  if (request.channel_payment) return undefined;
   const wallet = (await channelWallets(app, 9_000)).find((one) => one.wallet === request.wallet);
   const funded = wallet?.channels.find((one) => one.is_certified && one.we_fund && one.funding_txid === request.txid && one.sats === request.sent_sats);
   return funded && el("p", { class: "claim" }, t("channel.funds.reported", { first: firstDevice(), amount: money(funded.sats), peer: peerName(funded.peer) }));

@@ -1,7 +1,7 @@
 // Collects what is known of one payment: this device's signing request, and the first device's payment and history entry.
 import { asker } from "../words.mjs";
 import { holdings } from "./balance.mjs";
-import { stageOf } from "./stages.mjs";
+import { isByChannel, stageOf } from "./stages.mjs";
 import { answersIn, answersTo } from "./timeline.mjs";
 
 // The last details shown of each request, because a node keeps few once a request has ended.
@@ -69,6 +69,7 @@ export async function paymentFacts(app, args) {
     ...found,
     ...contents(found),
     isAsked,
+    isByChannel: Boolean(request?.channel_payment) || isByChannel(payment),
     isLive,
     stage: stageOf({ ...found, isAsked }),
     answers: (!isLive && reported) || (request && (await answersTo(app, request))) || reported,

@@ -8,7 +8,7 @@ import { freezing } from "./approval.mjs";
 import { carry } from "./carry.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
 import { awaitedRoles, whyNoView, whyOthersRefused, whyRefused } from "./reasons.mjs";
-import { claim } from "./spend.mjs";
+import { claim, feeRows, invoiceClaims } from "./spend.mjs";
 import { isRefusedByOwner, isRefusedHere, stageOfRequest, toneOf } from "./stages.mjs";
 import { NO_ANSWERS, answerLines, timeline } from "./timeline.mjs";
 
@@ -24,7 +24,7 @@ const offersFreeze = (one) => maySignWithout(one) || (toneOf(one.stage) === "sto
 const isDisputed = ({ stage, request }) => ["withdrawn", "refused", "expired", "rejected", "failed"].includes(stage) &&
   ["final", "may-be-signed"].includes(request?.state) && request.payments?.length !== 0;
 
-const isReported = ({ stage, request, isAsked }) => !request || stage !== stageOfRequest(request, isAsked);
+const isReported = ({ stage, request, isAsked }) => !request || stage.startsWith("ln-") || stage !== stageOfRequest(request, isAsked);
 
 function nextStep(app, one) {
   const { answers, request } = one;
@@ -47,7 +47,7 @@ function nextStep(app, one) {
 
 // A payment that was given up stays valid for whoever holds its signatures, until its coins are spent.
 function mayStillConfirm({ stage, payment, request, isLive }) {
-  if (toneOf(stage) !== "stopped" || !payment || ["cancelled", "swap-refunded"].includes(stage)) return false;
+  if (toneOf(stage) !== "stopped" || !payment || ["cancelled", "swap-refunded", "ln-failed"].includes(stage)) return false;
   const wasSigned = request?.state === "final" || payment.attempts.some((one) => one.signed);
   return (!payment.final || isLive) && t(wasSigned ? "payment.was-signed" : "payment.not-final");
 }
@@ -60,7 +60,8 @@ function summary(one, value) {
     one.paid.length > 1 && el("p", { class: "soft" }, t("spend.payees", { count: one.paid.length })),
     shown.map((paid) => payee(paid, one.paid.length > 1)),
     claim("spend.note", one.note),
-    facts([[t("spend.fee"), one.feeSats > 0 && tone !== "stopped" && one.stage !== "cancelling" && hideable(one.feeSats)], cancellationFee(one)]),
+    one.isByChannel && one.request && [invoiceClaims(one.request), one.request.channel_payment && tone !== "stopped" && facts(feeRows(one.request))],
+    !one.isByChannel && facts([[t("spend.fee"), one.feeSats > 0 && tone !== "stopped" && one.stage !== "cancelling" && hideable(one.feeSats)], cancellationFee(one)]),
     toneOf(one.stage) === "open" && one.isLive && el("p", { class: "match" }, el("small", {}, t("payment.match-words")), " ", el("b", {}, one.request.match_words)));
 }
 
@@ -71,7 +72,7 @@ function cancellationFee({ stage, payment }) {
   return [t("cancel.fee"), attempt && hideable(attempt.fee_sats)];
 }
 
-const numberCard = (number) =>
+export const numberCard = (number) =>
   el("p", { class: "number" }, el("small", {}, t("payment.number")), " ", el("code", {}, number.replace(/^(\d{3})/, "$1\u202f")));
 
 function more(app, one) {
@@ -79,7 +80,7 @@ function more(app, one) {
   return details(
     one.paid.length > MOST_PAYEES && el("ol", { class: "payees" }, one.paid.map((paid) => el("li", {}, payee(paid, true)))),
     facts([
-      [t("spend.total"), toneOf(one.stage) === "out" && one.feeSats > 0 && hideable(one.sats + one.feeSats)],
+      [t("spend.total"), !one.isByChannel && toneOf(one.stage) === "out" && one.feeSats > 0 && hideable(one.sats + one.feeSats)],
       [t("spend.wallet"), one.wallet],
       [t("payment.txid"), txid && el("code", {}, txid)],
       [t("payment.receipt"), one.payment?.invoice?.preimage && el("code", {}, one.payment.invoice.preimage)],

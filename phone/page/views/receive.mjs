@@ -3,6 +3,8 @@ import { money } from "../amounts.mjs";
 import { address, button, card, el, field, notice, qr, typed } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { firstDevice } from "../words.mjs";
+import { hasChannels } from "./channels.mjs";
+import { lightningWallets } from "./lightning.mjs";
 import { typedAmount, unitChoice } from "./send.mjs";
 import { claim } from "./spend.mjs";
 
@@ -36,6 +38,7 @@ export async function receive(app, { wallet, taken, link }) {
     copied.textContent = t("receive.copied");
   };
   const share = () => navigator.share({ text }).catch((error) => error.name === "AbortError" || copy());
+  const [lightning] = hasChannels() && app.state.may?.send !== false ? await lightningWallets(app, 30_000) : [];
   const next = taken.is_reserved ? undefined : { index: found.index + 1 };
   return {
     title: t("receive.title", { wallet }),
@@ -55,6 +58,7 @@ export async function receive(app, { wallet, taken, link }) {
     acts: [
       el("div", { class: "side-by-side" }, navigator.share && button(t("receive.share"), share), button(t("receive.copy"), copy, navigator.share ? "no" : "")),
       button(t(link ? "receive.change" : "receive.add"), () => app.go("request", { wallet, taken: { ...taken, index: found.index }, link }, { replace: true }), "quiet"),
+      lightning && button(t("lightning.instead"), () => app.go("new-invoice", { wallet, holder: lightning.holder }), "quiet"),
       button(t("receive.another"), () => app.go("receive", { wallet, taken: next }, { replace: true }), "link"),
     ],
   };

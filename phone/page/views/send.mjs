@@ -6,6 +6,7 @@ import { scan } from "../scan.mjs";
 import { t } from "../text.mjs";
 import { inBtc, visible } from "../words.mjs";
 import { holdings, isKnown } from "./balance.mjs";
+import { hasChannels } from "./channels.mjs";
 
 const input = (id) => document.getElementById(id);
 
@@ -84,6 +85,21 @@ function amountCard(form, held) {
   return card(field("amount", t("send.amount"), form.max ? t("send.max.hint") : available, props, [units, held.available_sats > 0 && button(t("send.max"), max, "quiet small")]));
 }
 
+// A swap would be wrong after these, or would fail in the same way.
+const FINAL = ["already-paid", "invoice-already-paid", "invoice-expired", "invalid-invoice", "invalid-amount", "invalid-note", "payment-still-open"];
+
+// Return the view and its arguments for an invoice that channels might pay, or undefined for any other order.
+async function byChannel(app, order) {
+  const { wallet, to, note } = order;
+  if (!hasChannels() || order.amount || order.everything || !(await app.phone.act("read-payee", { wallet, to })).is_invoice) return undefined;
+  try {
+    return ["pay-invoice", { ...(await app.phone.act("quote-invoice", { wallet, to, note })), wallet }];
+  } catch (error) {
+    if (FINAL.includes(error.code)) throw error;
+    return ["no-channel", { why: error.message, order }];
+  }
+}
+
 export async function send(app, form) {
   const { wallet } = form, [held, { payees }] = await Promise.all([holdings(app, wallet, 10_000), app.phone.act("payees", { wallet })]);
   const draft = async () => {
@@ -91,11 +107,12 @@ export async function send(app, form) {
     const texts = Object.fromEntries(["to", "amount", "unit", "name", "note"].map((id) => [id, typed(id)])), everything = isMax();
     const order = { wallet, to: texts.to, amount: everything ? "" : typedAmount(), everything, within: 6, name: texts.name, note: texts.note };
     const kept = { wallet, ...texts, max: everything && typedAmount(), suggested: suggestions() };
-    const found = await app.phone.act("draft", order).catch((error) => {
+    const other = await byChannel(app, order);
+    const found = other ?? await app.phone.act("draft", order).catch((error) => {
       throw error.code === "insufficient-funds" && isHeld(held) ? new Failure(t("send.held"), { field: "amount" }) : error;
     });
     history.replaceState({ name: "send", args: kept }, "");
-    await app.go("review", { ...found, order });
+    await (other ? app.go(...other) : app.go("review", { ...found, order }));
   };
   return {
     title: t("send.title", { wallet }),

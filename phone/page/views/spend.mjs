@@ -1,5 +1,5 @@
 // The parts of a transaction that this device has parsed itself: payees, fee, change and warnings.
-import { money } from "../amounts.mjs";
+import { money, moneyMsat } from "../amounts.mjs";
 import { address, amount, el, icon, notice } from "../dom.mjs";
 import { locale, rich, t } from "../text.mjs";
 import { grouped, length, moment, plain, quoted } from "../words.mjs";
@@ -7,7 +7,7 @@ import { grouped, length, moment, plain, quoted } from "../words.mjs";
 // A text that nobody has checked. `key` names a catalogue entry with the placeholder {text}.
 export const claim = (key, text) => text && el("p", { class: "claim" }, rich(key, { text: el("bdi", {}, quoted(text)) }));
 
-const firstTime = ({ is_first: isFirst }) => isFirst && el("p", { class: "first" }, icon("warn"), t("spend.first"));
+const firstTime = ({ is_first: isFirst, to }) => isFirst && el("p", { class: "first" }, icon("warn"), t(to.startsWith("node:") ? "lightning.first" : "spend.first"));
 
 // The amount and each payee. `about` stands between the amount and the address, or after a list.
 export function payees({ payments, sent_sats: sent }, about) {
@@ -22,7 +22,8 @@ export function payees({ payments, sent_sats: sent }, about) {
   ];
 }
 
-export function feeRows({ fee_sats: fee, sent_sats: sent, invoices }) {
+export function feeRows({ fee_sats: fee, sent_sats: sent, invoices, channel_payment: ordered }) {
+  if (ordered) return [[t("lightning.fee"), t("lightning.fee.most", { amount: moneyMsat(ordered.max_fee_msat) })]];
   const share = new Intl.NumberFormat(locale, { style: "percent", maximumFractionDigits: 0 }).format(fee / sent);
   return [
     ...(invoices ?? []).map((one) => [t("spend.provider-fee"), t("spend.included", { amount: money(one.provider_fee_sats) })]),
@@ -30,7 +31,7 @@ export function feeRows({ fee_sats: fee, sent_sats: sent, invoices }) {
   ];
 }
 
-export const totalRow = (one) => [t("spend.total"), money(one.sent_sats + one.fee_sats)];
+export const totalRow = (one) => [t(one.channel_payment ? "lightning.total.most" : "spend.total"), money(one.sent_sats + one.fee_sats)];
 
 export const detailRows = (one) => [
   [t("spend.change"), one.change_sats > 0 && [money(one.change_sats), el("span", { class: "own" }, icon("check"), t("spend.change.verified"))]],
@@ -38,10 +39,13 @@ export const detailRows = (one) => [
     [t("spend.invoice"), money(invoice.amount_sats)],
     [t("spend.refund"), t("spend.refund.from", { height: grouped(invoice.refund_height) })],
   ]),
+  ...(one.channel_payment ? [[t("spend.invoice"), moneyMsat(one.channel_payment.amount_msat)], [t("lightning.way"), t("lightning.way.channels")]] : []),
   [t("spend.wallet"), one.wallet],
 ];
 
-export const invoiceClaims = (one) => (one.invoices ?? []).map((invoice) => claim("spend.invoice-says", invoice.words));
+export const invoicesOf = (one) => (one.channel_payment ? [one.channel_payment] : one.invoices ?? []);
+
+export const invoiceClaims = (one) => invoicesOf(one).map((invoice) => claim("spend.invoice-says", invoice.words));
 
 function warningLines({ unusual_fee: fee, locked, replaces }) {
   return [

@@ -3,10 +3,10 @@
 
 // "out" and "in" mean that money has moved, "open" that it may, and "stopped" that it did not.
 const TONES = {
-  open: ["queued", "waiting", "asked", "approved", "sign-again", "delayed", "no-view", "refused-here", "rules-refuse", "cancelling", "ended"],
-  out: ["signed", "broadcast", "confirmed", "fee-only", "swap-sent", "swap-claimed", "swap-paid", "swap-refund-due"],
+  open: ["queued", "waiting", "asked", "approved", "sign-again", "delayed", "no-view", "refused-here", "rules-refuse", "cancelling", "ended", "ln-queued", "ln-sending", "ln-unproven"],
+  out: ["signed", "broadcast", "confirmed", "fee-only", "swap-sent", "swap-claimed", "swap-paid", "swap-refund-due", "ln-paid"],
   in: ["incoming", "received"],
-  stopped: ["blocked", "refused", "expired", "rejected", "conflict", "duplicate", "failed", "withdrawn", "cancelled", "swap-refunded", "reverted"],
+  stopped: ["blocked", "refused", "expired", "rejected", "conflict", "duplicate", "failed", "withdrawn", "cancelled", "swap-refunded", "reverted", "ln-failed"],
 };
 
 export const toneOf = (stage) => Object.keys(TONES).find((tone) => TONES[tone].includes(stage));
@@ -16,7 +16,24 @@ const SWAPS = {
 };
 const FAILURES = ["refused", "expired", "rejected", "conflict", "duplicate"];
 
-export function stageOfPayment({ status, reason, kind, invoice }) {
+const BY_CHANNEL = {
+  queued: "ln-queued", awaiting_approval: "waiting", broadcast: "ln-sending", confirmed: "ln-paid", cancelling: "cancelling", withdrawn: "ln-failed", failed: "ln-failed",
+};
+
+// A swap has a transaction from its start, and a payment through channels never has one.
+export const isByChannel = (payment) => payment?.kind === "invoice" && payment.attempts.length === 0 && !payment.invoice?.swap;
+
+const stageByChannel = (status) => (Object.hasOwn(BY_CHANNEL, status) ? BY_CHANNEL[status] : "ln-sending");
+
+// `preimage` is set only if it matches the invoice.
+export function stageOfChannelPayment({ status, preimage }) {
+  if (preimage) return "ln-paid";
+  return status === "confirmed" ? "ln-unproven" : stageByChannel(status.replace("-", "_"));
+}
+
+export function stageOfPayment(payment) {
+  const { status, reason, kind, invoice } = payment;
+  if (isByChannel(payment)) return stageByChannel(status);
   if (invoice?.stage === "refunded") return SWAPS.refunded;
   // The status of an invoice's payment is that of the swap's coins, and says nothing of the invoice.
   if (kind === "invoice" && ["broadcast", "confirmed"].includes(status)) return Object.hasOwn(SWAPS, invoice?.stage) ? SWAPS[invoice.stage] : "swap-sent";
@@ -43,6 +60,7 @@ export const awaitsChain = (codes = []) => codes.length > 0 && codes.every((code
 export function stageOfRequest(request, isAsked = false) {
   const { state, decision, said, approvals } = request;
   if (state === "final") return "signed";
+  if (request.channel_payment?.progress) return `ln-${request.channel_payment.progress}`;
   if (approvals?.can_be_signed === false && state !== "may-be-signed") return "blocked";
   if (isRefusedHere(request) && request.expires_at_ms > Date.now() && ["open", "refused"].includes(state)) {
     return isRefusedByOwner(request) ? "refused-here" : "rules-refuse";
@@ -58,7 +76,7 @@ export function stageOfRequest(request, isAsked = false) {
 export function stageOf({ request, payment, entry, isAsked }) {
   const own = request && stageOfRequest(request, isAsked), reported = payment ? stageOfPayment(payment) : entry && stageOfEntry(entry);
   if (!own || !reported) return own || reported;
-  if (reported === "waiting") return own === "ended" || isAnotherRequest(payment, request) ? reported : own;
+  if (["waiting", "ln-queued"].includes(reported)) return own === "ended" || isAnotherRequest(payment, request) ? reported : own;
   return reported;
 }
 

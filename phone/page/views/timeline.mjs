@@ -69,7 +69,17 @@ function ofDeposit(one) {
   return list(step("done", t("timeline.seen")), last);
 }
 
+function ofChannelPayment(one) {
+  const isSent = ["ln-sending", "ln-paid"].includes(one.stage), isStopped = toneOf(one.stage) === "stopped" || one.stage === "ended";
+  return list(
+    step("done", t("timeline.requested"), [one.asker && t("timeline.asked-by", { name: one.asker }), one.createdMs && moment(one.createdMs)]),
+    !isStopped && approvalSteps(one, isSent ? "done" : "now"),
+    isStopped ? step("stopped", t(`stage.${one.stage}.short`)) : named(one.stage === "ln-paid" ? "done" : isSent ? "now" : "later", "invoice"),
+  );
+}
+
 export function timeline(one) {
+  if (one.isByChannel) return ofChannelPayment(one);
   if (["incoming", "received", "reverted"].includes(one.stage)) return ofDeposit(one);
   const done = reached(one), isStopped = toneOf(one.stage) === "stopped" || ["cancelling", "ended", "swap-refund-due"].includes(one.stage);
   const state = (at) => (at < done ? "done" : at > done || one.stage === "queued" ? "later" : isStopped ? "missed" : "now");

@@ -4,6 +4,7 @@ import { approval, number } from "./approval.mjs";
 import { channels } from "./channels.mjs";
 import { history } from "./history.mjs";
 import { home } from "./home.mjs";
+import { channelPayment, invoice, newInvoice, noChannel, payInvoice } from "./invoices.mjs";
 import { payment } from "./payment.mjs";
 import { receive, request } from "./receive.mjs";
 import { bump, cancel } from "./replace.mjs";
@@ -11,4 +12,7 @@ import { review } from "./review.mjs";
 import { send } from "./send.mjs";
 import { settings, update } from "./settings.mjs";
 
-export const WALLET_VIEWS = { alarm, approval, bump, cancel, channels, history, home, number, payment, receive, request, review, send, settings, update };
+export const WALLET_VIEWS = {
+  alarm, approval, bump, cancel, channels, history, home, invoice, number, payment, receive, request, review, send, settings, update,
+  "channel-payment": channelPayment, "new-invoice": newInvoice, "no-channel": noChannel, "pay-invoice": payInvoice,
+};

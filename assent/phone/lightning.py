@@ -1,0 +1,200 @@
+"""Pays and creates invoices for other devices and for the dashboard. The wallet service drives what is stored."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass
+
+from assent._client.channel_money.choosing import Via, paying_wallet, quote
+from assent._client.channel_money.invoices import (
+    InvoiceWish,
+    OwnInvoice,
+    create_invoice,
+    find_invoice,
+    list_invoices,
+)
+from assent._client.channel_money.orders import channel_order
+from assent._client.channel_overview import fetch_channel_wallet, stored_channel_wallets
+from assent._client.payments.accepting import Submission, accept
+from assent._client.payments.authority import Authority
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.order import Order
+from assent._client.payments.paging import page_of_payments, payment_with_id
+from assent._client.payments.results import PaymentInfo
+from assent._client.records import wallet_of, wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet
+from assent.events import ignore
+from assent.phone.allowance import MAX_UNSIGNED_PER_HOUR
+from assent.phone.reports import HERE, failed, is_own, short
+from assent.phone.tokens import Tokens
+from cluster.errors import ClusterError, Refused, UsageError
+from cluster.keys.seed import ConnectionKeys
+from cluster.messages.codec import decode, encode
+from cluster.process.party import opened
+from cluster.records.payments import Origin, PaymentKind
+from cluster.requests import invoice_payloads as payloads
+from cluster.requests.channel_payloads import MAX_CHANNEL_WALLETS
+from cluster.requests.request_store import FAILED_WINDOW_MS
+from cluster.requests.wallet_payloads import Failed, Payload
+from cluster.storage.datadir import DataDir
+
+__all__ = ["DeviceLightning", "InvoiceAnswer", "InvoiceQuestion", "answer_dashboard"]
+
+_MOST_SEARCHED = 200
+"""How many of the newest payments are searched for a device's unpaid ones."""
+
+
+class InvoiceQuestion(Payload, frozen=True):
+    """The dashboard's request to the wallet service on its own device."""
+
+    wish: payloads.InvoiceWishWithoutOwner
+
+
+class InvoiceAnswer(Payload, frozen=True):
+    """The wallet service's answer to the dashboard on its own device."""
+
+    result: payloads.InvoiceResult | Failed
+
+
+def answer_dashboard(datadir: DataDir, keys: ConnectionKeys, name: str, wish_hex: str) -> bytes:
+    """Answer a request from the control socket. That carries no proof of the owner, so it cannot pay."""
+    try:
+        wish = decode(bytes.fromhex(wish_hex), InvoiceQuestion).wish
+    except ValueError:
+        raise UsageError("the wallet service has no such request", code="unknown-verb") from None
+    return encode(InvoiceAnswer(DeviceLightning(datadir, keys).answer(name, wish)))
+
+
+@dataclass(frozen=True, slots=True)
+class DeviceLightning:
+    """Answers one `device`. `check` raises unless the device may make its request of a channel wallet.
+
+    `tokens` keeps a request that was held back from paying later. The dashboard on this device needs none.
+    """
+
+    datadir: DataDir
+    keys: ConnectionKeys
+    device: str = HERE
+    check: Callable[[SyncedWallet], None] = lambda wallet: None
+    tokens: Tokens[None] | None = None
+
+    def answer(self, name: str, wish: payloads.InvoiceWishes) -> payloads.InvoiceResult | Failed:
+        """Answer a request that came by the wallet `name`."""
+        if isinstance(wish, payloads.GetLightning):
+            names = list(stored_channel_wallets(self.datadir))[:MAX_CHANNEL_WALLETS]
+            return payloads.LightningShown(tuple(map(self._overview, names)))
+        if isinstance(wish, payloads.QuoteInvoice):
+            return self._quote(name, wish.invoice)
+        with self._opened(wish.holder) as (client, wallet):
+            self.check(wallet)
+            match wish:
+                case payloads.PayQuoted():
+                    return self._pay(client, wallet, wish)
+                case payloads.GetChannelPayment():
+                    return self._payment_shown(payment_with_id(wallet, bytes.fromhex(wish.payment)))
+                case payloads.MakeInvoice():
+                    new = InvoiceWish(wish.amount_msat, wish.note, key=self._key(wish.key))
+                    return _invoice_shown(create_invoice(client, wallet, new)[0])
+                case payloads.GetInvoice():
+                    return _invoice_shown(find_invoice(wallet, wish.payment_hash))
+
+    def _overview(self, holder: str) -> payloads.LightningWalletShown:
+        sendable_msat = receivable_msat = None
+        with suppress(ClusterError):  # the list of channels says why
+            fetched = fetch_channel_wallet(self.datadir, self.keys, holder)
+            sendable_msat, receivable_msat = fetched.sendable_msat, fetched.receivable_msat
+        with self._opened(holder) as (_, wallet):
+            newest = page_of_payments(wallet, payloads.MAX_RECENT).payments
+            payments = tuple(self._payment_shown(info) for info in newest if info.channel is not None)
+            invoices = tuple(map(_invoice_shown, list_invoices(wallet, payloads.MAX_RECENT)))
+        return payloads.LightningWalletShown(holder, sendable_msat, receivable_msat, payments, invoices)
+
+    def _quote(self, name: str, invoice: str) -> payloads.InvoiceQuoted:
+        with self._opened(name) as (client, wallet):
+            order = channel_order(Order(PaymentKind.INVOICE), invoice, wallet.book.wallet.network)
+            holder = paying_wallet(
+                PaymentCommand(wallet, lambda: client), order, is_named=False, via=Via.CHANNEL
+            )
+        assert holder is not None  # no swap was asked for
+        with self._opened(holder) as (client, wallet):
+            self.check(wallet)
+            quoted = quote(PaymentCommand(wallet, lambda: client), order)
+            token = os.urandom(16) if self.tokens is None else self.tokens.issue(wallet, self.device, None)
+        return payloads.InvoiceQuoted(holder, token, quoted.fee_msat, quoted.max_fee_msat)
+
+    def _pay(
+        self, client: ClientSession, wallet: SyncedWallet, wish: payloads.PayQuoted
+    ) -> payloads.ChannelPaymentShown | Failed:
+        """Queue a payment. The token is its key, so that a replay finds it, also after a restart."""
+        key, origin = self._key(wish.token), Origin.TERMINAL if self.device == HERE else Origin.DEVICE
+        try:
+            order = Order(PaymentKind.INVOICE, key=key, note=wish.note, origin=origin, device=self.device)
+            if self.tokens is not None and wallet.ledger.index.with_key(key) is None:
+                self.tokens.find(wallet, self.device, wish.token)
+                self.tokens.discard(wallet, self.device, wish.token)  # a refusal is final
+                self._check_allowance(wallet)
+            order = channel_order(order, wish.invoice, wallet.book.wallet.network, wish.max_fee_msat)
+        except ClusterError as error:
+            return failed(error)
+        [result] = accept(wallet, Authority.of(client, wallet.ledger.wallet_id), [Submission(order)])
+        return failed(result) if isinstance(result, ClusterError) else self._payment_shown(result.payment)
+
+    def _check_allowance(self, wallet: SyncedWallet) -> None:
+        """Raise Refused if the device has so many unpaid payments that it could use up the client's requests."""
+        since_ms = wallet.ledger.now_ms() - FAILED_WINDOW_MS
+        recent = (
+            info for info in page_of_payments(wallet, _MOST_SEARCHED).payments if info.created_ms > since_ms
+        )
+        unpaid = sum(
+            is_own(info, self.device) and not info.confirmations and not _preimage(info) for info in recent
+        )
+        if unpaid >= MAX_UNSIGNED_PER_HOUR:
+            raise Refused(
+                f"too many invoices from {self.device} went unpaid in the last hour; wait, or use the first device",
+                code="too-many-payments",
+            )
+
+    def _key(self, random: bytes) -> str:
+        return f"{self.device or 'dashboard'}-{random.hex()}"
+
+    def _payment_shown(self, info: PaymentInfo) -> payloads.ChannelPaymentShown:
+        if info.channel is None:
+            raise UsageError(f"payment {info.id[:12]} does not use channels", code="unknown-payment")
+        return payloads.ChannelPaymentShown(
+            id=info.id,
+            invoice=info.channel.invoice,
+            status=info.status.replace("_", "-"),
+            explanation=short(info.explanation),
+            note=info.note,
+            created_ms=info.created_ms,
+            max_fee_msat=info.channel.max_fee_msat,
+            fee_msat=info.channel.fee_msat,
+            preimage=_preimage(info),
+            request_id=info.request_id,
+            number=info.number if is_own(info, self.device) else None,
+        )
+
+    @contextmanager
+    def _opened(self, name: str) -> Iterator[tuple[ClientSession, SyncedWallet]]:
+        with opened(self.datadir, "client") as party:
+            book = wallets_of_client(party)
+            client, known = (
+                ClientSession(ignore, party, self.keys, book),
+                KnownWallet.of(wallet_of(book, name)),
+            )
+            with open_wallet(ignore, self.datadir, known, party) as wallet:
+                party.leave()
+                yield client, wallet
+
+
+def _preimage(info: PaymentInfo) -> str | None:
+    return None if info.invoice is None else info.invoice.preimage
+
+
+def _invoice_shown(invoice: OwnInvoice) -> payloads.OwnInvoiceShown:
+    return payloads.OwnInvoiceShown(
+        invoice.invoice, invoice.status.value, invoice.received_msat, invoice.paid_ms
+    )

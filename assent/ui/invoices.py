@@ -1,0 +1,55 @@
+"""The dashboard's acts about invoices. They are those of a phone, with the passphrase in place of the passkey."""
+
+from __future__ import annotations
+
+import asyncio
+from dataclasses import dataclass
+
+from assent.ui import acts
+from assent.ui.passphrase import Owner
+from assent.ui.seats import Facts
+from assent.ui.services import Service
+from cluster.phone.invoices import InvoiceActs
+from cluster.requests.phone_requests import Wanted, Wish, expect
+
+__all__ = ["Invoices"]
+
+
+@dataclass(frozen=True, slots=True)
+class _Asking:
+    service: Service
+    owner: Owner | None = None
+
+    async def __call__(self, name: str, wish: Wish, kind: type[Wanted]) -> Wanted:
+        return expect(self.service.call(name, wish, self.owner)[1], kind)
+
+
+class Invoices:
+    """Pays and creates invoices through the wallet service."""
+
+    def __init__(self, service: Service) -> None:
+        self._service = service
+        self._acts = InvoiceActs(lambda name: service.wallet(name).public.network, _Asking(service))
+
+    def answer(self, act: acts.AboutInvoices) -> Facts:
+        """Answer an act that needs no passphrase."""
+        match act:
+            case acts.GetLightning():
+                answer = self._acts.overview(act.wallet, fresh=act.fresh)
+            case acts.QuoteInvoice():
+                answer = self._acts.quote(act.wallet, act.to, act.note)
+            case acts.GetChannelPayment():
+                answer = self._acts.payment(act.wallet, act.holder, act.payment)
+            case acts.MakeInvoice():
+                answer = self._acts.make(act.wallet, act.holder, act.amount, act.note)
+            case acts.GetInvoice():
+                answer = self._acts.invoice(act.wallet, act.holder, act.hash)
+        return asyncio.run(answer)
+
+    def has_quote(self, quote_id: str) -> bool:
+        """Return True if `pay` can confirm this quote."""
+        return self._acts.has_quote(quote_id)
+
+    def pay(self, quote_id: str, owner: Owner) -> Facts:
+        """Confirm a quote once."""
+        return asyncio.run(self._acts.pay(quote_id, _Asking(self._service, owner)))

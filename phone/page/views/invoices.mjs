@@ -1,0 +1,139 @@
+// Paying an invoice through channels, and creating one. Python has read each invoice, and checked each receipt.
+import { hideableMsat, moneyMsat } from "../amounts.mjs";
+import { address, button, card, details, el, facts, field, folded, notice, qr, typed } from "../dom.mjs";
+import { rich, t } from "../text.mjs";
+import { firstDevice, moment, quoted, until, withoutCommands } from "../words.mjs";
+import { lightningWallets, statusOfInvoice } from "./lightning.mjs";
+import { numberCard } from "./payment.mjs";
+import { typedAmount, unitChoice } from "./send.mjs";
+import { claim } from "./spend.mjs";
+import { stageOfChannelPayment, toneOf } from "./stages.mjs";
+
+const large = (text) => el("p", { class: `amount ${text.length > 19 ? "longest" : text.length > 14 ? "long" : ""}` }, el("span", {}, text));
+const code = (text) => text && el("code", {}, text);
+const claims = ({ words, note }) => [claim("spend.invoice-says", words), note !== words && claim("spend.note", note)];
+
+// The first device's last answer about each payment and invoice, so that no view waits for it.
+const known = new Map();
+
+function followed(app, key, act, args, isOver) {
+  const last = known.get(key), fetch = async () => known.set(key, await app.phone.act(act, args));
+  return [last, last && isOver(last) ? "" : app.chores.every(2_000, key, fetch)];
+}
+
+const loading = (app, fault) => ({ title: t(fault ? "payment.unknown" : "payment.loading"), back: app.back, body: [fault && notice("warn", fault)], acts: [button(t("do.done"), app.home)] });
+
+export function payInvoice(app, one) {
+  const pay = async () => {
+    const { holder, payment } = await app.phone.act("pay", { spend: one.spend, secret: await app.passkey() });
+    app.chores.reset();
+    history.replaceState({ name: "home", args: {} }, ""); // going back must not offer it again
+    await app.go("channel-payment", { wallet: one.wallet, holder, id: payment });
+  };
+  return {
+    title: t("pay-invoice.title"),
+    lead: t("pay-invoice.lead"),
+    back: app.back,
+    body: [
+      card(large(moneyMsat(one.amount_msat)), el("div", { class: "claims" }, claims(one)), address(one.to)),
+      card(facts([
+        [t("lightning.fee"), t("lightning.fee.expected", { amount: moneyMsat(one.fee_msat) })],
+        [t("lightning.fee.cap"), moneyMsat(one.max_fee_msat)],
+        [t("lightning.total.most"), moneyMsat(one.amount_msat + one.max_fee_msat)],
+      ])),
+      notice("info", t("pay-invoice.rules", { name: quoted(one.holder) })),
+      details(el("p", { class: "soft" }, t("pay-invoice.checked", { first: firstDevice() })), facts([[t("lightning.hash"), code(one.hash)]])),
+    ],
+    acts: [button(t("pay-invoice.confirm"), pay, "yes key"), button(t("do.cancel"), app.home, "no")],
+  };
+}
+
+export function noChannel(app, { why, order }) {
+  const swap = async () => app.go("review", { ...(await app.phone.act("draft", order)), order }, { replace: true });
+  return {
+    title: t("no-channel.title"),
+    back: app.back,
+    body: [notice("warn", why), el("p", {}, t("no-channel.lead", { name: quoted(order.wallet) }))],
+    acts: [button(t("no-channel.swap"), swap), button(t("do.cancel"), app.home, "no")],
+  };
+}
+
+function feeOf(one, tone) {
+  if (one.fee_msat !== null && tone === "out") return hideableMsat(one.fee_msat);
+  return tone !== "stopped" && t("lightning.fee.most", { amount: hideableMsat(one.max_fee_msat) });
+}
+
+export function channelPayment(app, { wallet, holder, id }) {
+  const [one, fault] = followed(app, `channel-payment ${id}`, "channel-payment", { wallet, holder, payment: id }, (last) => last.preimage && last.fee_msat !== null);
+  if (!one) return loading(app, fault);
+  const stage = stageOfChannelPayment(one), tone = toneOf(stage), first = firstDevice(), reason = !one.preimage && withoutCommands(one.explanation);
+  return {
+    title: t(`stage.${stage}.title`),
+    lead: t(`stage.${stage}.lead`, { first }),
+    back: app.back,
+    body: [
+      fault && notice("warn", t("history.old"), " ", fault),
+      reason && el("p", { class: "claim" }, rich("lightning.reason", { text: el("bdi", {}, quoted(reason)) })),
+      one.number && stage === "waiting" && numberCard(one.number),
+      el("section", { class: `card summary ${tone}` }, large(hideableMsat(one.amount_msat)), claims(one), address(one.to), facts([[t("lightning.fee"), feeOf(one, tone)]])),
+      el("small", {}, one.preimage ? t("lightning.receipt.checked") : !app.state.desk && t("payment.reported", { first })),
+      details(facts([
+        [t("payment.receipt"), code(one.preimage)],
+        [t("lightning.hash"), code(one.hash)],
+        [t("repeat.started"), moment(one.created_ms)],
+        [t("spend.wallet"), holder],
+        [t("payment.id"), code(one.id.slice(0, 12))],
+      ])),
+    ],
+    acts: [button(t("do.done"), app.home)],
+  };
+}
+channelPayment.live = true;
+channelPayment.polls = true;
+
+export async function newInvoice(app, { wallet, holder }) {
+  const most = (await lightningWallets(app, 9_000)).find((one) => one.holder === holder)?.receivable_msat;
+  const create = async () => {
+    const made = await app.phone.act("make-invoice", { wallet, holder, amount: typedAmount(), note: typed("note") });
+    known.set(`invoice ${made.hash}`, made);
+    app.chores.reset();
+    await app.go("invoice", { wallet, holder, hash: made.hash }, { replace: true });
+  };
+  return {
+    title: t("new-invoice.title"),
+    lead: t("new-invoice.lead"),
+    back: app.back,
+    body: [card(
+      field("amount", t("send.amount"), typeof most === "number" ? t("new-invoice.most", { amount: hideableMsat(most) }) : "", { inputmode: "decimal" }, unitChoice()),
+      field("note", t("new-invoice.note"), t("new-invoice.note.hint"), { maxlength: 150, autocapitalize: "sentences" }))],
+    acts: [button(t("new-invoice.create"), create)],
+  };
+}
+
+export function invoice(app, { wallet, holder, hash }) {
+  const [one, fault] = followed(app, `invoice ${hash}`, "invoice", { wallet, holder, hash }, (last) => last.status === "paid");
+  if (!one) return loading(app, fault);
+  const status = statusOfInvoice(one), isOpen = status === "open", copied = el("p", { class: "foot", role: "status" });
+  const copy = async () => {
+    await navigator.clipboard.writeText(one.invoice);
+    copied.textContent = t("receive.copied");
+  };
+  return {
+    title: t(`invoice.${status}.title`),
+    lead: t(`invoice.${status}.lead`, { length: until(one.expires_ms) }),
+    back: app.back,
+    body: [
+      fault && notice("warn", t("history.old"), " ", fault),
+      el("section", { class: isOpen ? "card receiving" : `card summary ${status === "paid" ? "in" : "stopped"}` },
+        large(status === "paid" ? `+${moneyMsat(one.received_msat)}` : moneyMsat(one.amount_msat)),
+        claim("spend.invoice-says", one.words),
+        isOpen && one.qr.length > 0 && qr(one.qr, t("invoice.qr"))),
+      folded(t("invoice.text"), code(one.invoice)),
+      el("small", {}, t("invoice.reported", { first: firstDevice() })),
+      copied,
+    ],
+    acts: [isOpen && button(t("invoice.copy"), copy), button(t("do.done"), app.home, isOpen ? "no" : "")],
+  };
+}
+invoice.live = true;
+invoice.polls = true;

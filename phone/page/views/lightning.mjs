@@ -1,0 +1,59 @@
+// What the channel wallets can send and receive, and their last payments and invoices.
+// Acts go by `wallet`, which this device knows, and name the channel wallet as `holder`.
+import { hideableMsat, isHidden } from "../amounts.mjs";
+import { button, el, icon } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { moment, visible } from "../words.mjs";
+import { stageOfChannelPayment, toneOf } from "./stages.mjs";
+
+const ICONS = { in: "in", out: "out", open: "clock", stopped: "cross" };
+const SIGNS = { in: "+", out: "−" };
+const INVOICE_TONES = { open: "open", paid: "in", expired: "stopped" };
+
+export const statusOfInvoice = ({ status }) => (Object.hasOwn(INVOICE_TONES, status) ? status : "open");
+
+export async function anyWallet(app) {
+  return app.wallet || (await app.ask({ do: "wallets" })).wallets.find((one) => one.stage === "complete")?.name || "";
+}
+
+// Return the last known figures at once, and refresh them in the background.
+export async function lightningWallets(app, everyMs) {
+  const wallet = await anyWallet(app), ask = (fresh) => app.phone.act("lightning", { wallet, fresh });
+  const { wallets } = await ask(false).catch(() => ({ wallets: [] }));
+  app.chores.every(everyMs, "lightning", () => ask(true));
+  return wallets.map((one) => ({ ...one, wallet }));
+}
+
+export const capacityRows = (one) => [
+  [t("lightning.sendable"), typeof one?.sendable_msat === "number" && hideableMsat(one.sendable_msat)],
+  [t("lightning.receivable"), typeof one?.receivable_msat === "number" && hideableMsat(one.receivable_msat)],
+];
+
+export function lightningButtons(app, { wallet, holder }) {
+  const { send = app.state.role === "node" } = app.state.may ?? {};
+  return send && el("div", { class: "side-by-side" },
+    button(t("lightning.pay"), () => app.go("send", { wallet })),
+    button(t("lightning.create"), () => app.go("new-invoice", { wallet, holder }), "no"));
+}
+
+function item({ tone, title, msat, status, atMs, open }) {
+  return el("li", {}, el("button", { type: "button", class: `item ${tone}`, onclick: open },
+    el("span", { class: "mark" }, icon(ICONS[tone])),
+    el("span", { class: "name" }, el("bdi", {}, visible(title))), " ",
+    el(tone === "stopped" ? "s" : "span", { class: "sum" }, `${isHidden() ? "" : (SIGNS[tone] ?? "")}${hideableMsat(msat)}`), " ",
+    el("span", { class: "status" }, status), " ",
+    el("time", {}, moment(atMs))));
+}
+
+export function lightningActivity(app, { wallet, holder, payments, invoices }) {
+  const paid = payments.map((one) => ({
+    tone: toneOf(stageOfChannelPayment(one)), title: one.note || one.words || t("lightning.payment"), msat: one.amount_msat, atMs: one.created_ms,
+    status: t(`stage.${stageOfChannelPayment(one)}.short`), open: () => app.go("channel-payment", { wallet, holder, id: one.id }),
+  }));
+  const asked = invoices.map((one) => ({
+    tone: INVOICE_TONES[statusOfInvoice(one)], title: one.words || t("lightning.invoice"), msat: one.received_msat || one.amount_msat, atMs: one.paid_ms ?? one.made_ms,
+    status: t(`invoice.${statusOfInvoice(one)}.short`), open: () => app.go("invoice", { wallet, holder, hash: one.hash }),
+  }));
+  const all = [...paid, ...asked].sort((one, other) => other.atMs - one.atMs);
+  return all.length > 0 && [el("h2", {}, t("lightning.last")), el("ol", { class: "activity card" }, all.map(item))];
+}
