@@ -17,7 +17,7 @@ from assent.cli.prompts import AFTER_APPROVAL, confirmed_by_user
 from assent.cli.request_rows import after_rejection, approval_rows, spend_rows
 from assent.events import Event, Level
 from cluster.admin.app_views import channel_payment_of
-from cluster.admin.request_details import named_payments, requester_says
+from cluster.admin.request_details import named_payments, payment_progress, requester_says
 from cluster.errors import Refused
 from cluster.process.device_connection import PersonConnection
 from cluster.requests.match_words import request_words
@@ -141,7 +141,8 @@ def _text(request: OpenRequest, roster: Roster) -> str:
         describe(subject.spend, request.replaces), named_payments(subject), requester_says(subject)
     )
     rows.append(f"  match words: {request_words(subject.request_id)}")
-    rows.append(f"  state {view.state}, as the coordinator says")
+    is_sending = subject.is_channel_payment and view.state == "signing"
+    rows.append(f"  state {payment_progress(view.codes, is_sending=is_sending) or view.state}, as the coordinator says")
     return "\n".join([*rows, *approval_rows(request.approvals, [entry.name for entry in roster.people])])
 
 

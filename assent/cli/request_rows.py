@@ -52,6 +52,8 @@ def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
     status = _ENDED.get(request.state) or _OPEN.get(request.decision, request.decision)
     if request.state == "open" and awaits_chain(request.codes):
         status = "waiting for a fresh view of the chain; `assent status` shows the oracles"
+    if request.payment_progress:
+        status = f"ended; the payment through channels {'is paid' if request.payment_progress == 'paid' else 'failed'}"
     rows = [f"  status: {status}"]
     if request.approvals is not None:
         rows += approval_rows(request.approvals, people)

@@ -125,6 +125,7 @@ class RequestShown(_Matter, frozen=True, kw_only=True, tag="request"):
     awaited_ms: int | None = None
     balance: BalanceUsed | None = None
     channel_payment: InvoiceOrdered | None = None
+    payment_progress: str | None = None  # of a channel payment: `sending`, `paid` or `failed`
 
 
 class WalletProposed(_Matter, frozen=True, tag="wallet"):

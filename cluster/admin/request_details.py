@@ -5,7 +5,7 @@ All of it is only displayed, and affects no decision.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -14,6 +14,7 @@ from cluster.admin.app_views import payments_of
 from cluster.admin.pending import Approvals, BalanceUsed, Payment, RequesterSays
 from cluster.judge.judgement import NO_REPLIES, Judge, Judgement
 from cluster.machine.step import Now
+from cluster.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
 from cluster.messages.kinds import Decision, Verdict
 from cluster.messages.states import StatusState
 from cluster.node.node import Node
@@ -32,6 +33,7 @@ __all__ = [
     "approvals_at_node",
     "grounds_at_node",
     "named_payments",
+    "payment_progress",
     "requester_says",
 ]
 
@@ -50,6 +52,13 @@ def named_payments(subject: Subject, has_paid: Callable[[bytes], bool] | None = 
         )
         for payment, output in zip(payments_of(subject.spend), subject.spend.outputs_to_others, strict=True)
     ]
+
+
+def payment_progress(codes: Collection[str], *, is_sending: bool = False) -> str | None:
+    """Return how far a payment through channels is, from the codes that closed its request, or None if unknown."""
+    if PAYMENT_PAID in codes:
+        return "paid"
+    return "failed" if PAYMENT_FAILED in codes else "sending" if is_sending else None
 
 
 def grounds_at_node(judge: Judge, ticket: Ticket, now: Now) -> dict[str, object]:

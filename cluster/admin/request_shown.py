@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from cluster.admin.app_views import channel_payment_of, invoices_of
 from cluster.admin.node_facts import replaced_here
 from cluster.admin.pending import RequestShown
-from cluster.admin.request_details import approvals_at_node, grounds_at_node, named_payments, requester_says
+from cluster.admin.request_details import approvals_at_node, grounds_at_node, named_payments, payment_progress, requester_says
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Now
 from cluster.messages.kinds import Decision
@@ -52,6 +52,7 @@ def request_shown(
         approvals=None if now is None else approvals_at_node(node, ticket, now.wall_ms),
         txid=subject.spend.txid_hex or None,
         channel_payment=channel_payment_of(subject.spend),
+        payment_progress=payment_progress([ticket.closed]),
     )
     grounds = {} if now is None else grounds_at_node(judge, ticket, now)
     return replace(shown, **unusual.facts(), **grounds)
@@ -70,4 +71,5 @@ def ended_request(node: Node, trace: TicketTrace) -> RequestShown:
         decision=trace.decision.name.lower(),
         codes=list(trace.judged),
         client=node.roster.name_of(trace.client),
+        payment_progress=payment_progress(trace.codes),
     )

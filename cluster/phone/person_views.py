@@ -9,7 +9,7 @@ from msgspec import to_builtins
 
 from cluster.admin.answered import Answered
 from cluster.admin.app_views import channel_payment_of, invoices_of
-from cluster.admin.request_details import approvals_at_approver, named_payments, requester_says
+from cluster.admin.request_details import approvals_at_approver, named_payments, payment_progress, requester_says
 from cluster.admin.request_fields import text_of
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.devices.person import Person
@@ -123,6 +123,9 @@ class ApproverViews:
             ),
             "txid": spend.txid_hex or None,
             "channel_payment": to_builtins(channel_payment_of(spend)),
+            "payment_progress": payment_progress(
+                view.codes, is_sending=subject.is_channel_payment and view.state == "signing"
+            ),
             "asked_because": [{"why": "people"}],
             "invoices": to_builtins(invoices_of(spend)),
             "said": None if view.body is None else view.body.yes,

@@ -60,7 +60,7 @@ export const awaitsChain = (codes = []) => codes.length > 0 && codes.every((code
 export function stageOfRequest(request, isAsked = false) {
   const { state, decision, said, approvals } = request;
   if (state === "final") return "signed";
-  if (request.channel_payment?.progress) return `ln-${request.channel_payment.progress}`;
+  if (request.payment_progress) return `ln-${request.payment_progress}`;
   if (approvals?.can_be_signed === false && state !== "may-be-signed") return "blocked";
   if (isRefusedHere(request) && request.expires_at_ms > Date.now() && ["open", "refused"].includes(state)) {
     return isRefusedByOwner(request) ? "refused-here" : "rules-refuse";
