@@ -1,6 +1,8 @@
 """Assent's Python API, as type checkers and editors see it. `_public.py` has the same names for the interpreter."""
 
 from assent._client.addresses import NewAddress
+from assent._client.channel_money.choosing import Via
+from assent._client.channel_money.invoices import InvoiceStatus, OwnInvoice
 from assent._client.channel_overview import Channel, ChannelEnding, ChannelMember, ChannelPhase, ChannelWallet
 from assent._client.dry_run import Forecast, Preview
 from assent._client.events import BackendLost, Broadcast
@@ -15,6 +17,7 @@ from assent._client.payment_state.event_log import (
 from assent._client.payment_state.model import InvoiceStage, Status
 from assent._client.payments.results import (
     AttemptInfo,
+    ChannelPayment,
     InvoiceProgress,
     Outcome,
     OutputInfo,
@@ -72,6 +75,10 @@ __all__ = [
     "ChannelMember",
     "ChannelPhase",
     "ChannelEnding",
+    "ChannelPayment",
+    "Via",
+    "OwnInvoice",
+    "InvoiceStatus",
     "WalletEvent",
     "EventType",
     "EventPayment",

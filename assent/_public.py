@@ -1,6 +1,8 @@
 """The names that `import assent` offers. `__init__.pyi` lists the same for type checkers. None is ever removed."""
 
 from assent._client.addresses import NewAddress
+from assent._client.channel_money.choosing import Via
+from assent._client.channel_money.invoices import InvoiceStatus, OwnInvoice
 from assent._client.channel_overview import Channel, ChannelEnding, ChannelMember, ChannelPhase, ChannelWallet
 from assent._client.dry_run import Forecast, Preview
 from assent._client.events import BackendLost, Broadcast
@@ -15,6 +17,7 @@ from assent._client.payment_state.event_log import (
 from assent._client.payment_state.model import InvoiceStage, Status
 from assent._client.payments.results import (
     AttemptInfo,
+    ChannelPayment,
     InvoiceProgress,
     Outcome,
     OutputInfo,
@@ -88,6 +91,10 @@ __all__ = [
     "ChannelMember",
     "ChannelPhase",
     "ChannelEnding",
+    "ChannelPayment",
+    "Via",
+    "OwnInvoice",
+    "InvoiceStatus",
     "WalletEvent",
     "EventType",
     "EventPayment",

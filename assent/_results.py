@@ -6,21 +6,23 @@ from base64 import b64encode
 
 from msgspec import Struct
 
+from assent._client.channel_money.choosing import Via
 from assent._client.lightning.payment import PaidInvoice
-from assent._client.payments.results import Outcome, PaymentInfo
+from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult
 from assent._client.signing import SigningResult
 from assent._client.verdicts import NodeVerdict
 from cluster.requests.cosign_psbt import with_parts
 
-__all__ = ["InvoiceReceipt", "SignedPsbt", "receipt_of", "signed_psbt_of"]
+__all__ = ["InvoiceReceipt", "SignedPsbt", "channel_receipt_of", "receipt_of", "signed_psbt_of"]
 
 
 class InvoiceReceipt(Struct, frozen=True):
     """A paid Lightning invoice.
 
     Attributes:
-        id: the id of the swap.
+        id: the id of the swap, or of the payment if it went through channels.
         preimage: the proof of payment, in hex.
+        lock_sats, provider_fee_sats: 0 without a swap; `payment.channel` then has the fee.
         payment: None if this client has no record of the swap's lockup as a payment.
     """
 
@@ -31,6 +33,7 @@ class InvoiceReceipt(Struct, frozen=True):
     provider_fee_sats: int
     payment: PaymentInfo | None
     outcome: Outcome
+    via: Via = Via.SWAP
 
 
 class SignedPsbt(Struct, frozen=True):
@@ -64,6 +67,16 @@ def receipt_of(paid: PaidInvoice) -> InvoiceReceipt:
         provider_fee_sats=details.provider_fee_sats,
         payment=paid.payment,
         outcome=paid.outcome,
+    )
+
+
+def channel_receipt_of(paid: PaymentResult) -> InvoiceReceipt:
+    """Return the receipt of an invoice that was paid through channels."""
+    payment, invoice = paid.payment, paid.payment.invoice
+    assert invoice is not None
+    assert invoice.preimage is not None  # it counts as paid only with its preimage
+    return InvoiceReceipt(
+        payment.id, invoice.payment_hash, invoice.preimage, 0, 0, payment, paid.outcome, Via.CHANNEL
     )
 
 

@@ -3,17 +3,20 @@
 from __future__ import annotations
 
 import os
-import threading
-from collections.abc import Generator, Iterator
-from contextlib import closing, contextmanager
+from collections.abc import Generator
+from contextlib import closing
 from dataclasses import replace
 from typing import NoReturn, Self, TextIO
 
-from assent._calls import UnlockedKeys, check_seconds, check_type, locate, passphrase_required, with_outcome
+from assent._calls import UnlockedKeys, check_seconds, check_type, locate
 from assent._client import channel_overview, holdings
 from assent._client.addresses import NewAddress, keyed_address, new_address
+from assent._client.channel_money import invoices
+from assent._client.channel_money.invoices import InvoiceWish, OwnInvoice
+from assent._client.channel_money.orders import channel_order
+from assent._client.channel_money.paying import pay_by_channel
 from assent._client.channel_overview import Channel, ChannelWallet
-from assent._client.client_device import reject_node, reject_viewer
+from assent._client.client_device import reject_node
 from assent._client.dry_run import Preview
 from assent._client.export import csv_lines
 from assent._client.holdings import Balance, HistoryEntry, Utxo
@@ -28,7 +31,6 @@ from assent._client.paying import (
     start_payment,
 )
 from assent._client.payment_state.event_log import EventLog, WalletEvent
-from assent._client.payments.command import PaymentCommand
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.order import Order
 from assent._client.payments.repeats import exact_id
@@ -37,32 +39,26 @@ from assent._client.psbt_text import psbt_of
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.sign_psbt import as_usage_error, sign_psbt
-from assent._client.state import KnownWallet, SyncedWallet, open_wallet
-from assent._client.watch import follow_events
+from assent._client.state import KnownWallet
 from assent._orders import Payees, check_payees, completed, fee_of, order_of
-from assent._results import InvoiceReceipt, SignedPsbt, receipt_of, signed_psbt_of
+from assent._results import InvoiceReceipt, SignedPsbt, channel_receipt_of, receipt_of, signed_psbt_of
+from assent._wallet_access import WalletAccess
 from assent.events import Progress, ignore
 from cluster.messages.kinds import NO_ID, Request
 from cluster.process.party import opened
 from cluster.records.payments import PaymentKind
-from cluster.storage.datadir import DataDir
+from cluster.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["Wallet"]
 
 _REQUEST_LIFE_S = 24 * 3600
 
 
-class Wallet:
+class Wallet(WalletAccess):
     """One wallet of a client on this machine. Get one from `Wallet.open`.
 
     Each call opens the data directory anew and holds no lock afterwards, so threads may share a `Wallet`.
     """
-
-    def __init__(
-        self, _datadir: DataDir, _known: KnownWallet, _keys: UnlockedKeys | None, _progress: Progress
-    ) -> None:
-        self._datadir, self._wallet, self._keys, self._progress = _datadir, _known.wallet, _keys, _progress
-        self._closed = threading.Event()
 
     @classmethod
     def open(
@@ -194,6 +190,34 @@ class Wallet:
             set_label(datadir, self._wallet, new.address, label)
         return new
 
+    def create_invoice(self, amount_msat: int, *, key: str, note: str = "", life_s: int = 3600) -> OwnInvoice:
+        """Create a Lightning invoice of this channel wallet, once for this `key`. This needs the passphrase."""
+        check_type(int, amount_msat=amount_msat, life_s=life_s)
+        check_type(str, key=key, note=note)
+        with self._connected("create invoices") as (client, wallet):
+            return invoices.create_invoice(client, wallet, InvoiceWish(amount_msat, note, life_s, key))[0]
+
+    def invoice(self, invoice: str, *, wait_s: float | None = None) -> OwnInvoice:
+        """Return the invoice with this key or payment hash as stored, or raise UsageError (`unknown-invoice`).
+
+        With `wait_s`, ask the host, and wait that long for the payment. That needs the passphrase.
+        """
+        check_type(str, invoice=invoice)
+        if wait_s is None:
+            with self._opened() as wallet:
+                return invoices.find_invoice(wallet, invoice)
+        check_seconds(wait_s=wait_s)
+        with self._connected("ask about invoices") as (client, wallet):
+            return invoices.wait_for_invoice(client, wallet, invoice, wait_s)
+
+    def invoices(self, most: int = 20) -> tuple[OwnInvoice, ...]:
+        """Return the newest `most` stored invoices, newest first. The wallet service keeps their status fresh."""
+        check_type(int, most=most)
+        if most < 0:
+            raise ValueError("most must not be negative")
+        with self._opened() as wallet:
+            return invoices.list_invoices(wallet, most)
+
     def watch(
         self, *, after: str | None = None, follow: bool = True, every_s: float = 10
     ) -> Generator[WalletEvent, None, None]:
@@ -271,21 +295,30 @@ class Wallet:
         invoice: str,
         *,
         key: str,
+        max_fee_msat: int | None = None,
         provider: str = "",
         note: str = "",
         fee: str = "",
         within: int = 6,
         wait_s: float = 0,
     ) -> InvoiceReceipt:
-        """Pay a Lightning invoice through the swap provider at the URL `provider`, or the last one used.
+        """Pay a Lightning invoice: through channels if this is a channel wallet without `provider`, else by a swap.
 
-        The receipt takes at least one block. Raises Waiting if it is still missing after `wait_s` seconds.
+        Routing costs at most `max_fee_msat`. A swap uses the provider at the URL `provider`, or the last one used, and
+        takes at least one block. Raises Waiting if the receipt is still missing after `wait_s` seconds.
         """
         check_type(str, invoice=invoice, provider=provider)
+        check_type(int, optional=True, max_fee_msat=max_fee_msat)
         order = replace(order_of(key, note, fee, within, None), kind=PaymentKind.INVOICE)
         with self._paying(wait_s, key=key) as command:
-            parsed = parse_invoice(invoice, self._wallet.public.network)
-            return receipt_of(pay_invoice(command, InvoicePayment(parsed, order, provider)))
+            network = self._wallet.public.network
+            if is_channel_wallet(self._wallet.charter) and not provider:
+                return channel_receipt_of(
+                    pay_by_channel(command, channel_order(order, invoice, network, max_fee_msat))
+                )
+            return receipt_of(
+                pay_invoice(command, InvoicePayment(parse_invoice(invoice, network), order, provider))
+            )
 
     def bump_fee(self, payment: str, *, fee: str = "", within: int = 2, wait_s: float = 0) -> PaymentResult:
         """Raise the fee of the unconfirmed payment with this key or id (RBF). Give `fee` to make a repeat harmless."""
@@ -330,51 +363,3 @@ class Wallet:
                 client, self.name, request, timeout_s=max(1, round(wait_s)), life_s=_REQUEST_LIFE_S
             )
             return signed_psbt_of(signed.signatures)
-
-    def _check_open(self) -> None:
-        if self._closed.is_set():
-            raise ValueError("this Wallet is closed")
-
-    def _unlocked(self, action: str = "make or change payments") -> UnlockedKeys:
-        keys = self._keys
-        self._check_open()
-        if keys is None:
-            with opened(self._datadir, "client") as party:
-                reject_viewer(party, action)
-            raise passphrase_required("Wallet")
-        return keys
-
-    @contextmanager
-    def _opened(self) -> Iterator[SyncedWallet]:
-        self._check_open()
-        with with_outcome(), opened(self._datadir, "client") as party:
-            known = KnownWallet.of(wallet_of(wallets_of_client(party), self.name))
-            with open_wallet(self._progress, self._datadir, known, party) as wallet:
-                yield wallet
-
-    @contextmanager
-    def _reading(self, sync: bool) -> Iterator[SyncedWallet]:
-        check_type(bool, sync=sync)
-        with self._opened() as wallet:
-            if sync:
-                wallet.sync()
-                wallet.online()  # a program would not notice that the figures are old
-                holdings.resend(wallet)
-            yield wallet
-
-    @contextmanager
-    def _paying(self, wait_s: float = 0, *, key: str | None = None) -> Iterator[PaymentCommand]:
-        check_seconds(wait_s=wait_s)
-        keys = self._unlocked()
-        with self._opened() as wallet:
-            party = wallet.ledger.party
-            assert party is not None  # the data directory is a client's
-            client = ClientSession(self._progress, party, keys, wallets_of_client(party))
-            party.leave()
-            command = PaymentCommand(wallet, lambda: client, wait_s=wait_s)
-            with command.reporting_outcome(needs_payment=key is None, key=key):
-                yield command
-
-    def _events(self, after: str | None, every_s: float | None) -> Generator[WalletEvent, None, None]:
-        with self._opened() as wallet:
-            yield from follow_events(wallet, after, every_s, self._closed)

@@ -1,0 +1,85 @@
+"""Opens the data directory for each call of a `Wallet`."""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Generator, Iterator
+from contextlib import contextmanager
+
+from assent._calls import UnlockedKeys, check_seconds, check_type, passphrase_required, with_outcome
+from assent._client import holdings
+from assent._client.client_device import reject_viewer
+from assent._client.payment_state.event_log import WalletEvent
+from assent._client.payments.command import PaymentCommand
+from assent._client.records import wallet_of, wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet
+from assent._client.watch import follow_events
+from assent.events import Progress
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
+
+__all__ = ["WalletAccess"]
+
+
+class WalletAccess:
+    """The base class of `Wallet`: its keys, and the ways in which its calls open the wallet."""
+
+    def __init__(
+        self, _datadir: DataDir, _known: KnownWallet, _keys: UnlockedKeys | None, _progress: Progress
+    ) -> None:
+        self._datadir, self._wallet, self._keys, self._progress = _datadir, _known.wallet, _keys, _progress
+        self._closed = threading.Event()
+
+    def _check_open(self) -> None:
+        if self._closed.is_set():
+            raise ValueError("this Wallet is closed")
+
+    def _unlocked(self, action: str = "make or change payments") -> UnlockedKeys:
+        keys = self._keys
+        self._check_open()
+        if keys is None:
+            with opened(self._datadir, "client") as party:
+                reject_viewer(party, action)
+            raise passphrase_required("Wallet")
+        return keys
+
+    @contextmanager
+    def _opened(self) -> Iterator[SyncedWallet]:
+        self._check_open()
+        with with_outcome(), opened(self._datadir, "client") as party:
+            known = KnownWallet.of(wallet_of(wallets_of_client(party), self._wallet.charter.name))
+            with open_wallet(self._progress, self._datadir, known, party) as wallet:
+                yield wallet
+
+    @contextmanager
+    def _reading(self, sync: bool) -> Iterator[SyncedWallet]:
+        check_type(bool, sync=sync)
+        with self._opened() as wallet:
+            if sync:
+                wallet.sync()
+                wallet.online()  # a program would not notice that the figures are old
+                holdings.resend(wallet)
+            yield wallet
+
+    @contextmanager
+    def _connected(self, action: str) -> Iterator[tuple[ClientSession, SyncedWallet]]:
+        keys = self._unlocked(action)
+        with self._opened() as wallet:
+            party = wallet.ledger.party
+            assert party is not None  # the data directory is a client's
+            client = ClientSession(self._progress, party, keys, wallets_of_client(party))
+            party.leave()
+            yield client, wallet
+
+    @contextmanager
+    def _paying(self, wait_s: float = 0, *, key: str | None = None) -> Iterator[PaymentCommand]:
+        check_seconds(wait_s=wait_s)
+        with self._connected("make or change payments") as (client, wallet):
+            command = PaymentCommand(wallet, lambda: client, wait_s=wait_s)
+            with command.reporting_outcome(needs_payment=key is None, key=key):
+                yield command
+
+    def _events(self, after: str | None, every_s: float | None) -> Generator[WalletEvent, None, None]:
+        with self._opened() as wallet:
+            yield from follow_events(wallet, after, every_s, self._closed)
