@@ -142,7 +142,9 @@ def _text(request: OpenRequest, roster: Roster) -> str:
     )
     rows.append(f"  match words: {request_words(subject.request_id)}")
     is_sending = subject.is_channel_payment and view.state == "signing"
-    rows.append(f"  state {payment_progress(view.codes, is_sending=is_sending) or view.state}, as the coordinator says")
+    rows.append(
+        f"  state {payment_progress(view.codes, is_sending=is_sending) or view.state}, as the coordinator says"
+    )
     return "\n".join([*rows, *approval_rows(request.approvals, [entry.name for entry in roster.people])])
 
 

@@ -7,7 +7,13 @@ from msgspec.structs import replace
 from cluster.admin.app_views import channel_payment_of, invoices_of
 from cluster.admin.node_facts import replaced_here
 from cluster.admin.pending import RequestShown
-from cluster.admin.request_details import approvals_at_node, grounds_at_node, named_payments, payment_progress, requester_says
+from cluster.admin.request_details import (
+    approvals_at_node,
+    grounds_at_node,
+    named_payments,
+    payment_progress,
+    requester_says,
+)
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Now
 from cluster.messages.kinds import Decision

@@ -9,7 +9,12 @@ from msgspec import to_builtins
 
 from cluster.admin.answered import Answered
 from cluster.admin.app_views import channel_payment_of, invoices_of
-from cluster.admin.request_details import approvals_at_approver, named_payments, payment_progress, requester_says
+from cluster.admin.request_details import (
+    approvals_at_approver,
+    named_payments,
+    payment_progress,
+    requester_says,
+)
 from cluster.admin.request_fields import text_of
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.devices.person import Person

@@ -76,6 +76,7 @@ class Worker:
             "alarms": lambda: {"alarms": []},
             "payees": lambda **_: {"payees": []},
             "channels": lambda **_: {"wallets": []},
+            "lightning": lambda **_: {"wallets": []},
             "price": lambda **_: {},
             "new-address": lambda **_: {"index": 0, "is_reserved": True},
             **(acts or {}),

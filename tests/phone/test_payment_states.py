@@ -6,12 +6,16 @@ from typing import get_args
 
 import pytest
 from handset import channels, reports
+from handset.invoices import FirstDevice
 from handset.reports import ENTRIES, STATES
 from handset.viewer import Viewer
+from msgspec import to_builtins
 from msgspec.structs import replace
 
 from assent._client.channel_overview import ChannelPhase
 from assent._client.payment_state.model import InvoiceStage
+from cluster.admin.pending import InvoiceOrdered
+from cluster.errors import Refused
 from cluster.node.channels.funding_gate import FundingGate
 from cluster.records.payments import StopReason
 from cluster.requests.wallet_payloads import OutputShown, Status, VerdictShown
@@ -149,3 +153,76 @@ def test_a_request_is_called_a_funding_on_its_nodes_word_or_as_the_first_devices
     )
     at.opens("approval", id=request["id"])
     at.phone.reads("600\u202f000 sat with the peer 02c6047f…c6047f94. This device has checked that.")
+
+
+def test_an_invoice_is_paid_through_channels_and_is_called_paid_only_with_its_receipt(
+    at, looked, monkeypatch
+):
+    phone, first = at.phone, FirstDevice()
+    with_channels = {"channels": channels.channels(channels.OPEN), "holdings": reports.holdings()}
+    monkeypatch.setattr(at.worker, "acts", at.worker.acts | first.for_page() | with_channels)
+    at.opens("home")
+    phone.reload()
+    phone.reads("780\u202f000.500")
+    phone.press("See all")
+    phone.reads("Two coffees")
+    looked(phone, "lightning")
+    phone.press("Pay an invoice")
+    phone.type("To", first.theirs)
+    first.error = Refused("no route to the payee was found", code="no-route")
+    phone.press("Continue")
+    phone.sees("Your channels cannot pay this")
+    looked(phone, "no-channel")
+    first.error = None
+    phone.run("history.back()")
+    phone.press("Continue")
+    phone.sees("Pay this invoice?")
+    assert all(text in phone.text for text in ("about 1.002\xa0sat", "2\u202f121\xa0sat", "<img src=x"))
+    looked(phone, "pay-invoice")
+    phone.press("Pay")
+    phone.sees("On its way")
+    first.reports(status="confirmed", preimage="00" * 32)
+    phone.sees("Reported as paid")
+    first.reports(preimage=first.receipt, fee_msat=1_001)
+    phone.sees("Invoice paid")
+    phone.unfold()
+    assert first.receipt in phone.text and phone.run("window.ran") is None
+    looked(phone, "channel-payment")
+    at.opens("new-invoice", wallet="savings", holder="channels")
+    phone.type("Amount", "5000")
+    looked(phone, "new-invoice")
+    phone.press("Create the invoice")
+    phone.sees("Waiting for the payment")
+    looked(phone, "invoice")
+    first.invoice = replace(first.invoice, status="paid", received_msat=5_000_000)
+    phone.sees("Received")
+
+
+def test_a_request_to_pay_through_channels_shows_a_fee_cap_and_no_transaction(at, looked, monkeypatch):
+    at.opens("home")
+    ask, [request] = at.worker.ask, at.worker.ask({"do": "pending"})["pending"] or [None]
+    if request is None:
+        at.asks()
+        [request] = ask({"do": "pending"})["pending"]
+    ordered = to_builtins(InvoiceOrdered(600_000_000, 6_000_500, "A bicycle", "11" * 32))
+    payee = [{"to": f"node:{channels.OPEN.peer}", "amount_sats": 600_000, "is_first": True}]
+    request |= {
+        "channel_payment": ordered,
+        "payments": payee,
+        "fee_sats": 6_001,
+        "change_sats": None,
+        "txid": None,
+    }
+    answers = {"pending": {"pending": [request]}, "find": {"found": [request]}}
+    monkeypatch.setattr(at.worker, "ask", lambda asked, **how: answers.get(asked["do"]) or ask(asked, **how))
+    at.opens("approval", id=request["id"])
+    at.phone.reads("at most 6\u202f000.500\xa0sat")
+    at.phone.unfold()
+    assert "A bicycle" in at.phone.text and not {"Network", "Change", "address"} & set(at.phone.text.split())
+    looked(at.phone, "channel-approval")
+    request |= {"state": "closed", "payment_progress": "paid"}
+    answers["pending"] = {"pending": []}
+    at.opens("payment", request=request["id"])
+    at.phone.sees("Invoice paid")
+    assert "Broadcast" not in at.phone.text
+    looked(at.phone, "channel-approved")

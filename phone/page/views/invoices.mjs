@@ -128,7 +128,7 @@ export function invoice(app, { wallet, holder, hash }) {
         large(status === "paid" ? `+${moneyMsat(one.received_msat)}` : moneyMsat(one.amount_msat)),
         claim("spend.invoice-says", one.words),
         isOpen && one.qr.length > 0 && qr(one.qr, t("invoice.qr"))),
-      folded(t("invoice.text"), code(one.invoice)),
+      folded(t("invoice.text"), address(one.invoice)),
       el("small", {}, t("invoice.reported", { first: firstDevice() })),
       copied,
     ],

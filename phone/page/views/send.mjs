@@ -86,7 +86,7 @@ function amountCard(form, held) {
 }
 
 // A swap would be wrong after these, or would fail in the same way.
-const FINAL = ["already-paid", "invoice-already-paid", "invoice-expired", "invalid-invoice", "invalid-amount", "invalid-note", "payment-still-open"];
+const FINAL = ["already-paid", "invoice-already-paid", "invoice-already-funded", "invoice-expired", "invalid-invoice", "invalid-amount", "invalid-note"];
 
 // Return the view and its arguments for an invoice that channels might pay, or undefined for any other order.
 async function byChannel(app, order) {

@@ -19,6 +19,7 @@ export default {
   "error.invalid-invoice": "This Lightning invoice cannot be paid from this wallet. Ask the payee for a new one.",
   "error.invoice-expired": "This Lightning invoice has expired, or is about to. Ask the payee for a new one.",
   "error.invoice-already-paid": "This Lightning invoice is paid already.",
+  "error.invoice-already-funded": "An earlier payment can still pay this Lightning invoice, so no other was started.",
   "error.no-provider": "Lightning payments are not set up on {first}. Ask the payee for a Bitcoin address.",
   "error.invalid-amount": "This is not an amount. Type a number such as 25000.",
   "error.invalid-amount.empty": "Enter an amount.",

@@ -1,0 +1,54 @@
+"""The real acts about invoices, with a first device whose answers a test sets."""
+
+import asyncio
+import time
+
+from msgspec.structs import replace
+from worlds import swaps
+
+from cluster.phone.invoices import InvoiceActs
+from cluster.requests import invoice_payloads as payloads
+from taproot import Network
+
+HOSTILE = '<img src=x onerror="window.ran=1">”\u202e{text}'
+
+
+class FirstDevice:
+    """Has one payment and one invoice. `error` is raised instead of a quote, and `wishes` are all requests."""
+
+    def __init__(self):
+        now_s = int(time.time())
+        self.theirs, self.receipt = swaps.invoice(now_s, 2_100, HOSTILE), swaps.preimage(HOSTILE).hex()
+        self.payment = payloads.ChannelPaymentShown(
+            "ab" * 16, self.theirs, "broadcast", "", "", now_s * 1000, 21_000, None, None, None, None
+        )
+        self.invoice = payloads.OwnInvoiceShown(swaps.invoice(now_s, 5_000, "Two coffees"), "open", 0, None)
+        self.error, self.wishes = None, []
+        self.acts = InvoiceActs(lambda name: Network.REGTEST, self.ask)
+
+    async def ask(self, name, wish, kind):
+        self.wishes.append(wish)
+        if kind is payloads.InvoiceQuoted and self.error:
+            raise self.error
+        wallet = payloads.LightningWalletShown(
+            "channels", 780_000_500, 190_000_000, (self.payment,), (self.invoice,)
+        )
+        quote = payloads.InvoiceQuoted("channels", bytes(16), 1_002, 21_000)
+        answers = (payloads.LightningShown((wallet,)), quote, self.payment, self.invoice)
+        return next(answer for answer in answers if isinstance(answer, kind))
+
+    def reports(self, **fields):
+        self.payment = replace(self.payment, **fields)
+
+    def for_page(self):
+        """Return the acts for a stand-in worker."""
+        acts, run = self.acts, asyncio.run
+        return {
+            "read-payee": lambda wallet, to: {"to": to, "is_invoice": True, "note": ""},
+            "lightning": lambda wallet, fresh: run(acts.overview(wallet, fresh=fresh)),
+            "quote-invoice": lambda wallet, to, note: run(acts.quote(wallet, to, note)),
+            "pay": lambda spend, secret: run(acts.pay(spend, self.ask)),
+            "channel-payment": lambda wallet, holder, payment: run(acts.payment(wallet, holder, payment)),
+            "make-invoice": lambda wallet, holder, amount, note: run(acts.make(wallet, holder, amount, note)),
+            "invoice": lambda wallet, holder, **named: run(acts.invoice(wallet, holder, named["hash"])),
+        }
