@@ -17,6 +17,9 @@ _COMMITMENT_WEIGHT, _HTLC_WEIGHT = 968, 172
 _CHILD_WEIGHT, _COIN_WEIGHT = 444, 230
 """The weight of a child with the anchor input and one output, and of each wallet input that it adds."""
 
+_SECOND_LEVEL_WEIGHT = 664
+"""What one HTLC adds to an HTLC-success transaction. It adds less to an HTLC-timeout transaction."""
+
 _CHANGE_SATS = 330
 
 
@@ -31,12 +34,26 @@ def exit_cost_sats(max_htlcs: int, fee_rate: int) -> int:
     return -(-weight * fee_rate // 4_000) + _CHANGE_SATS
 
 
+def htlcs_cost_sats(incoming: int, outgoing: int, fee_rate: int) -> int:
+    """Return what it costs, beyond `exit_cost_sats`, to take HTLCs from our commitments to the second level."""
+    weight = (incoming + outgoing) * _SECOND_LEVEL_WEIGHT + outgoing * _HTLC_WEIGHT
+    return -(-weight * fee_rate // 4_000)
+
+
 def exit_violations(
-    profile: Profile | None, max_htlcs: Sequence[int], coins_sats: Iterable[int]
+    profile: Profile | None,
+    max_htlcs: Sequence[int],
+    coins_sats: Iterable[int],
+    incoming: int = 0,
+    outgoing: int = 0,
 ) -> Violations:
-    """Yield a violation unless the coins can pay for the exits. `max_htlcs` has one entry for each channel."""
+    """Yield a violation unless the coins can pay for the exits. `max_htlcs` has one entry for each channel.
+
+    `incoming` and `outgoing` count the HTLCs of all channels that we may have to claim or time out.
+    """
     fee_rate = exit_rate(profile)
     needed = sum(exit_cost_sats(count, fee_rate) for count in max_htlcs)
+    needed += htlcs_cost_sats(incoming, outgoing, fee_rate)
     kept = sum(nlargest(FEE_COINS, coins_sats))
     if kept < needed:
         text = (

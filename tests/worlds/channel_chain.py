@@ -3,6 +3,7 @@
 The test holds both funding keys and the peer's shachain, so it can publish any transaction of either side.
 """
 
+import dataclasses
 import os
 from collections import deque
 from types import SimpleNamespace
@@ -14,7 +15,7 @@ from worlds.nested import share_key
 
 from chain.blocks import stripped_transaction
 from chain.source import Tip
-from cluster.channels.orders import AskClaimNonces, Orders, Publish, Replies, SignClaim
+from cluster.channels.orders import AskClaimNonces, Orders, Publish, Replies, ShowPreimage, SignClaim
 from cluster.host.claims import ClaimLeader
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
@@ -136,13 +137,14 @@ class Parties:
 
 
 class Blocks:
-    """A chain backend that, like an Electrum server, shows only what involves the scripts. It strips all witnesses.
+    """A chain backend that, like an Electrum server, shows only what involves the scripts. It may strip witnesses.
 
     With `kernel`, a `RegtestChain`, Bitcoin Core's code validates every block.
     """
 
     where = scanner = "blocks"
     first = stored_from = 0
+    has_witnesses = False
 
     def __init__(self, kernel=None):
         self.kernel, self.scanned, self.outputs = kernel, 0, {}
@@ -192,7 +194,11 @@ class Blocks:
         self.scanned += last - first + 1
         for height in range(first, last + 1):
             if txs := [tx for tx in self._blocks[height][1] if self._involves(tx, scripts)]:
-                yield height, [stripped_transaction(tx.to_bytes(witness=False)) for tx in txs]
+                yield height, [self._served(tx) for tx in txs]
+
+    def _served(self, tx):
+        stripped = stripped_transaction(tx.to_bytes(witness=False))
+        return dataclasses.replace(stripped, raw=tx.to_bytes()) if self.has_witnesses else stripped
 
     def _involves(self, tx, scripts):
         spent = [self.outputs[spend.outpoint] for spend in tx.inputs if spend.outpoint in self.outputs]
@@ -221,8 +227,8 @@ class Watcher:
         for record in records:
             self._apply(record, wallet_id)
 
-    def know(self, *channels, used_ids=()):
-        self.membership.promises = Promises(state=State(1, channels=channels, used_ids=used_ids))
+    def know(self, *channels, **fields):
+        self.membership.promises = Promises(state=State(1, channels=channels, **fields))
         self.membership._channels = None
 
     def _find(self, mark):
@@ -242,6 +248,7 @@ class Watcher:
             AskClaimNonces: lambda order: self.claiming.ask_nonces(order, leader, turn),
             SignClaim: lambda order: self.claiming.sign(order, leader),
             Publish: lambda order: self.claiming.publish(order, turn),
+            ShowPreimage: lambda order: self.claiming.show_preimage(order, turn),
         }
         replies = answer_batch(encode(Orders((order,))), lambda order: methods[type(order)](order))
         return decode(replies, Replies).replies[0]
@@ -255,6 +262,8 @@ class Watchers:
         self.members = [Watcher(parties, index) for index in range(parties.group.n)]
         self.leader, self.now = ClaimLeader(parties.key), Now(0, 0)
         self.channels, self.feerate, self.conflicts, self.sight = [], 0, {}, None
+        self.fields = {}
+        """The rest of the members' state."""
 
     @property
     def channel(self):
@@ -268,7 +277,7 @@ class Watchers:
         """Change the first channel in every member's state."""
         self.channels[0] = replace(self.channel, **changes)
         for member in self.members:
-            member.know(*self.channels)
+            member.know(*self.channels, **self.fields)
 
     def fund(self, **details):
         """Open another channel, with its funding transaction in a new block."""

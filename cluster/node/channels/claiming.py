@@ -135,6 +135,7 @@ class Claiming:
         self.past.store(turn)
         self._refresh()
         if self._sight is not None and self._sight is not self._searched:
+            self._keep_preimages(self._preimages.in_opened(), turn)
             # A reorganisation may remove the witness, and the preimage stays good.
             self._searched, traces = self._sight, self._sight.traces.values()
             self._keep_preimages(
@@ -273,6 +274,8 @@ class Claiming:
         if pricing is None:
             raise Refusal(ClaimTag.DUTY, "this member does not see that output as ours to spend now")
         pricing.check(claim.fee_sats, len(claim.fee_coins))
+        if not outlook.coins_kept_from(pricing.duty).isdisjoint(claim.fee_coins):
+            raise Refusal(ClaimTag.INPUTS, "a fee coin is needed for a claim with a deadline")
         return self._built(outlook, pricing, claim.fee_coins, claim.fee_sats)
 
     def _signed_claim(self, channel_id: bytes, tx: Tx) -> Held | None:

@@ -251,8 +251,19 @@ class FundingGate:
         if is_funding and not self._has_rival(wallet, spend):
             coins.append(spend.change_sats)
         profile = self._judge.profiles.profile_for(self._membership.wallet_id)
-        for tag, text in exit_violations(profile, [each.proposal.limits.max_htlcs for each in exits], coins):
+        limits = [each.proposal.limits.max_htlcs for each in exits]
+        for tag, text in exit_violations(profile, limits, coins, *self._htlcs(limits, is_funding=is_funding)):
             yield _refusal(tag, text)
+
+    def _htlcs(self, limits: list[int], *, is_funding: bool) -> tuple[int, int]:
+        """Return for how many incoming and outgoing HTLCs the wallet keeps coins.
+
+        Money is accepted without asking anybody, so a payment on chain leaves enough for all that peers may add.
+        """
+        state = self._membership.newest
+        accepted = sum(len(each.parts) for each in state.accepted)
+        incoming = accepted if is_funding or state.rules < 2 else sum(limits)
+        return incoming, sum(len(paying.parts) for paying in state.payments)
 
     def _has_rival(self, wallet: WalletOnChain, spend: Spend) -> bool:
         others = (other for other in self._possible(wallet) if other.txid != spend.txid)

@@ -6,7 +6,8 @@ from collections.abc import Iterable, Iterator
 
 from cluster.node.channels.membership import Membership
 from lightning.htlc_deadlines import live_htlcs
-from lightning.log.state import State
+from lightning.log.state import Settle, State
+from lightning.log.steps import Take
 from lightning.preimages import hash_of
 
 
@@ -32,6 +33,13 @@ class KnownPreimages:
             return []
         wanted = self._wanted() - {key for key, preimage in _in_log(self._membership.state) if preimage}
         return [item for key, item in hashed.items() if key in wanted]
+
+    def in_opened(self) -> Iterator[bytes]:
+        """Yield the preimages that came with commitments whose lock the member opened. The log may never get them."""
+        for opened in self._membership.promises.opened:
+            for step in opened.entry.steps if opened.entry else ():
+                updates = step.offered.updates if isinstance(step, Take) else ()
+                yield from (each.preimage for each in updates if isinstance(each, Settle) and each.preimage)
 
     def lacking_in_log(self) -> list[bytes]:
         """Return the stored preimages of the certified state's payments and invoices that have none."""

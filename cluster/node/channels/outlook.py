@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -73,6 +73,15 @@ class Outlook:
         """Return the channel's duties with their fees."""
         return self._pricings.get(channel_id, ())
 
+    def coins_kept_from(self, duty: Duty) -> set[Outpoint]:
+        """Return the coins of more urgent claims. A leader could else spend them on another claim in each block."""
+        kept: set[Outpoint] = set()
+        for pricing, claim in self._proposals if duty.kind.needs_coins else ():
+            if self._urgency(pricing.duty) < self._urgency(duty):
+                kept.update(claim.fee_coins if claim else ())
+                kept.update(spend.outpoint for spend in (pricing.held.tx.inputs if pricing.held else ()))
+        return kept
+
     def htlcs(self, channel_id: bytes) -> HtlcOutputs | None:
         """Return the HTLC outputs of the channel's mined commitment, or None if the member cannot place one."""
         return self._standings[channel_id].htlcs if self.covers(channel_id) else None
@@ -124,31 +133,43 @@ class Outlook:
     def _claims(self) -> tuple[Claim, ...]:
         claims: list[Claim] = []
         clues = 0
-        for claim in self._proposals():
+        for claim in (claim for _, claim in self._proposals if claim is not None):
             clues += len(claim.htlcs)
             if len(claims) == MAX_CLAIMS or clues > MAX_CLUES:
                 break
             claims.append(claim)
         return tuple(claims)
 
-    def _proposals(self) -> Iterator[Claim]:
-        """Yield the claims, the most urgent first. No two share a coin, or they would replace each other."""
+    @cached_property
+    def _proposals(self) -> list[tuple[Pricing, Claim | None]]:
+        """Each duty and its claim, the most urgent first. No two share a coin, or they would replace each other."""
         pricings = [pricing for listed in self._pricings.values() for pricing in listed]
-        pricings.sort(key=lambda pricing: _urgency(pricing.duty))
+        pricings.sort(key=lambda pricing: self._urgency(pricing.duty))
         reserved = self._reserved() if any(pricing.duty.kind.needs_coins for pricing in pricings) else set()
-        # Of two held claims with one coin, the more urgent keeps it.
-        users = {spend.outpoint: p for p in reversed(pricings) if p.held for spend in p.held.tx.inputs}
+        users = {spend.outpoint: p.duty for p in reversed(pricings) if p.held for spend in p.held.tx.inputs}
+        proposals = []
         for pricing in pricings:
-            others = {outpoint: user for outpoint, user in users.items() if user is not pricing}
-            claim = pricing.propose(others, reserved)
-            if claim is None and pricing.duty.deadline and pricing.duty.kind.needs_coins:
-                # A claim that can wait must not keep the last coin from one that cannot.
+            duty, urgency = pricing.duty, self._urgency(pricing.duty)
+            busy = {outpoint: user for outpoint, user in users.items() if user is not duty}
+            claim = pricing.propose(busy, reserved)
+            if claim is None and duty.kind.needs_coins:  # a less urgent claim does not keep the last coin
                 claim = pricing.propose(
-                    {coin for coin, user in others.items() if user.duty.deadline}, reserved
+                    {c for c, user in busy.items() if self._urgency(user) <= urgency}, reserved
                 )
-            if claim is not None:
-                users.update(dict.fromkeys(claim.fee_coins, pricing))
-                yield claim
+            users.update(dict.fromkeys(claim.fee_coins if claim else (), duty))
+            proposals.append((pricing, claim))
+        return proposals
+
+    def _urgency(self, duty: Duty) -> tuple[int, int]:
+        """Return a key that sorts the main outputs first, so that HTLCs never crowd them out of a report.
+
+        Then come deadlines, by amount: a small claim may be unable to pay its fee, and must not hold up a large one.
+        """
+        if not duty.kind.is_about_htlcs and not duty.kind.needs_coins:
+            return 0, 0
+        if not duty.deadline:
+            return 3, 0
+        return 1 if duty.deadline > self.sight.tip else 2, -(duty.urgent_sats or duty.secured_sats)
 
     def _reserved(self) -> set[Outpoint]:
         funding = {outpoint for channel in self._membership.channels for outpoint in channel.funding_inputs}
@@ -168,10 +189,3 @@ class Outlook:
                     f"{name}: no confirmed coin can pay for its forced close; fund the channel wallet"
                 )
         return tuple(warnings)
-
-
-def _urgency(duty: Duty) -> tuple[bool, bool, int]:
-    """Order the main outputs first, so that many HTLCs never crowd them out of a report, and then by deadline."""
-    if not duty.kind.is_about_htlcs and not duty.kind.needs_coins:
-        return False, False, 0
-    return True, not duty.deadline, duty.deadline
