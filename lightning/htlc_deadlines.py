@@ -7,13 +7,12 @@ from collections.abc import Iterator
 from lightning.bolt3 import commitment, shachain
 from lightning.duties import SETTLED_DEPTH, our_commitment
 from lightning.htlc_duties import HtlcOutputs
+from lightning.log.paying import open_ids
+from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.state import Channel, Settle, State
 from lightning.log.steps import Fact, FactKind
 from lightning.sightings import Sight
 from lightning.terms import Htlc
-
-CLAIM_BLOCKS = 36
-"""How long before an accepted HTLC expires the channel is closed, so that the claim confirms in time."""
 
 GRACE_BLOCKS = 144
 """How long after its expiry an HTLC of our payment may stay. Waiting loses nothing, and an exit costs fees."""
@@ -36,7 +35,7 @@ def overdue(state: State, tip: int) -> set[bytes]:
             if any(htlc.is_ours and tip >= htlc.expiry + GRACE_BLOCKS for htlc in live.htlcs):
                 due.add(channel.id)
     for accepted in state.accepted:
-        for part in (part for part in accepted.parts if tip >= part.expiry - CLAIM_BLOCKS):
+        for part in (part for part in accepted.parts if tip >= part.expiry - EXIT_BLOCKS):
             channel_now = state.channel(part.channel)
             htlcs = live_htlcs(channel_now) if channel_now else ()
             if any((htlc.is_ours, htlc.id) == (False, part.id) for htlc in htlcs):
@@ -49,11 +48,9 @@ def htlc_facts(certified: State, channel: Channel, outputs: HtlcOutputs, sight: 
     closing = outputs.trace.closing
     if closing is None or not outputs.is_followed or sight.depth(closing.height) < SETTLED_DEPTH:
         return
-    open_ids = {
-        part.id for paying in certified.payments for part in paying.parts if part.channel == channel.id
-    }
+    ids = open_ids(certified, channel.id)
     for htlc in sorted(live_htlcs(channel), key=lambda htlc: htlc.id):
-        if htlc.is_ours and htlc.id in open_ids and (kind := _fate(channel, htlc, outputs, sight)):
+        if htlc.is_ours and htlc.id in ids and (kind := _fate(channel, htlc, outputs, sight)):
             yield Fact(channel.id, kind, htlc.id)
 
 

@@ -33,6 +33,7 @@ from cluster.host.news import blank_news, send_news
 from cluster.host.next_entry import NextEntry
 from cluster.host.paying.payer import Payer
 from cluster.host.peers import Peers, Talk
+from cluster.host.preimage_relay import PreimageRelay
 from cluster.host.records import PAYMENT_RULES, HostRecords, Note
 from cluster.host.rounds import Rounds
 from cluster.host.status import status_of
@@ -58,7 +59,7 @@ class HostedWallet:
         rounds = Rounds(group, context, members, records)
         log = LogLeader(group, context, members, rounds, records, leads)
         self.parts = WalletParts(group, key, context, peers, records, members, rounds, log)
-        self._claims = ClaimLeader(key)
+        self._claims, self._relay = ClaimLeader(key), PreimageRelay(self.parts)
         self._channels: dict[bytes, ChannelWorkers] = {}
         self._awake: set[int] = set()
         self._tidied_height = -1
@@ -179,6 +180,7 @@ class HostedWallet:
         for workers in self._channels.values():
             yield from workers.all
         yield self.parts.log.worker
+        yield self._relay.worker
 
     def _usable_parts(self) -> WalletParts:
         if self.parts.group.network == "mainnet":

@@ -38,7 +38,7 @@ from lightning.claim_fees import Held, Pricing
 from lightning.claims import ClaimTag, ClaimTx
 from lightning.duties import is_anchor_child, is_our_point, is_second_level
 from lightning.htlc_duties import Knowledge
-from lightning.log.state import Channel
+from lightning.log.state import PAYMENT_RULES, Channel
 from lightning.preimages import hash_of
 from lightning.sightings import Sight, Watch, watch_of
 from lightning.values import Refusal, Value, decode, encode
@@ -325,7 +325,9 @@ class Claiming:
 
     def _knowledge(self, channel_id: bytes) -> Knowledge | None:
         states = self._membership.state, self._membership.newest
-        if states[-1].rules < 2:  # a coordinator of release 10 could not read the claims, not even the others
+        if (
+            states[-1].rules < PAYMENT_RULES
+        ):  # a coordinator of release 10 could not read the claims, not even the others
             return None
         accepted = {each.invoice.payment_hash for state in states for each in state.accepted}
         return Knowledge(self._preimages.by_hash(), accepted, partial(self.past.of, channel_id), self._clues)

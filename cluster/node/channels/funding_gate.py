@@ -16,7 +16,7 @@ from cluster.node.channels.membership import Membership
 from cluster.requests.subject import Subject
 from lightning.bolt3 import wire_channel_id
 from lightning.bolt3.commitment import funding_output
-from lightning.log.state import Channel, Stage
+from lightning.log.state import PAYMENT_RULES, Channel, Stage
 from lightning.views import ChannelView
 from policy.judging import channel_tags as tags
 from policy.judging.exit_coins import exit_violations
@@ -262,7 +262,7 @@ class FundingGate:
         """
         state = self._membership.newest
         accepted = sum(len(each.parts) for each in state.accepted)
-        incoming = accepted if is_funding or state.rules < 2 else sum(limits)
+        incoming = accepted if is_funding or state.rules < PAYMENT_RULES else sum(limits)
         return incoming, sum(len(paying.parts) for paying in state.payments)
 
     def _has_rival(self, wallet: WalletOnChain, spend: Spend) -> bool:

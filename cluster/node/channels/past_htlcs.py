@@ -11,7 +11,7 @@ from cluster.records.log import Record
 from cluster.records.past import htlcs_mark
 from lightning.bolt3.commitment import untrimmed
 from lightning.htlc_duties import PastHtlc
-from lightning.log.state import State
+from lightning.log.state import PAYMENT_RULES, State
 from lightning.values import decode, encode
 
 Find = Callable[[bytes], Iterable[Record]]
@@ -39,7 +39,7 @@ class PastHtlcs:
         if certified is self._noted:
             return
         self._noted, live = certified, set()
-        for channel in certified.channels if certified.rules > 1 else ():
+        for channel in certified.channels if certified.rules >= PAYMENT_RULES else ():
             for theirs in channel.theirs:
                 live.add(key := (channel.id, theirs.number))
                 if key not in self._live and key not in self._recent and channel.terms is not None:
