@@ -15,7 +15,7 @@ from cluster.records.channel_payloads import event_in
 from cluster.wallets.channel_wallet import channel_spec
 from lightning.group import certifying_quorum
 from lightning.log.certificates import vouches
-from lightning.log.events import Certified, LockOpened
+from lightning.log.events import Acknowledged, Certified, LockOpened
 from lightning.log.state import Channel
 from lightning.log.steps import Certificate
 
@@ -31,10 +31,14 @@ class _Claims:
     """By channel, commitment and exit lock: the file and record of each member that opened the lock."""
     revoked: defaultdict[bytes, dict[str, int]] = field(default_factory=lambda: defaultdict(dict))
     """By channel and member, the number of the newest commitment that it holds to be revoked."""
+    last: dict[str, Acknowledged] = field(default_factory=dict)
+    """By member, its last acknowledgement so far."""
 
     def add(self, chain: RecordLog, entry: Entry) -> None:
         """Note a member's record. Raise ValueError if its payload is malformed."""
-        match event_in(entry.body):
+        match event_in(entry.body, self.last.get(chain.name)):
+            case Acknowledged() as acknowledged:
+                self.last[chain.name] = acknowledged
             case Certified(state=state, certificate=certificate):
                 for channel in state.channels:
                     known, number = self.revoked[channel.id], _newest_revoked(channel, certificate, self.w)

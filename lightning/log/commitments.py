@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
+
 from msgspec.structs import replace
 
 from curve import Point, schnorr_verify
@@ -39,6 +41,8 @@ def take(group: Group, channel: Channel, step: Take) -> Channel:
     )
 
 
+# A signer verifies an offer to pre-sign it, and again in its entry.
+@lru_cache(maxsize=8)
 def offered_commitment(
     group: Group, channel: Channel, offered: Offered
 ) -> tuple[OurCommitment, NestedSession]:

@@ -11,8 +11,8 @@ from cluster.node.channels.membership import Membership
 from cluster.node.channels.secrets import ChannelSecrets
 from lightning.log import events, promises
 from lightning.log.certificates import entry_hash
-from lightning.log.state import Stage, State
-from lightning.log.steps import Entry
+from lightning.log.state import PAYMENT_RULES, Stage, State
+from lightning.log.steps import Entry, Take
 from lightning.values import Refusal, encode
 
 OPENED, CLOSED = "channel-opened", "channel-closed"
@@ -20,6 +20,9 @@ OPENED, CLOSED = "channel-opened", "channel-closed"
 
 BURST_BYTES, BYTES_PER_S = 32 * 2**20, 1_024
 """How much a host can make a member acknowledge at once, and in the long run. No record is ever deleted."""
+
+ENTRIES_PER_TAKE, MAX_FREE_ENTRIES = 4, 64
+"""In a wallet that pays, each `take` frees entries from that allowance. It uses up a lock, so books bound them."""
 
 Listener = Callable[[State, Entry | None, Turn], None]
 """Hears of a new certified state, which the membership then has. It gets the certified state before, and the entry
@@ -33,6 +36,7 @@ class Follower:
         self._membership = membership
         self._secrets = secrets
         self.listeners: list[Listener] = []
+        self._free_entries = MAX_FREE_ENTRIES
         self._paid_until_ms = 0
         """The monotonic time at which the allowance of storage will be full again."""
 
@@ -70,13 +74,19 @@ class Follower:
             membership.sign,
         )
         if new:
-            self._charge(len(encode(acknowledged)), turn.now.monotonic_ms)
+            self._charge(acknowledged, turn.now.monotonic_ms)
             for event in new:
                 self._keep(event, turn)
             self._make_exit_nonces(acknowledged, turn)
         return Acked(acknowledged.ack)
 
-    def _charge(self, size: int, now_ms: int) -> None:
+    def _charge(self, acknowledged: events.Acknowledged, now_ms: int) -> None:
+        takes = sum(isinstance(step, Take) for step in acknowledged.entry.steps)
+        free = min(self._free_entries + ENTRIES_PER_TAKE * takes, MAX_FREE_ENTRIES)
+        if free and acknowledged.state.rules >= PAYMENT_RULES:
+            self._free_entries = free - 1
+            return
+        size = len(encode(acknowledged))
         paid_until_ms = max(self._paid_until_ms, now_ms) + 1_000 * size // BYTES_PER_S
         if (wait_s := (paid_until_ms - now_ms) // 1_000 - BURST_BYTES // BYTES_PER_S) > 0:
             raise Refusal(

@@ -15,6 +15,7 @@ from cluster.node.channels.exits import Exits
 from cluster.node.channels.following import Follower
 from cluster.node.channels.judging import Judging
 from cluster.node.channels.membership import Membership
+from cluster.node.channels.preimages import PreimageOpener
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.node.channels.signing import ChannelSigner
 from cluster.records.log import Body
@@ -38,6 +39,7 @@ _OfAnyCoordinator = (
     orders.AskLog
     | orders.CatchUp
     | orders.AskExit
+    | orders.AskPreimage
     | orders.AskClaimNonces
     | orders.SignClaim
     | orders.Publish
@@ -75,6 +77,7 @@ class Member:
         )
         self.exits = Exits(membership, secrets, self.claiming.is_overdue)
         self.judging = Judging(membership, judge, self.claiming.view)
+        self.preimages = PreimageOpener(membership, secrets, self.claiming.fresh_sight)
         self.warnings: tuple[str, ...] = ()
 
     def _is_reserved(self, coin: Outpoint) -> bool:
@@ -174,6 +177,8 @@ class Member:
                 return self.follower.catch_up(order, turn)
             case orders.AskExit():
                 return self._exit(order, turn)
+            case orders.AskPreimage():
+                return self.preimages.open(order, turn)
             case orders.AskClaimNonces():
                 return self.claiming.ask_nonces(order, coordinator, turn)
             case orders.SignClaim():

@@ -11,11 +11,19 @@ from cluster.channels.group import group_of
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Identity
 from cluster.node.channels.continuity import Continuity
-from cluster.records.channel_payloads import ExitApproved, event_in, record_of
+from cluster.records.channel_payloads import (
+    ExitApproved,
+    PreimageOpened,
+    Stored,
+    event_in,
+    record_of,
+    refers_to_last,
+)
+from cluster.records.channels import ChannelEntryRecord, ChannelStateRecord
 from cluster.records.log import Body
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
-from lightning.log.events import Acknowledged, Certified, Event
+from lightning.log.events import Acknowledged, Certified
 from lightning.log.promises import Promises
 from lightning.log.state import Channel, State
 from lightning.log.steps import Certificate
@@ -46,7 +54,13 @@ class Membership:
         self._wallets = wallets
         self.promises = Promises()
         self.exits_approved: set[bytes] = set()
-        self._newest: dict[type, Body] = {}
+        self.preimages_opened: set[PreimageOpened] = set()
+        """The openings for invoices that the certified state still holds."""
+        self._last_record: Body | None = None
+        self._state_records: tuple[Body | None, ...] = ()
+        self._nonce_records: dict[bytes, Body] = {}
+        """By channel, the record that names the last exit lock for which this member made a nonce."""
+        self._storing: tuple[Body, Stored] | None = None
         self._channels: tuple[Channel, ...] | None = ()
 
     @property
@@ -128,26 +142,43 @@ class Membership:
 
     # Records.
 
-    def store(self, event: Event | ExitApproved, turn: Turn) -> None:
+    def store(self, event: Stored, turn: Turn) -> None:
         """Queue the record of an event, which takes effect at once and is committed before any reply."""
-        turn.store(record_of(event, turn.now.wall_ms), self.wallet_id)
+        record = record_of(event, turn.now.wall_ms, self.promises.last)
+        self._storing = record, event  # so that `apply` need not parse what was just encoded
+        turn.store(record, self.wallet_id)
 
     def apply(self, entry: Body) -> None:
         """Update the membership from a new or replayed record of this wallet."""
         self.continuity.apply(entry)
-        event = event_in(entry)
+        is_new = self._storing is not None and self._storing[0] is entry
+        event = self._storing[1] if self._storing and is_new else event_in(entry, self.promises.last)
         if isinstance(event, ExitApproved):
             self.exits_approved.add(event.channel)
+        elif isinstance(event, PreimageOpened):
+            self.preimages_opened.add(event)
         elif event is not None:
-            self.promises = self.promises.after(event)
-            self._newest[type(event)], self._channels = entry, None
+            self.promises, self._channels = self.promises.after(event), None
+            if isinstance(event, Acknowledged):
+                self._last_record = entry
+                self._nonce_records |= {channel_id: entry for channel_id, _ in event.nonces}
+            elif isinstance(event, Certified):
+                self._state_records = entry, self._last_record if refers_to_last(entry) else None
+                self._forget_ended()
+
+    def _forget_ended(self) -> None:
+        accepted = {each.invoice.payment_hash for each in self.state.accepted}
+        self.preimages_opened = {
+            opened for opened in self.preimages_opened if opened.payment_hash in accepted
+        }
+        self._nonce_records = {key: self._nonce_records[key] for key, _ in self.promises.nonces}
 
     def needs(self, entry: Body) -> bool:
-        """Return False for a state or an entry that a snapshot can archive, because it holds no current promise."""
+        """Return False for a record that a snapshot can archive, because it holds no current promise."""
+        if isinstance(entry, ChannelEntryRecord | ChannelStateRecord):
+            return entry in (self._last_record, *self._state_records, *self._nonce_records.values())
         event = event_in(entry)
-        if not isinstance(event, Acknowledged | Certified) or entry == self._newest[type(event)]:
-            return True
-        return isinstance(event, Acknowledged) and any(made in self.promises.nonces for made in event.nonces)
+        return not isinstance(event, PreimageOpened) or event in self.preimages_opened
 
 
 def _merged(known: Sequence[Channel], opened: Sequence[Channel]) -> Channel:

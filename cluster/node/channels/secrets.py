@@ -23,6 +23,7 @@ from lightning.book import BOOK_TAG, Lock, Purpose, lock_label
 from lightning.group import Group
 from lightning.keys import Role, base_path
 from lightning.log.state import Signers
+from lightning.preimages import InvoiceLock, invoice_label
 from lightning.signing import BySigner, KeyTask, check_nonces, scaled_key
 from lightning.values import Refusal, digest
 
@@ -198,6 +199,11 @@ class ChannelSecrets:
         except ValueError:
             reason = f"this is not {purpose.name.lower()} lock {lock.number} of the channel's book"
             raise Refusal(BOOK_TAG, reason) from None
+
+    def preimage_opening(self, group: Group, invoice: InvoiceLock) -> bytes:
+        """Return this member's opening of a preimage. Raise ValueError if the lock is not for its hash and amount."""
+        label = invoice_label(group.key, invoice.payment_hash, invoice.msat)
+        return opening(self._share(group), invoice.lock, label)
 
     def wipe(
         self,
