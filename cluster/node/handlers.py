@@ -131,8 +131,8 @@ class Handlers:
         self.timers: list[Callable[[Turn], None]] = []
         """What optional features do periodically, at least at each greeting."""
         self.oracles: OracleHandler | None = None
-        self.channel_readers: list[bytes] = []
-        """The coordinators that have greeted this node and read messages about channels."""
+        self.channel_readers: dict[bytes, bytes] = {}
+        """The revision of each coordinator that has greeted this node and reads messages about channels."""
         self.channels: ChannelHandler | None = None
         self._handlers = self._by_kind()
         self.complaints = Complaints(roster)

@@ -355,9 +355,9 @@ class Node(Handlers):
         self.routers[:] = [other for other in self.routers if other != coordinator]
         if reads_oracles(revision) and not self._is_rescue_only(coordinator):
             self.routers.append(coordinator)
-        self.channel_readers[:] = [other for other in self.channel_readers if other != coordinator]
+        self.channel_readers.pop(coordinator, None)
         if reads_channels(revision) and not self._is_rescue_only(coordinator):
-            self.channel_readers.append(coordinator)
+            self.channel_readers[coordinator] = revision
         if self.channels is not None:
             self.channels.greeted(coordinator)
         self.policies.greeted(message, turn)

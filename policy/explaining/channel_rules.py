@@ -16,7 +16,7 @@ class Rule(NamedTuple):
 
 
 _HOST = "the host or the peer is faulty or hostile; if it persists, close the channel by force"
-_PEER = "the peer broke the channel's terms; close the channel by force"
+_ROOM = "for our payment, wait or pay less; if the peer broke the channel's terms, close the channel by force"
 _OTHER_TERMS = "ask the peer for other terms, or change the `channels` section"
 _CLAIM = "a coordinator is faulty, or the members' chain backends disagree; compare them with `assent status`"
 
@@ -111,7 +111,10 @@ IN_THE_LOG = {
         "A step names a known channel at the right stage, and a wallet has at most 32 channels.",
         "close a channel if there are 32; otherwise the host is faulty",
     ),
-    "policy-channel-once": Rule("No channel id, book, key index or funding coin serves twice.", "deal a new book"),
+    "policy-channel-once": Rule(
+        "No channel id, book, key index, funding coin or approval of a payment serves twice.",
+        "deal a new book, or make a new payment",
+    ),
     "policy-channel-signers": Rule(
         "A quorum of members pre-signs each of our commitments, once, under the next unused exit lock.", _HOST
     ),
@@ -128,11 +131,19 @@ IN_THE_LOG = {
         "Only the funder sets the fee rate, from 253 sat/kw up to the channel's cap, and can pay it.",
         "close the channel; a higher `channels.commitment_rate` applies only to new ones",
     ),
-    "policy-commitment-htlc-count-limit": Rule("The peer keeps our limit on the number of its HTLCs.", _PEER),
-    "policy-commitment-htlc-inflight-limit": Rule("The peer keeps our limits on the amounts of its HTLCs.", _PEER),
-    "policy-commitment-reserve": Rule("The peer can pay its HTLCs and keep its reserve.", _PEER),
+    "policy-commitment-htlc-count-limit": Rule(
+        "Each side keeps the other's limit on the number of its HTLCs, 30 at most.", _ROOM
+    ),
+    "policy-commitment-htlc-inflight-limit": Rule(
+        "Each side keeps the other's limits on the amounts of its HTLCs.", _ROOM
+    ),
+    "policy-commitment-reserve": Rule(
+        "Each side can pay its HTLCs and keep its reserve, and we would at twice the fee rate.", _ROOM
+    ),
     "policy-commitment-dust-exposure": Rule(
-        "Both dust limits lie between 354 and 1,062 sat.", "ask the peer for another dust limit"
+        "Both dust limits lie between 354 and 1,062 sat. The HTLCs below 3,000 sat that we add or accept sum to at "
+        "most a tenth of the channel, within 3,000 to 50,000 sat.",
+        "ask the peer for another dust limit, or wait until small payments have ended",
     ),
     "policy-commitment-previous-revoked": Rule(
         "Each side has at most two live commitments, and the peer's secret fits its point and its shachain.", _HOST
@@ -142,8 +153,28 @@ IN_THE_LOG = {
         "Only a channel that is not closed, and whose exact funding coin is 6 blocks deep, takes updates.",
         "wait for 6 confirmations",
     ),
-    "policy-commitment-payment-approved": Rule("We add no HTLC: this release makes no payments.", _HOST),
-    "policy-htlc-one-use": Rule("Only an irrevocable incoming HTLC is failed, once.", _HOST),
+    "policy-commitment-payment-approved": Rule(
+        "Our HTLCs belong to a payment that w members approved, have its hash, and sum to at most its amount and fee "
+        "cap. None is added once the preimage is known.",
+        _HOST,
+    ),
+    "policy-commitment-htlc-cltv-range": Rule("No HTLC of ours expires after the last block of its payment.", _HOST),
+    "policy-commitment-payment-settled-preimage": Rule("Our HTLC is paid out only against its preimage.", _HOST),
+    "policy-payment-ended": Rule("A payment ends only when it has no open HTLC, and with its true result.", _HOST),
+    "policy-htlc-one-use": Rule(
+        "Only an irrevocable incoming HTLC is accepted, settled or failed, each once, and none after its removal.",
+        _HOST,
+    ),
+    "policy-preimage-paid": Rule(
+        "A preimage is opened only for accepted HTLCs that have its hash and sum to the invoice's amount or more.",
+        _HOST,
+    ),
+    "policy-htlc-fail": Rule("An accepted HTLC is never failed.", _HOST),
+    "policy-htlc-in-time": Rule(
+        "A member opens a preimage only while it sees each funding coin unspent, and each accepted HTLC has 36 + 12t "
+        "blocks left.",
+        "the payment does not arrive, and the channel closes by force; the payer gets the money back",
+    ),
     "policy-revoke-new-commitment-signed": Rule(
         "Our commitment is revoked only when the next has a valid pre-signature.", _HOST
     ),

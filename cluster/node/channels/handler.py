@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
 
 from cluster.channels.orders import Replies, Report
@@ -11,12 +12,14 @@ from cluster.machine.turn import Turn
 from cluster.messages import codec
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import Identity, Message
+from cluster.messages.hello import reads_channel_payments
 from cluster.messages.kinds import Kind
 from cluster.node.chain import ChainHandler
 from cluster.node.channels.batches import answer_batch, refuse_stranger
 from cluster.node.channels.continuity import Continuity
 from cluster.node.channels.member import Member
 from cluster.node.channels.membership import Membership
+from cluster.node.channels.older import obey_readably, readable_report
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.node.keygen import KeygenHandler
 from cluster.node.vault import Vault
@@ -32,7 +35,7 @@ REPORT_EVERY_MS = 5_000
 
 
 class ChannelHandler:
-    """Holds a member for each of the node's channel wallets. `readers` are the coordinators that read reports."""
+    """Holds a member for each of the node's channel wallets. `readers` has the revisions of its coordinators."""
 
     def __init__(
         self,
@@ -43,7 +46,7 @@ class ChannelHandler:
         keygen: KeygenHandler,
         heads: HeadHandler,
         chain: ChainHandler,
-        readers: list[bytes],
+        readers: Mapping[bytes, bytes],
         records: RecordLog,
     ) -> None:
         self._roster, self._identity = roster, identity
@@ -94,6 +97,8 @@ class ChannelHandler:
         assert isinstance(message.body, ChannelPayload)
         member = self.members.get(message.header.wallet_id)
         obey = refuse_stranger if member is None else partial(member.obey, message.header.sender, turn)
+        if self._is_older(message.header.sender):
+            obey = partial(obey_readably, obey)
         turn.reply(message, Kind.CHANNEL_REPLIES, ChannelPayload(answer_batch(message.body.payload, obey)))
 
     def greeted(self, coordinator: bytes) -> None:
@@ -119,11 +124,15 @@ class ChannelHandler:
         """Return the next deadline on the monotonic clock, or None."""
         return min((due for (to, _), (_, due) in self._reported.items() if to in self._readers), default=None)
 
+    def _is_older(self, coordinator: bytes) -> bool:
+        return coordinator in self._readers and not reads_channel_payments(self._readers[coordinator])
+
     def _report(self, wallet_id: bytes, report: Report, turn: Turn) -> None:
         now_ms = turn.now.monotonic_ms
         for coordinator in self._readers:
             last, due_ms = self._reported.get((coordinator, wallet_id), (None, now_ms))
             if report != last or due_ms <= now_ms:
-                body = ChannelPayload(encode(Replies(report=report)))
+                sent = readable_report(report) if self._is_older(coordinator) else report
+                body = ChannelPayload(encode(Replies(report=sent)))
                 turn.send(Kind.CHANNEL_REPLIES, coordinator, body, wallet_id=wallet_id)
                 self._reported[coordinator, wallet_id] = report, now_ms + REPORT_EVERY_MS

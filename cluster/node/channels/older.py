@@ -1,0 +1,34 @@
+"""Keeps what only payments need out of a member's messages to a coordinator of release 10, which cannot read it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from msgspec.structs import replace
+
+from cluster.channels.orders import Log, Order, Reply, Report
+from lightning.log.state import PAYMENT_RULES
+from lightning.log.steps import Upgrade
+from lightning.values import Refusal
+from lightning.views import ClaimKind
+
+TOO_OLD = "channel-coordinator-too-old"
+
+_CLAIMS = (ClaimKind.ANCHOR, ClaimKind.DELAYED, ClaimKind.TO_REMOTE, ClaimKind.JUSTICE)
+
+
+def readable_report(report: Report) -> Report:
+    """Return a report without anything about payments and their HTLCs."""
+    facts = tuple(stated for stated in report.facts if stated[0].htlc is None)
+    claims = tuple(claim for claim in report.claims if claim.kind in _CLAIMS)
+    return replace(report, facts=facts, claims=claims, preimages=(), unsettled=())
+
+
+def obey_readably(obey: Callable[[Order], Reply], order: Order) -> Reply:
+    """Carry out an order, but raise Refusal instead of returning a log that has payments."""
+    reply = obey(order)
+    if isinstance(reply, Log):
+        steps = reply.pending.steps if reply.pending else ()
+        if reply.state.rules >= PAYMENT_RULES or any(isinstance(step, Upgrade) for step in steps):
+            raise Refusal(TOO_OLD, "this wallet makes payments through channels; update this coordinator")
+    return reply
