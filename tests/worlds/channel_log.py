@@ -24,7 +24,7 @@ from lightning.keys import basepoints, closing_script, revealed_point
 from lightning.log import mutual, promises, queries, sessions, validator
 from lightning.log.certificates import certificate_of, sign_ack, sign_verdict
 from lightning.log.events import Event
-from lightning.log.state import Add, Bounds, Fail, Proposal, SetFee, State
+from lightning.log.state import Add, Bounds, Fail, Proposal, SetFee, Settle, State
 from lightning.log.steps import (
     Entry,
     Fact,
@@ -196,11 +196,16 @@ class Peer:
 
     def balances(self, sent, received):
         """Return the balances after the first `sent` of its updates, and the first `received` of ours."""
-        proposal, failed = self.proposal, {update.id for update in self.received[:received]}
-        adds = [update.htlc for update in self.sent[:sent] if isinstance(update, Add)]
-        htlcs = tuple(htlc for htlc in adds if htlc.id not in failed)
-        rates = [update.feerate for update in self.sent[:sent] if isinstance(update, SetFee)]
+        proposal, its, our = self.proposal, self.sent[:sent], self.received[:received]
+        removed = {(False, u.id): u for u in our if isinstance(u, Fail | Settle)}
+        removed |= {(True, u.id): u for u in its if isinstance(u, Fail | Settle)}
+        adds = [update.htlc for update in (*its, *our) if isinstance(update, Add)]
+        htlcs = tuple(htlc for htlc in adds if (htlc.is_ours, htlc.id) not in removed)
+        paid = [htlc for htlc in adds if isinstance(removed.get((htlc.is_ours, htlc.id)), Settle)]
+        rates = [update.feerate for update in its if isinstance(update, SetFee)]
         ours = proposal.sats * 1000 - proposal.push_msat if proposal.we_fund else proposal.push_msat
+        ours += sum(-htlc.msat if htlc.is_ours else htlc.msat for htlc in paid)
+        ours -= sum(htlc.msat for htlc in htlcs if htlc.is_ours)
         theirs = proposal.sats * 1000 - ours - sum(htlc.msat for htlc in htlcs)
         return Balances(ours, theirs, [proposal.feerate, *rates][-1], htlcs)
 
@@ -220,7 +225,6 @@ class Peer:
 
     def hear_commitment(self, updates):
         """Return the commitment that it expects our signature to be for."""
-        assert all(isinstance(update, Fail) for update in updates)
         self.received += updates
         balances, number = self.balances(self.sent_acked, len(self.received)), self.commitments
         self.commitments += 1

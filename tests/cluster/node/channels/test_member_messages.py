@@ -19,7 +19,7 @@ from cluster.node.channels.handler import REPORT_EVERY_MS
 from cluster.node.channels.member import NOT_THE_HOST
 from cluster.node.channels.membership import MAINNET
 from cluster.records.members import Suspended
-from lightning.log.steps import FactKind
+from lightning.log.steps import CertifiedEntry, FactKind
 from lightning.values import encode
 from lightning.views import Claim, ClaimKind
 
@@ -36,6 +36,8 @@ def every_order(world):
         orders.AskClaimNonces(claim, (0, 1)),
         orders.SignClaim(claim, close.nonces),
         orders.Publish(channel.id, b"\x02" * 90),
+        orders.AskPreimage(bytes(32)),
+        orders.ShowPreimage(bytes(32)),
         orders.Propose(world.entry(world.seen(FactKind.CLOSED))),
         orders.Certified(world.certificate),
         orders.AskVerdict(replace(world.proposal, channel=b"n" * 32, index=1)),
@@ -47,6 +49,9 @@ def every_order(world):
         orders.AskNonces(channel.id, Place.THEIR_COMMITMENT, (0, 1), 2),
         orders.AskClose(channel.id, world.close_request(force=False)),
         close,
+        orders.AskPayment(world.close_request(force=False)),
+        orders.AskLapsed(world.close_request(force=False)),
+        orders.ShowEnded(CertifiedEntry(world.entries[-1], world.certificate)),
     )
 
 
@@ -55,7 +60,7 @@ def tags(replies):
 
 
 def is_only_for_the_host(replies):
-    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 6 + [True] * 11
+    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 8 + [True] * 14
 
 
 def test_another_coordinator_can_only_get_the_coins_back():
