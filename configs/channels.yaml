@@ -4,6 +4,7 @@
 # Still trusted: the dealer while it deals, and cryptography that no outsider has reviewed. A hostile dealer, with the
 # host and a peer, can take the channels that it dealt. Whoever steals a device that is both dealer and client can
 # therefore take what the tier `channel` funds without asking. The best dealer is an air-gapped signer.
+# Whoever steals any client can take what the tier `small-invoice` pays, day after day.
 
 schema: 1
 name: channels
@@ -22,6 +23,7 @@ channels:
   commitment_rate: 10sat/vB      # the highest fee rate of a commitment
   exit_rate: 25sat/vB            # the wallet keeps coins to close every channel by force at this rate
   close_fee: 20_000sat           # the most that we pay for a mutual close
+  payments: {fee: 10sat, fee_share: 3%, blocks: 2016}   # what routing may cost (both together), and how long it may take
 
 limits:
   amount: {sent: unlimited}
@@ -36,7 +38,14 @@ tiers:
       velocity: {window: 7d, sum: 0.2btc, fees: 400_000sat}
       fee_up_to: 50_000sat
     then: approve
-  - name: everything   # larger channels, and payments out of this wallet
+  - name: small-invoice   # `per: kind` keeps transactions, such as a funding, out of this budget
+    when:
+      by_channel: true
+      pays_only: anyone
+      sent_up_to: 50_000sat
+      velocity: {window: 24h, sum: 200_000sat, per: kind}
+    then: approve
+  - name: everything   # larger channels and invoices, and transactions out of this wallet
     when: {pays_only: anyone}
     then: ask
 

@@ -120,7 +120,7 @@ def _scopes(
     """Yield each set of spends that `rule` adds up with `newest`, as (indexes in `spends`, recipient or None)."""
     everyone = range(len(spends))
     match rule.per:
-        case None:
+        case None | Per.KIND:  # these spends are all transactions
             yield list(everyone), None
         case Per.INITIATOR:
             yield [i for i in everyone if spends[i].initiator == newest.initiator], None

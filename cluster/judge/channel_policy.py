@@ -43,6 +43,13 @@ tiers:
       velocity: {{window: 7d, sum: 0.2btc, fees: 400_000sat}}
       fee_up_to: 50_000sat
     then: approve
+  - name: small-invoice
+    when:
+      by_channel: true
+      pays_only: anyone
+      sent_up_to: 50_000sat
+      velocity: {{window: 24h, sum: 200_000sat, per: kind}}
+    then: approve
   - name: everything
     when: {{pays_only: anyone}}
     then: ask
@@ -91,7 +98,8 @@ def channel_policy_lines(profiles: Profiles, network: str, dealers: tuple[str, .
         return ("this node's own policy applies to it, with its `channels` section",)
     return (
         "this node applies the built-in policy `channels` to it, instead of its own: it funds channels of up to "
-        "0.02btc without asking you, accepts channels from any peer, and asks you about every other payment",
+        "0.02btc without asking you, accepts channels from any peer, pays invoices of up to 50_000sat through them "
+        "until 200_000sat in a day, and asks you about every other payment",
         f"it trusts {' and '.join(dict.fromkeys(dealers))} to deal the secrets of channels that hold up to 0.5btc; "
         "a dealer that is hostile while it deals can take them",
     )

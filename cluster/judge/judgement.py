@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
-from typing import Protocol
+from typing import TYPE_CHECKING, Protocol
 
 from msgspec import Struct
 
@@ -33,6 +33,9 @@ from policy.judging.granting import GrantLeft
 from policy.judging.grants import Grant
 from policy.quorum import NO_DEMANDS, Conditions, RoleWait, Seat
 from policy.verdict import Reason
+
+if TYPE_CHECKING:
+    from cluster.judge.paid import PaidByChannel
 
 
 class Judgement(Struct, frozen=True):
@@ -231,6 +234,13 @@ class Judge(Protocol):
     @property
     def channel_gates(self) -> dict[bytes, ChannelGate]:
         """The gate of each channel wallet, by wallet id."""
+
+    @property
+    def paid(self) -> PaidByChannel | None:
+        """The payments through channels that this node has approved, or None if it has no channel wallet."""
+
+    def with_payments(self) -> PaidByChannel:
+        """Return `paid`, which is created on the first call."""
 
     def use_oracles(self, lookup: OracleLookup) -> None:
         """Get the blockchain facts from `lookup` for wallets whose profile names oracles."""

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -33,9 +34,8 @@ from cluster.judge.swaps import NodeSwaps
 from cluster.judge.timekeeper import Timekeeper
 from cluster.machine.step import Now
 from cluster.messages.kinds import NO_ID, Decision
-from cluster.records.clocks import (
-    SpendsMoved,
-)
+from cluster.records.channel_payments import PaymentRecord
+from cluster.records.clocks import SpendsMoved
 from cluster.records.journal import GrantRecord, GrantRevoked, PolicyRecord, SignedRecord
 from cluster.records.log import Body
 from cluster.records.members import LinkRecord
@@ -45,6 +45,7 @@ from cluster.records.sources import UnrequestedSpend
 from cluster.requests.intents import intended
 from cluster.requests.subject import Subject
 from cluster.roster.roster import PersonEntry, Roster
+from cluster.wallets.channel_wallet import channel_quorum
 from cluster.wallets.routes import Route
 from cluster.wallets.wallet import Wallet
 from policy.budget.book import Book
@@ -67,6 +68,9 @@ from policy.judging.rescuing import is_rescue
 from policy.verdict import Judgement as PolicyJudgement
 from policy.verdict import Outcome, Reason
 from taproot import Network, OutPoint
+
+if TYPE_CHECKING:
+    from cluster.judge.paid import PaidByChannel
 
 _DUMMY_ID = b"\xff" * 32
 """The id and txid of a hypothetical payment, distinct from any real one."""
@@ -96,6 +100,16 @@ class PolicyJudge(Timekeeper):
         self.chain_report: ChainReport | None = None
         self.channel_gates: dict[bytes, ChannelGate] = {}
         self._oracles: OracleLookup | None = None
+        self._log = chain
+        self.paid: PaidByChannel | None = None
+
+    def with_payments(self) -> PaidByChannel:
+        """Return `paid`, which is created on the first call."""
+        if self.paid is None:
+            from cluster.judge.paid import PaidByChannel  # imported late: most nodes have no channels
+
+            self.paid = PaidByChannel(self._log)
+        return self.paid
 
     # Records.
 
@@ -106,6 +120,8 @@ class PolicyJudge(Timekeeper):
         self.suspensions.apply(entry)
         self.swaps.apply(entry, wallet_id)
         self._apply_to_clock(entry)
+        if self.paid is not None or isinstance(entry, PaymentRecord):
+            self.with_payments().apply(entry, wallet_id)
         match entry:
             case PolicyRecord():
                 self.profiles.apply(entry, wallet_id)
@@ -191,6 +207,11 @@ class PolicyJudge(Timekeeper):
             text = f"{NO_RESCUE}: a node may request only a spend that the active policy defines as a rescue"
             return Judgement(Decision.REFUSE, (NO_RESCUE,), profile.digest, (text,))
         facts = self.facts(subject, replies, now)
+        if subject.is_channel_payment:
+            from cluster.judge.gated import waiting_payment
+
+            if (waiting := waiting_payment(profile, facts)) is not None:
+                return waiting
         result = self.with_channels(judge(profile, facts), subject)
         booking, decision = result.booking, Decision(int(result.outcome))
         return Judgement(
@@ -224,6 +245,8 @@ class PolicyJudge(Timekeeper):
 
     def _gated(self, subject: Subject) -> Gated:
         gate = self.channel_gates.get(subject.wallet.wallet_id)
+        if subject.is_channel_payment:
+            return Gated(need_nodes=channel_quorum(subject.wallet.charter))
         return Gated() if gate is None else gate.check(subject)
 
     def fits_again(self, subject: Subject, now: Now) -> bool:
@@ -247,7 +270,7 @@ class PolicyJudge(Timekeeper):
         initiator = self._roster.person_of(subject.client)
         book = self.book_of(wallet.wallet_id)
         chain = self._chain(subject, book, now)
-        return Facts(
+        facts = Facts(
             spend=subject.spend,
             spend_id=subject.spend_id,
             wallet=replace(self.wallet_facts(wallet), way=self._route_facts(wallet, subject.route)),
@@ -272,6 +295,7 @@ class PolicyJudge(Timekeeper):
             open_swaps=self.swaps.open_of(wallet.wallet_id),
             funds_channel=bool(self._gated(subject).funding),
         )
+        return facts if self.paid is None else self.paid.known_of(facts, subject)
 
     def _listed_since(self, wallet_id: bytes) -> Mapping[bytes, int]:
         listed, ahead_ms = self.profiles.listed_since(wallet_id), self._ahead_ms
@@ -315,6 +339,7 @@ class PolicyJudge(Timekeeper):
             me=self._role(self._me),
             leaves=tuple((name, route.approvals) for name, route in wallet.routes.items() if name),
             earlier=self._books.earlier_thresholds(wallet.holders, self._ahead_ms),
+            w=channel_quorum(charter),
         )
 
     def _route_facts(self, wallet: Wallet, route: Route) -> WayFacts:
@@ -343,7 +368,10 @@ class PolicyJudge(Timekeeper):
 
     def book_of(self, wallet_id: bytes) -> Book:
         """Return the wallet's ledger of signed spends, dated by the wall clock, for checking budgets."""
-        book = self._books.of(wallet_id, self._window_start(wallet_id), self._ahead_ms)
+        since_ms = self._window_start(wallet_id)
+        book = self._books.of(wallet_id, since_ms, self._ahead_ms)
+        if self.paid is not None and wallet_id in self.channel_gates:
+            book = dataclasses.replace(book, payments=self.paid.tally(wallet_id, since_ms, self._ahead_ms))
         if self._exhausted_ms is None:
             return book
         return book.exhausted(self._exhausted_ms - self._ahead_ms, self._rebuilt_at_ms)
@@ -351,7 +379,8 @@ class PolicyJudge(Timekeeper):
     def choose(self, now: Now) -> Mapping[bytes, int]:
         """Decide which spends stay in memory when the log is archived. Return each wallet's keep-since time."""
         grants = frozenset(active.grant.id for active in self.grants.all)
-        return self._books.choose(self._window_start, grants, self.budget_time(now))
+        since = self._books.choose(self._window_start, grants, self.budget_time(now))
+        return since if self.paid is None else self.paid.choose(self._window_start, grants) | since
 
     def needs(self, record: SignedRecord, wallet_id: bytes) -> bool:
         """Return True if this signed spend must not be archived, as budgets still need it. Call `choose` first."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from cluster.machine.step import Now
+from cluster.records.channel_payments import PaymentBooked
 from cluster.records.clocks import (
     BootRecord,
     ClockCorrected,
@@ -65,6 +66,8 @@ class Timekeeper:
                 self._last_ms = max(self._last_ms or 0, budget_ms)
                 if self._clock is not None and self._clock.in_doubt and self._in_doubt_ms is None:
                     self._pending_move = SpendsMoved(entry.at_ms, budget_ms, budget_ms, None)
+            case PaymentBooked(budget_ms=budget_ms):  # never under an untrusted clock
+                self._last_ms = max(self._last_ms or 0, budget_ms)
             case SpendsMoved():
                 self._pending_move = None
                 self._in_doubt_ms = entry.since_ms if entry.by_ms is None else None

@@ -206,9 +206,9 @@ class ChainHandler:
 
 
 def store_chain_facts(ticket: Ticket, turn: Turn) -> None:
-    """Store the blockchain data with which a request was judged, unless there is none or it is unchanged."""
+    """Store the blockchain data with which a request was judged, if it is a transaction and they changed."""
     facts = ticket.judgement.chain
-    if facts is None or facts == ticket.facts_kept:
+    if facts is None or facts == ticket.facts_kept or ticket.subject.is_channel_payment:
         return
     ticket.facts_kept = facts
     coins = [facts.coins.get(coin.outpoint) for coin in ticket.subject.spend.inputs]

@@ -36,6 +36,7 @@ from cluster.peers.clocks import ClockHandler
 from cluster.peers.heads import HeadHandler
 from cluster.peers.heartbeats import BeatHandler
 from cluster.records.changes import ChangeListsProposed
+from cluster.records.channel_payments import PaymentRecord
 from cluster.records.channels import ChannelRecord
 from cluster.records.clocks import ClockRecord
 from cluster.records.heads import PeerHeads
@@ -207,6 +208,7 @@ class Handlers:
                 self.keygen,
                 self.heads,
                 self.chain,
+                self.signing,
                 self.channel_readers,
                 self._log,
             )
@@ -251,6 +253,8 @@ class Handlers:
                 return self._judge.swaps.needs(entry, wallet_id)
             case ChannelRecord():
                 return self.channels is None or self.channels.needs(entry, wallet_id)
+            case PaymentRecord():
+                return self._judge.with_payments().needs(entry, wallet_id, self.signing.tickets.keeps)
             case PeerHeads():
                 return self.beats.needs(entry)
             case PolicyListsRecord(version=version):

@@ -145,6 +145,7 @@ class Node(Handlers):
         turn, tickets = self._turn(now, entropy), self.signing.tickets
         tickets.choose(now.wall_ms)
         ended, deeds, booked = tickets.archived_counts(), self.heads.deeds, self._judge.choose(now)
+        rollups = [] if self._judge.paid is None else self._judge.paid.rollups(now.wall_ms)
         turn.store(
             snapshot_of(
                 self._log.standing(),
@@ -156,6 +157,8 @@ class Node(Handlers):
                 booked=booked,
             )
         )
+        for rollup, wallet_id in rollups:
+            turn.store(rollup, wallet_id)
         # The latest stored policy time may be in a signature record that was just archived.
         turn.store(ClockRecord(now.wall_ms, self._judge.budget_time(now)))
         # Judge nothing in this step, because archived records can be looked up only once the snapshot is

@@ -7,6 +7,7 @@ signatures.
 
 from __future__ import annotations
 
+from collections.abc import Collection, Sequence
 from itertools import pairwise
 
 from cluster.judge.judgement import Judge
@@ -27,7 +28,7 @@ from cluster.node.swaps import store_swaps
 from cluster.node.ticket import Ticket, TicketTrace
 from cluster.node.tickets import Tickets, reply_gone, send_for_ticket
 from cluster.node.vault import NoncesGone, Vault, nonces_of, reserved_for
-from cluster.node.verdicts import Verdicts
+from cluster.node.verdicts import Verdicts, refuse_payment
 from cluster.peers.heartbeats import BeatHandler
 from cluster.records.held import SessionRecord
 from cluster.records.journal import FinalRecord, SignedRecord
@@ -74,6 +75,7 @@ class Orders:
         """Answer a coordinator's order to sign with partial signatures or a refusal. No session is signed twice."""
         ticket = self._tickets.of(message)
         subject = ticket.subject
+        refuse_payment(subject)
         order_digest = digest(encode(order))
         stored = next(
             (record for record in ticket.signed.values() if record.order_digest == order_digest), None
@@ -101,15 +103,7 @@ class Orders:
             self._send_psigs(ticket, stored, message.header.sender, turn)
             return
         offline = {a.identity for a in approvals if a.signed != NO_ID and holder != message.header.sender}
-        doubted = self._beats.approved((a.verdict_message for a in approvals), turn, offline)
-        doubted = doubted or next(
-            (
-                a.identity
-                for a in approvals
-                if self._judge.suspensions.fault(a.identity, ticket.wallet.wallet_id)
-            ),
-            b"",
-        )
+        doubted = self.doubted([a.verdict_message for a in approvals], ticket, turn, offline)
         if doubted:
             # These nonces have appeared in an order, so its coordinator gets fresh ones.
             self._verdicts.drop_nonces(ticket, message.header.sender)
@@ -133,6 +127,14 @@ class Orders:
         self._beats.keep(
             [statement for a in approvals if (statement := statement_of(a.verdict_message)) is not None], turn
         )
+
+    def doubted(
+        self, verdicts: Sequence[Message], ticket: Ticket, turn: Turn, offline: Collection[bytes] = ()
+    ) -> bytes:
+        """Return the key of a cloned, rolled-back or suspended node among the authors of `verdicts`, or b""."""
+        senders = (verdict.header.sender for verdict in verdicts)
+        suspended = (sender for sender in senders if self._judge.suspensions.fault(sender, ticket.wallet_id))
+        return self._beats.approved(verdicts, turn, offline) or next(suspended, b"")
 
     def _may_fit_elsewhere(self, subject: Subject, message: Message, order: Order) -> bool:
         """Return True if an order's signers may be right in a share epoch that this node is not in."""

@@ -52,6 +52,8 @@ class ReserveHandler:
         ticket, holder = tickets.whole.get(message.header.request_id), reserved_for(coordinator)
         if ticket is None or not ticket.live or ticket.expires_at_ms <= turn.now.wall_ms:
             return None
+        if ticket.subject.is_channel_payment:
+            return None
         verdicts.judge_again(ticket, turn)
         if not ticket.judgement.approves:
             verdicts.send_verdict(ticket, coordinator, turn)

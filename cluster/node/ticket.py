@@ -4,7 +4,8 @@ A request starts as `open`, when its verdict can still change with the owner's r
 It becomes `refused` (the client must make a new request), `closed` (expired, withdrawn by its client or refused by
 too many others) or `may-be-signed`. The last means that this node has released a partial signature, so the request
 never expires, and stays charged to the budget even if its client withdraws it. It is `final` once a verified
-transaction has been seen.
+transaction has been seen. A payment through channels is never signed: it ends as `booked` once this node has given
+its verdict to the host, and `cluster.judge.paid` follows it from there.
 """
 
 from __future__ import annotations
@@ -50,6 +51,7 @@ class State(StrEnum):
     CLOSED = "closed"
     MAY_BE_SIGNED = MAY_BE_SIGNED
     FINAL = "final"
+    BOOKED = "booked"
 
 
 @dataclass(slots=True)

@@ -31,6 +31,7 @@ from cluster.node.peer_refusals import PeerRefusals
 from cluster.node.people_replies import PeopleReplies
 from cluster.node.ticket import State, Ticket, TicketTrace, trace_of
 from cluster.node.waits import Waits
+from cluster.records.channel_payments import PaymentBooked
 from cluster.records.held import SessionRecord
 from cluster.records.journal import (
     AnswerRecord,
@@ -228,7 +229,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         retained = {item.judged.spend_id for item in self.whole.values() if item.judged is not None}
         retained |= {spend_id for i, spend_id in self._replied_spends.items() if i in self.whole}
         since_ms = wall_ms - self.kept_ms
-        retained |= {self._spend_of(item) for item in self.ended.values() if item.expires_at_ms >= since_ms}
+        recent = (item for item in self.ended.values() if item.expires_at_ms >= since_ms)
+        retained |= {self._spend_of(item) for item in recent if item.state != State.BOOKED}
         retained |= {
             spend_id for spend_id, reply in self._answers.items() if reply.active_rejection is not None
         }
@@ -309,12 +311,14 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
                 ticket.state, ticket.signed[entry.session_id] = State.MAY_BE_SIGNED, entry
             case SessionRecord():
                 self._add_session(entry, wallet_id)
-            case FinalRecord():
-                if entry.request_id in self.whole:
-                    ticket = self.whole[entry.request_id]
-                    ticket.state, ticket.final = State.FINAL, HeldFinal(entry.signatures, entry.signers)
-                    self.forgive(ticket.letter.header.sender, ticket.request_id)
-                    self.end(ticket)
+            case FinalRecord() if entry.request_id in self.whole:
+                ticket = self.whole[entry.request_id]
+                ticket.state, ticket.final = State.FINAL, HeldFinal(entry.signatures, entry.signers)
+                self.forgive(ticket.letter.header.sender, ticket.request_id)
+                self.end(ticket)
+            case PaymentBooked() if entry.request_id in self.whole:
+                self.whole[entry.request_id].state = State.BOOKED
+                self.end(self.whole[entry.request_id])
             case ClosedRecord():
                 self._closed(self.whole[entry.request_id], entry)
             case SnapshotRecord():

@@ -12,7 +12,7 @@ from cluster.judge.judgement import Judge, Judgement
 from cluster.judge.suspensions import NOT_A_MEMBER
 from cluster.machine.step import ApprovalPrompt, Notice
 from cluster.machine.turn import Turn
-from cluster.messages.codec import Message, open_inner
+from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import (
     MAX_CODES,
     NO_ID,
@@ -45,12 +45,18 @@ from cluster.records.journal import (
 from cluster.requests.approvals import NONCE_LIFE_MS, VERDICT_LIFE_MS
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.offers import NONCES_USED
-from cluster.requests.subject import parse_request, request_number
+from cluster.requests.subject import Subject, parse_request, request_number
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
 RENEW_BEFORE_MS = 2 * 60_000
 """An approval is renewed when less than this remains of its lifetime."""
+
+
+def refuse_payment(subject: Subject) -> None:
+    """Raise BadMessage for a payment through channels, which gets neither nonces nor a signature."""
+    if subject.is_channel_payment:
+        raise BadMessage("payment-order", "a payment through channels has no transaction to sign")
 
 
 class Verdicts:
@@ -86,12 +92,12 @@ class Verdicts:
         inner = open_inner(request, Kind.REQUEST)
         coordinator = message.header.sender
         if self._roster.has_left(inner.header.sender):  # the coordinator may not know that yet
-            self._send_refusal(inner, coordinator, (NOT_A_MEMBER,), turn)
+            self._send_unstored(inner, coordinator, (NOT_A_MEMBER,), turn)
             return
         check_asker(self._roster, inner)
         wallet = self._wallets.get(inner.header.wallet_id)
         if wallet is None and self._roster.first.node(self._me):
-            self._send_refusal(inner, coordinator, ("request-wallet",), turn)
+            self._send_unstored(inner, coordinator, ("request-wallet",), turn)
             return
         if wallet is None or not wallet.may_sign:
             # others may learn first that the wallet is ready, or that this newcomer holds a share of it
@@ -103,10 +109,13 @@ class Verdicts:
             return
         ended = self._tickets.trace(inner.header.request_id)
         if ended is not None:
-            self._send_refusal(inner, coordinator, ended.codes, turn, ended.spend_id, ended.policy_digest)
+            # The other members may need this node's approval of a payment, to check their conditions.
+            decision = Decision.APPROVE if ended.state == State.BOOKED else Decision.REFUSE
+            codes, digest = ended.judged if ended.state == State.BOOKED else ended.codes, ended.policy_digest
+            self._send_unstored(inner, coordinator, codes, turn, ended.spend_id, digest, decision)
             return
         if inner.header.expires_at_ms < turn.now.wall_ms:
-            self._send_refusal(inner, coordinator, ("request-expired",), turn)
+            self._send_unstored(inner, coordinator, ("request-expired",), turn)
             return
         if self._tickets.crowded(inner.header.sender, turn.now.wall_ms):
             self._busy(inner, coordinator, 60_000, turn)
@@ -114,13 +123,13 @@ class Verdicts:
         try:
             subject = parse_request(wallet, inner)
         except BadRequest as bad:
-            self._send_refusal(inner, coordinator, (bad.code,), turn)
+            self._send_unstored(inner, coordinator, (bad.code,), turn)
             return
         if wallet.charter.participant(self._me) not in subject.route.nodes:
-            self._send_refusal(inner, coordinator, ("request-leaf",), turn)
+            self._send_unstored(inner, coordinator, ("request-leaf",), turn)
             return
         if not may_ask(self._roster, self._judge, subject):
-            self._send_refusal(inner, coordinator, ("request-stranger",), turn)
+            self._send_unstored(inner, coordinator, ("request-stranger",), turn)
             return
         ticket = self._tickets.take(subject, inner, turn)
         self.judge_again(ticket, turn)
@@ -133,7 +142,7 @@ class Verdicts:
         if ticket.judgement.asks_owner:
             turn.ask(self.question(ticket))
 
-    def _send_refusal(
+    def _send_unstored(
         self,
         inner: Message,
         coordinator: bytes,
@@ -141,10 +150,11 @@ class Verdicts:
         turn: Turn,
         spend_id: bytes = NO_ID,
         policy_digest: bytes = NO_ID,
+        decision: Decision = Decision.REFUSE,
     ) -> None:
-        """Refuse a request that is invalid, unknown here or already ended, without storing anything."""
+        """Answer a request that is invalid, unknown here or already ended, without storing anything."""
         verdict = Verdict(
-            decision=Decision.REFUSE,
+            decision=decision,
             codes=codes[:MAX_CODES],
             spend_id=spend_id,
             policy_digest=policy_digest,
@@ -224,7 +234,7 @@ class Verdicts:
         """Send the current verdict and, if it is an approval, the nonces."""
         send_for_ticket(Kind.VERDICT, ticket.verdict(turn), ticket, coordinator, turn)
         ticket.verdict_until_ms = ticket.verdict_ends_at(turn.now.wall_ms)
-        if ticket.live and ticket.judgement.approves:
+        if ticket.live and ticket.judgement.approves and not ticket.subject.is_channel_payment:
             self._send_nonces(ticket, coordinator, turn)
 
     def _send_nonces(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
@@ -238,6 +248,7 @@ class Verdicts:
         bundle.
         """
         subject = ticket.subject
+        refuse_payment(subject)
         batch = ticket.batches.get(holder)
         if batch is None or batch.expires_at_ms <= turn.now.wall_ms:
             pubnonces = self._vault.nonces(
@@ -254,6 +265,7 @@ class Verdicts:
     def nonces(self, message: Message, turn: Turn) -> None:
         """Send a coordinator the nonces it asks for if the request is still approved, or else the reason why not."""
         ticket = self._tickets.of(message)
+        refuse_payment(ticket.subject)
         if not ticket.live or ticket.exhausted(message.header.sender, len(self._roster.coordinators)):
             reply_gone(message, "nonces-closed", turn)
             return

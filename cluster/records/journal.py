@@ -37,6 +37,7 @@ from cluster.records.changes import (
     ConsentRecord,
     Payees,
 )
+from cluster.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
 from cluster.records.channels import (
     ChannelEntryRecord,
     ChannelHostRecord,
@@ -457,6 +458,9 @@ KINDS: dict[str, type[Body]] = {
     "channel-state": ChannelStateRecord,
     "channel-opened": ChannelOpenedRecord,
     "channel-verdict": ChannelVerdictRecord,
+    "channel-booked": PaymentBooked,
+    "channel-ended": PaymentsEnded,
+    "channel-rolled-up": PaymentsRolledUp,
     "channel-tx": ChannelTxRecord,
     "channel-htlcs": ChannelHtlcsRecord,
     "channel-unproven": ChannelsUnproven,

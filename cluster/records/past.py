@@ -10,6 +10,7 @@ from typing import Protocol
 
 from cluster.messages.codec import BadMessage, header_of, stored_message
 from cluster.messages.kinds import Request, SignedMessage
+from cluster.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
 from cluster.records.channels import ChannelHtlcsRecord, ChannelItemRecord, HostPaymentRecord
 from cluster.records.journal import (
     AnswerRecord,
@@ -111,6 +112,26 @@ def channel_item_mark(wallet_id: bytes, shelf: str, key: bytes) -> bytes:
     return _mark(b"h", wallet_id, shelf.encode() + b"/" + key)
 
 
+def hash_mark(payment_hash: bytes) -> bytes:
+    """Return the index key of a member's records about the payments of a hash through channels, from any wallet."""
+    return _mark(b"H", b"", payment_hash)
+
+
+def intent_mark(intent: bytes) -> bytes:
+    """Return the index key of the payments through channels that used an intent."""
+    return _mark(b"I", b"", intent)
+
+
+def paid_mark(wallet_id: bytes, payee: bytes) -> bytes:
+    """Return the index key of the totals of a wallet's payments through channels that have a row for this payee."""
+    return _mark(b"P", wallet_id, payee)
+
+
+def rollups_mark(wallet_id: bytes) -> bytes:
+    """Return the index key of all totals of a wallet's payments through channels."""
+    return _mark(b"U", wallet_id, b"")
+
+
 def _mark(kind: bytes, wallet_id: bytes, about: bytes) -> bytes:
     return kind + tagged_hash("assent/past", kind, wallet_id, about)[:_BYTES]
 
@@ -143,6 +164,13 @@ def _marks(entry: Body, wallet_id: bytes) -> Iterator[bytes]:
             yield from (invoice_mark(entry.payment_hash), swaps_mark(wallet_id))
         case ChannelItemRecord(is_open=False):
             yield from (channel_item_mark(wallet_id, entry.shelf, key) for key in entry.keys)
+        case PaymentBooked():
+            yield from (request_mark(entry.request_id), hash_mark(entry.payment_hash))
+            yield from (intent_mark(entry.intent),) if entry.intent else ()
+        case PaymentsEnded():
+            yield from {hash_mark(payment_hash) for _, payment_hash, _ in entry.ends}
+        case PaymentsRolledUp():
+            yield from {rollups_mark(wallet_id), *(paid_mark(wallet_id, row[1]) for row in entry.rows)}
         case SwapLocked():
             yield invoice_mark(entry.payment_hash)
         case ChannelHtlcsRecord():

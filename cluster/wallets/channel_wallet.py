@@ -79,3 +79,9 @@ def channels_beside(
     every = list(wallets)
     chosen = {facts(wallet)[0] for wallet in meant(name, every, facts)}
     return [] if name or len(chosen) != 1 else [wallet for wallet in every if facts(wallet)[0] not in chosen]
+
+
+def channel_quorum(charter: Charter) -> int:
+    """Return w, the number of members that approve a payment through channels, or 0 for any other wallet."""
+    spec = channel_spec(charter)
+    return 0 if spec is None else max(charter.t, charter.n + spec.f - charter.t + 1)

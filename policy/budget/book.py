@@ -15,12 +15,16 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
 
 from policy.budget.bookings import WALLET, Booked, Booking, Scope, Usage
 from policy.budget.ledger import Ledger
 from policy.budget.older import NOTHING_OLDER, Older
 from policy.budget.series import Series
 from taproot import OutPoint
+
+if TYPE_CHECKING:
+    from policy.budget.tally import Tally
 
 
 @dataclass(frozen=True, slots=True, eq=False)
@@ -30,7 +34,8 @@ class Book:
     Adding a spend returns a new Book. All versions share one storage, and each sees its first `size` entries.
     `exhausted_since_ms` is when a recovery lost the node's history; any budget window that includes that time
     counts as used up. `older` looks up old spends that are not in memory. `supposed` is a hypothetical spend
-    that counts as if it were signed (see `supposing`).
+    that counts as if it were signed (see `supposing`). `payments` has the wallet's payments through channels, which
+    count in every total. Unlike the rest, it changes in place.
     """
 
     exhausted_since_ms: int | None = None
@@ -39,6 +44,7 @@ class Book:
     older: Older = field(default=NOTHING_OLDER, repr=False)
     rebuilt_at_ms: int | None = None
     supposed: Booking | None = None
+    payments: Tally | None = field(default=None, repr=False)
 
     @classmethod
     def of(
@@ -157,7 +163,9 @@ class Book:
         if position is None and self.supposed is not None:
             return self.supposed
         before = self.size if position is None else position
-        return self._ledger.booking(before - 1) if before else None
+        last = self._ledger.booking(before - 1) if before else None
+        paid = self.payments.last if self.payments is not None and position is None else None
+        return paid if paid is not None and (last is None or paid.at_ms >= last.at_ms) else last
 
     def newest(self, start_ms: int) -> Iterator[Booking]:
         """Yield the entries for the spends signed since `start_ms`, newest first."""
@@ -204,9 +212,30 @@ class Book:
         if self.supposed is not None:
             return replace(self, supposed=None).usage_with(self.supposed, start_ms, scope)
         series = self._ledger.series(scope)
-        if series is None:
-            return Usage()
-        return series.usage(self._first(series, start_ms), self._end(series))
+        usage = Usage() if series is None else series.usage(self._first(series, start_ms), self._end(series))
+        return self._with_payments(usage, start_ms, scope)
+
+    def payments_usage(self, start_ms: int, scope: Scope = WALLET) -> Usage:
+        """Return the amount, count and fees of the payments through channels in `scope` since `start_ms`."""
+        return Usage() if self.payments is None else self.payments.usage(start_ms, scope)
+
+    def of_kind(self, *, by_channel: bool) -> Book:
+        """Return a ledger with only the payments through channels, or with only the transactions."""
+        return replace(self, _ledger=Ledger(), size=0) if by_channel else replace(self, payments=None)
+
+    def _with_payments(
+        self, usage: Usage, start_ms: int, scope: Scope, booking: Booking | None = None
+    ) -> Usage:
+        """Add the payments through channels to totals that include `booking`. A payee of both kinds counts twice."""
+        if self.payments is None:
+            return usage
+        paid, counted = self.payments.usage(start_ms, scope), () if booking is None else booking.paid_sats
+        return Usage(
+            usage.sum_sats + paid.sum_sats,
+            usage.count + paid.count,
+            usage.fees_sats + paid.fees_sats,
+            usage.recipients + self.payments.recipients(start_ms, scope, counted),
+        )
 
     def usage_with(self, booking: Booking, start_ms: int, scope: Scope = WALLET) -> Usage:
         """Return what the spending totals since `start_ms` would be if `booking` were signed. It never counts twice."""
@@ -222,7 +251,9 @@ class Book:
             booking.fee_sats,
             ledger.paid_before(scope, booking),
         )
-        return self._with_supposed(usage, booking, start_ms, scope)
+        return self._with_payments(
+            self._with_supposed(usage, booking, start_ms, scope), start_ms, scope, booking
+        )
 
     def must_leave_until(
         self, fits: Callable[[Usage], bool], booking: Booking, start_ms: int, scope: Scope = WALLET
@@ -232,6 +263,8 @@ class Book:
         Return the signing time of the last spend that must age out, or None if waiting is needless or futile.
         `fits` tests totals against the limit. If it accepts some totals, it must accept all smaller ones.
         """
+        if self.payments_usage(start_ms, scope).count:
+            return self._last_to_leave(fits, booking, start_ms, scope)
         ledger = self._own_ledger()
         series = ledger.series(scope) or ledger.empty(scope)
         founder, cost = ledger.founder_of(booking), scope.cost_sats(booking)
@@ -251,6 +284,18 @@ class Book:
             middle = (low + high) // 2
             low, high = (low, middle) if fits_from(middle) else (middle, high)
         return ledger.times[series.positions[high - 1]]
+
+    def _last_to_leave(
+        self, fits: Callable[[Usage], bool], booking: Booking, start_ms: int, scope: Scope
+    ) -> int | None:
+        """Do as `must_leave_until` does, by searching over time, since payments have no place in the ledger."""
+        low, high = start_ms, booking.at_ms + 1
+        if fits(self.usage_with(booking, low, scope)):
+            return None
+        while high - low > 1:
+            middle = (low + high) // 2
+            low, high = (low, middle) if fits(self.usage_with(booking, middle, scope)) else (middle, high)
+        return low
 
     def _first(self, series: Series, start_ms: int) -> int:
         return series.place(self._ledger.first_from(start_ms, self.size))

@@ -58,4 +58,8 @@ _PARTS: tuple[Callable[[ChannelRule, ChannelRule], bool], ...] = (
     lambda new, old: new.close_fee_sats <= old.close_fee_sats,
     lambda new, old: _within(new.opened_by, old.opened_by),
     lambda new, old: _within(new.closed_by, old.closed_by),
+    lambda new, old: (
+        new.payments.fee_sats <= old.payments.fee_sats and new.payments.fee_share <= old.payments.fee_share
+    ),
+    lambda new, old: new.payments.blocks <= old.payments.blocks,
 )

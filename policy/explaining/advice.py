@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from policy.budget.bookings import WALLET, Scope
-from policy.explaining.budgets import MEASURES, Budget, stand
+from policy.explaining.budgets import MEASURES, THROUGH_CHANNELS, Budget, stand
 from policy.explaining.grounds import Look, layer_of
 from policy.explaining.prose_words import CONDITION_WORDS, counted, listed, people_words
 from policy.judging import tags
@@ -105,8 +105,9 @@ def _budget_advice(look: Look, rule: Velocity, key: str) -> str:
     assert look.facts.clock is not None
     assert look.facts.book is not None
     measure = next(measure for measure in MEASURES if measure.key == key)
+    whose = THROUGH_CHANNELS if rule.per is Per.KIND and look.facts.spend.channel_payment else ""
     budget = stand(
-        look.profile, "", rule, measure, _scope(rule, look.facts), "", look.facts.wallet, look.facts.clock,
+        look.profile, "", rule, measure, _scope(rule, look.facts), whose, look.facts.wallet, look.facts.clock,
         look.facts.book,
     )  # fmt: skip
     raised = f"or raise `{key}` of that window (line {rule.line})"

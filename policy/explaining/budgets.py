@@ -13,13 +13,16 @@ from policy.budget.book import Book
 from policy.budget.bookings import WALLET, Booking, Scope, Usage
 from policy.budget.clock import ClockReading
 from policy.judging.facts import WalletFacts
-from policy.judging.velocity import as_counted, evil_nodes, fewest_signers, node_part
+from policy.judging.velocity import as_counted, evil_nodes, fewest_signers, node_part, payments_part
 from policy.profile.profile import Profile
 from policy.profile.windows import Calendar, Lifetime, Per, Rolling, Velocity
 from policy.profile.wording import remaining, sats
 from taproot import OutPoint
 
 BAR_WIDTH = 20
+IN_TRANSACTIONS, THROUGH_CHANNELS = "in transactions", "through channels"
+"""The two budgets of a limit with `per: kind`."""
+
 MAX_RECIPIENTS = 20
 """The maximum number of recipients for which a per-recipient limit is shown."""
 
@@ -153,6 +156,8 @@ def scopes_of(
     match rule.per:
         case None:
             return ((WALLET, ""),)
+        case Per.KIND:
+            return ((WALLET, IN_TRANSACTIONS), (WALLET, THROUGH_CHANNELS))
         case Per.INITIATOR:
             return tuple((Scope.initiator(name), f"asked for by {name}") for name in askers)
         case Per.RECIPIENT:
@@ -182,6 +187,9 @@ def stand(
     """Return how much of one velocity limit the spends in `scope` have used, and when more becomes available."""
     limit = measure.limit(rule) or 0
     start_ms = rule.window.start_ms(clock.now_ms, in_doubt=clock.rolls)
+    counted, by_channel = as_counted(profile, wallet, start_ms), whose == THROUGH_CHANNELS
+    part = payments_part if by_channel and counted is wallet else node_part
+    book = book.of_kind(by_channel=by_channel) if rule.per is Per.KIND else book
     used = measure.used(book.usage(start_ms, scope))
     exhausted = book.is_exhausted(start_ms)
     more_ms, all_ms = _time_until_free(
@@ -195,7 +203,7 @@ def stand(
         measure,
         whose,
         limit,
-        node_part(limit, profile, as_counted(profile, wallet, start_ms)),
+        part(limit, profile, counted),
         used,
         exhausted,
         more_ms,

@@ -13,7 +13,7 @@ from policy.judging.when_times import DAYS
 from policy.profile.read_values import NAME
 from policy.profile.units import COUNT, DURATION, RATE, SATS, SHARE, Unit
 from policy.profile.values import CoinSet, Destinations, Hours, People, Value, Words
-from policy.profile.windows import Velocity, Zone
+from policy.profile.windows import Per, Velocity, Zone
 from policy.profile.wording import sats
 
 Say = Callable[[Value, Zone | None], str]
@@ -56,6 +56,7 @@ def velocity_words(rule: Velocity) -> str:
     parts += [] if rule.fees_sats is None else [f"{sats(rule.fees_sats)} of fees"]
     parts += [] if rule.recipients is None else [counted(rule.recipients, "recipient")]
     whose = "" if rule.per is None else f" for each {rule.per.value}"
+    whose += " (transactions, and payments through channels)" if rule.per is Per.KIND else ""
     window = "over its lifetime" if str(rule.window) == "lifetime" else f"per {rule.window}"
     return f"at most {listed(parts)} {window}{whose}"
 
@@ -136,6 +137,7 @@ CONDITION_WORDS: dict[str, Say] = {
     "paid_before": _flag("every recipient was paid before", "some recipient was never paid before"),
     "listed_for": _number("every recipient has been in a list for", DURATION),
     "script_types": _names("every output to others is of type"),
+    "by_channel": _flag("it pays an invoice through channels", "it is a transaction"),
     "funds_channel": _flag("it funds a Lightning channel", "it funds no Lightning channel"),
     "carries_data": _flag("it carries data (OP_RETURN)", "it carries no data (OP_RETURN)"),
     "round_trip": _flag("all of it comes back to this wallet", "it pays somebody else"),

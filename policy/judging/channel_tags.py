@@ -1,4 +1,4 @@
-"""The tags of the rules by which a member judges new channels, their funding and their closing."""
+"""The tags of the rules by which a member judges new channels, their funding, their payments and their closing."""
 
 from __future__ import annotations
 
@@ -22,3 +22,10 @@ CLOSE_FEE = "policy-mutual-fee-range"
 FROZEN = "policy-frozen"
 RECEIVE_ONLY = "policy-receive-only"
 CHANGE_GAP = "policy-change-gap"
+INVOICE_EXPIRED = "policy-invoice-expired"
+INVOICE_TWICE = "policy-invoice-twice"
+PAYMENT_FEE = "policy-payment-fee"
+PAYMENT_EXPIRY = "policy-payment-expiry"
+PAYMENT_REQUEST = "policy-payment-request"
+PAYMENT_HEIGHT = "policy-payment-height"
+PAYMENT_LAPSED = "policy-payment-lapsed"

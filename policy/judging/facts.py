@@ -33,7 +33,8 @@ class WalletFacts(Struct, frozen=True):
     1, and `gap_limit` is how far beyond it a watching wallet scans. `roles` are the roles of all n members and
     `me` is this node's. `t` is the threshold of the ordinary spending path. `way` is this spend's path; None
     means the ordinary path of a plain t-of-n wallet. `leaves` has the minimum number of signing nodes for each
-    recovery leaf. `earlier` has the wallet's earlier thresholds under which this node signed.
+    recovery leaf. `earlier` has the wallet's earlier thresholds under which this node signed. A channel wallet's
+    payments need `w` members; for other wallets it is 0.
     """
 
     known: bool
@@ -48,6 +49,7 @@ class WalletFacts(Struct, frozen=True):
     way: WayFacts | None = None
     leaves: tuple[tuple[str, int], ...] = ()
     earlier: tuple[EarlierThreshold, ...] = ()
+    w: int = 0
 
     @property
     def approvals(self) -> int:
@@ -157,8 +159,9 @@ class Facts(Struct, frozen=True, dict=True):
     is the owner's reply to this PSBT and `people` are the approvers' replies. `waiting_since_ms` is when this
     node first delayed the spend. `frozen` is the reason why the wallet is frozen here, or "". `listed_since_ms`
     has the time since which each script has been in a list of the active policy. `lockups` maps the payment
-    hashes of this spend's invoices to the coins of each signed spend that locks funds for them. `open_swaps`
-    maps the payment hash of each swap not known to have ended to its refund height.
+    hashes of this spend's invoices to the coins of each signed spend that locks funds for them, where a payment
+    through channels has no coins. `open_swaps` maps the payment hash of each swap not known to have ended to its
+    refund height.
     """
 
     spend: Spend
@@ -187,6 +190,10 @@ class Facts(Struct, frozen=True, dict=True):
     """Why `chain` is None, if the profile names oracles."""
     funds_channel: bool = False
     """True if this node has verified that the spend is the funding transaction of a channel that it approved."""
+    paid_by_channel: frozenset[bytes] = frozenset()
+    """Those of this spend's payees that the wallet has paid through channels."""
+    intent_paid_by: bytes | None = None
+    """The spend id of the payment through channels that has used `intent`."""
 
     @property
     def height(self) -> int | None:
@@ -237,7 +244,9 @@ class Facts(Struct, frozen=True, dict=True):
             self.spend_id,
             0 if self.clock is None else self.clock.now_ms,
             self.leaving_sats,
-            tuple(coin.outpoint for coin in spend.inputs),
+            tuple(coin.outpoint for coin in spend.inputs)
+            if spend.channel_payment is None
+            else (OutPoint(self.spend_id, 0),),  # a booking needs a coin, and no transaction has this one
             fee_sats=spend.fee_sats,
             payments=tuple((output.payee, output.amount_sats) for output in spend.outputs_to_others),
             initiator=self.initiator,

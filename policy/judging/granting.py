@@ -7,6 +7,7 @@ or which node the grant requires among the signers.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
@@ -15,14 +16,15 @@ from policy.budget.bookings import EVER_MS, Scope, Usage
 from policy.judging import tags
 from policy.judging.facts import Facts, WalletFacts
 from policy.judging.grants import Grant
-from policy.judging.velocity import as_counted, node_part
+from policy.judging.velocity import as_counted, evil_nodes, fewest_signers, node_part
 from policy.profile.profile import Profile
 from policy.profile.setting import FEE_MAX, FEE_MAX_RATE
 from policy.profile.wording import sats
 from policy.quorum import NO_DEMANDS, Conditions
-from taproot import Spend
+from taproot import Spend, node_of
 
 _NO_GRANT = (tags.GRANT, "there is no grant for this recipient")
+_NONE = Usage()
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,7 +82,43 @@ def left_of(grant: Grant, profile: Profile, wallet: WalletFacts, book: Book) -> 
     share = share_of(grant, profile, wallet)
     if book.forgot(grant.made_at_ms):
         return GrantLeft(share, Usage(share.sum_sats, share.payments))
+    if is_weighted(grant, profile, wallet):
+        return weighted_left(grant, profile, wallet, book)
     return GrantLeft(share, book.usage(EVER_MS, Scope.grant(grant.id)))
+
+
+def is_weighted(grant: Grant, profile: Profile, wallet: WalletFacts) -> bool:
+    """Return True if payments through channels may use the whole grant, each counted by the size of its quorum."""
+    is_for_channels = bool(wallet.w and node_of(grant.script)) and not grant.must_sign
+    return is_for_channels and as_counted(profile, wallet, grant.made_at_ms) is wallet
+
+
+def weighted_left(
+    grant: Grant,
+    profile: Profile,
+    wallet: WalletFacts,
+    book: Book,
+    *,
+    by_all: Usage = _NONE,
+    by_some: Usage = _NONE,
+) -> GrantLeft:
+    """Return what is left of the whole grant, after further payments that all members approve or only w.
+
+    What q members approve counts (n-f)/(q-f) times. The honest members together then count each spend at least
+    n-f times, so no choice of quorums gets more than the grant's sum.
+    """
+    scope, n, w = Scope.grant(grant.id), wallet.n, wallet.w
+    t, f = fewest_signers(profile, wallet), evil_nodes(profile, wallet)
+    total, paid = book.usage(EVER_MS, scope), book.payments_usage(EVER_MS, scope)
+    known = _NONE if book.payments is None else book.payments.by_all(grant.id)
+
+    def weighted(of: Callable[[Usage], int]) -> int:
+        swapped = -(-(of(total) - of(paid)) * (n - f) // (t - f))
+        shared = -(-(of(paid) - of(known) + of(by_some)) * (n - f) // (w - f))
+        return swapped + shared + of(known) + of(by_all)
+
+    used = Usage(weighted(lambda usage: usage.sum_sats), weighted(lambda usage: usage.count))
+    return GrantLeft(Share(grant.sum_sats, grant.payments, whole=True), used)
 
 
 def until(at_ms: int) -> str:
@@ -96,6 +134,10 @@ def has_ordinary_fee(spend: Spend) -> bool:
 
     Fees do not count against a grant. So where the owner could be asked, a grant replaces them only for such a fee.
     """
+    if (payment := spend.channel_payment) is not None:
+        from policy.profile.channels import PaymentLimits  # imported late: most wallets have no channels
+
+        return payment.max_fee_msat <= PaymentLimits().most_fee_msat(payment.invoice.amount_msat)
     most_sats, most_kvb = FEE_MAX.default, FEE_MAX_RATE.default
     assert most_sats is not None  # both settings have a default
     assert most_kvb is not None
@@ -136,7 +178,7 @@ def _faults(grant: Grant, profile: Profile, facts: Facts) -> list[tuple[str, str
     if earlier is not None and earlier.grant != grant.id:
         # A spend is booked only once, so it would not be charged to this grant.
         return [(tags.GRANT, f"{named}: this spend was already signed without this grant")]
-    left, used = left_of(grant, profile, facts.wallet, facts.book), _used_with(grant, facts.book, facts)
+    left, used = _before_and_after(grant, profile, facts.book, facts)
     share, sent = left.share, facts.spend.sent_sats
     faults = []
     if used.sum_sats > share.sum_sats:
@@ -151,15 +193,21 @@ def _faults(grant: Grant, profile: Profile, facts: Facts) -> list[tuple[str, str
     return faults
 
 
-def _used_with(grant: Grant, book: Book, facts: Facts) -> Usage:
-    """Return how much of the pre-approval `grant` would be used after this spend. Re-signing adds nothing."""
+def _before_and_after(grant: Grant, profile: Profile, book: Book, facts: Facts) -> tuple[GrantLeft, Usage]:
+    """Return what is left of a grant now, and how much would be used after this spend. Re-signing adds nothing."""
     assert facts.clock is not None  # checked by _faults
-    return book.usage_with(facts.booking(facts.clock.now_ms, grant.id), EVER_MS, Scope.grant(grant.id))
+    wallet, scope = facts.wallet, Scope.grant(grant.id)
+    if facts.spend.channel_payment is not None and is_weighted(grant, profile, wallet):
+        after = weighted_left(grant, profile, wallet, book, by_all=Usage(facts.spend.sent_sats, 1))
+        return weighted_left(grant, profile, wallet, book), after.used
+    left = GrantLeft(share_of(grant, profile, wallet), book.usage(EVER_MS, scope))
+    return left, book.usage_with(facts.booking(facts.clock.now_ms, grant.id), EVER_MS, scope)
 
 
 def _text(grant: Grant, profile: Profile, facts: Facts) -> str:
     assert facts.book is not None  # the grant covers the spend, so there is a book
-    share, used = share_of(grant, profile, facts.wallet), _used_with(grant, facts.book, facts)
+    left, used = _before_and_after(grant, profile, facts.book, facts)
+    share = left.share
     sums = f"{sats(used.sum_sats)} of {share.of(sats(share.sum_sats))}"
     counts = f"{used.count:_} of {share.payments:_} payments"
     return f"grant {grant.name} covers it, using {sums} and {counts}; valid until {until(grant.until_ms)}"

@@ -97,7 +97,7 @@ def intent_spent(profile: Profile, facts: Facts) -> Findings:
     if facts.book is None or facts.book.forgot(signed.made_at_ms):
         yield Finding(rule.line, "this node cannot know whether the intent was used before its recovery")
         return
-    spent_by = facts.book.intent_spent_by(signed.id)
+    spent_by = facts.book.intent_spent_by(signed.id) or facts.intent_paid_by
     if spent_by is not None and spent_by != facts.spend_id:
         yield Finding(rule.line, f"another spend was signed under this intent: {spent_by.hex()[:16]}")
 

@@ -19,6 +19,8 @@ from policy.verdict import Outcome, Reason
 MAX_FINDINGS = 16
 """The maximum number of violations kept per rule. Reasons are stored, and each of 1,000 outputs could add one."""
 
+_CHECKS = tuple((tag.name, tag.check) for tag in RULES if tag.check is not None)
+
 
 class Layer(Struct, frozen=True):
     """How one policy file judged a spend, before merging with its parent profile. `decided` has the tiers' results."""
@@ -59,16 +61,20 @@ def judge_layer(profile: Profile, facts: Facts) -> Layer:
 def rule_reasons(profile: Profile, facts: Facts) -> list[Reason]:
     """Run the rules that apply to every spend, and return their findings."""
     reasons: list[Reason] = []
-    for tag in RULES:
-        assert tag.check is not None
+    checks = _CHECKS
+    if facts.spend.channel_payment is not None:
+        from policy.judging.payments import CHECKS  # imported late: most wallets have no channels
+
+        checks = CHECKS
+    for tag, check in checks:
         before = len(reasons)
         try:
-            for finding in tag.check(profile, facts):
-                reasons.append(_reason(tag.name, finding, facts))
+            for finding in check(profile, facts):
+                reasons.append(_reason(tag, finding, facts))
                 if len(reasons) - before == MAX_FINDINGS:
                     break
         except Exception as error:
-            reasons[before:] = [error_reason(tag.name, error)]
+            reasons[before:] = [error_reason(tag, error)]
     return reasons
 
 

@@ -28,7 +28,7 @@ _LIMITS = "limits."
 def is_rescue(profile: Profile, spend: Spend) -> bool:
     """Return True if every output of `spend` pays the profile's rescue (emergency sweep) destinations."""
     scripts = profile.rescue_scripts
-    return (
+    return spend.channel_payment is None and (
         bool(scripts) and bool(spend.outputs) and all(out.script_pubkey in scripts for out in spend.outputs)
     )
 

@@ -98,6 +98,8 @@ def invoice_twice(_profile: Profile, facts: Facts) -> Findings:
         payment_hash = swap.invoice.payment_hash
         if hashes[payment_hash] > 1 or scripts[output.script_pubkey] > 1:
             yield Finding(0, f"output {output.index}: another output locks coins for the same invoice")
+        elif frozenset() in facts.lockups.get(payment_hash, ()):
+            yield Finding(0, f"output {output.index}: its invoice is paid, or being paid, through a channel")
         elif any(map(coins.isdisjoint, facts.lockups.get(payment_hash, ()))):
             yield Finding(
                 0, f"output {output.index}: a spend of other coins was already signed for this invoice"

@@ -49,6 +49,12 @@ def node_part(limit: int, profile: Profile, wallet: WalletFacts) -> int:
     return limit * (t - f) // (wallet.n - f)
 
 
+def payments_part(limit: int, profile: Profile, wallet: WalletFacts) -> int:
+    """Return this node's part of a limit that counts only payments through channels, which w members approve."""
+    f = evil_nodes(profile, wallet)
+    return limit * (wallet.w - f) // (wallet.n - f) if wallet.w else node_part(limit, profile, wallet)
+
+
 def as_counted(profile: Profile, wallet: WalletFacts, start_ms: int) -> WalletFacts:
     """Return the wallet with the t and n that give this node its part of a budget which began at `start_ms`.
 
@@ -130,16 +136,22 @@ def _findings(measure: _Measure, rule: Velocity, profile: Profile, facts: Facts)
             f"the limit per {rule.window} cannot be checked: no clock or no record of earlier spends",
         )
         return
-    check = _WindowCheck(measure, rule, facts, facts.clock, facts.book, facts.booking(facts.clock.now_ms))
+    by_channel = facts.spend.channel_payment is not None
+    book = facts.book.of_kind(by_channel=by_channel) if rule.per is Per.KIND else facts.book
+    check = _WindowCheck(measure, rule, facts, facts.clock, book, facts.booking(facts.clock.now_ms))
     if facts.book.is_exhausted(check.start_ms):
         yield Finding(rule.line, check.used_up())
         return
     wallet = as_counted(profile, facts.wallet, check.start_ms)
-    part = node_part(limit, profile, wallet)
+    is_of_payments = rule.per is Per.KIND and by_channel and wallet is facts.wallet
+    part = (payments_part if is_of_payments else node_part)(limit, profile, wallet)
     for scope, whose in _scopes(rule, facts):
         excess = check.over(scope, whose, part)
         if excess is not None:
-            t, f = fewest_signers(profile, wallet), evil_nodes(profile, wallet)
+            t, f = (
+                max(fewest_signers(profile, wallet), wallet.w * is_of_payments),
+                evil_nodes(profile, wallet),
+            )
             when = "" if wallet is facts.wallet else " before the resharing"
             share = (
                 f"this node's part is {measure.show(part)} of the wallet's {measure.show(limit)} per {rule.window} "
@@ -153,6 +165,8 @@ def _scopes(rule: Velocity, facts: Facts) -> Iterator[tuple[Scope, str]]:
     match rule.per:
         case None:
             yield WALLET, ""
+        case Per.KIND:
+            yield WALLET, " in transactions" if facts.spend.channel_payment is None else " through channels"
         case Per.INITIATOR:
             who = f"`{shown(facts.initiator, 40)}`" if facts.initiator else "an unknown client"
             yield Scope.initiator(facts.initiator), f" requested by {who}"
@@ -201,7 +215,10 @@ class _WindowCheck(Struct, frozen=True):
         """Check the spend against this node's allowance `part`. Return None, or two messages: the excess and
         the wait.
         """
-        used = self.measure.used(self.facts.usage(self.start_ms, scope))
+        if self.book is self.facts.book:
+            used = self.measure.used(self.facts.usage(self.start_ms, scope))
+        else:
+            used = self.measure.used(self.book.usage_with(self.booking, self.start_ms, scope))
         if used <= part:
             return None
         alone = self.measure.used(Book().usage_with(self.booking, self.booking.at_ms, scope))

@@ -48,6 +48,8 @@ def _fee(_profile: Profile, facts: Facts) -> int:
 
 def _rate(_profile: Profile, facts: Facts) -> int | str:
     """Return the fee rate in msat/vB, rounded up so that a rate slightly above a limit does not pass."""
+    if facts.spend.channel_payment is not None:
+        return 0
     size = facts.spend.signed_vsize
     return -(-facts.spend.fee_sats * 1000 // size) if size > 0 else "the size is not known"
 

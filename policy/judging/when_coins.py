@@ -14,6 +14,8 @@ _WALLET = "the transaction and this node's own derivation of the wallet's script
 
 
 def _coins_only(wanted: CoinSet, _profile: Profile, facts: Facts) -> Said:
+    if facts.spend.channel_payment is not None:
+        return Said(False, "it pays through channels, and uses no coin")
     others = [coin for coin in facts.spend.inputs if not wanted.holds(coin)]
     if others:
         return Said(False, f"the coin {others[0].outpoint} is not in: {', '.join(wanted.words)}")

@@ -68,7 +68,9 @@ def _paid_before(_profile: Profile, facts: Facts) -> Said:
     new = [
         output
         for output in facts.spend.outputs_to_others
-        if output.script_type != "nulldata" and not book.paid_before(output.payee, facts.spend_id)
+        if output.script_type != "nulldata"
+        and output.payee not in facts.paid_by_channel
+        and not book.paid_before(output.payee, facts.spend_id)
     ]
     if new and book.exhausted_since_ms is not None:
         return Said(None, f"this node was recovered and cannot know whether it paid {_and_more(new)} before")
@@ -109,6 +111,11 @@ def _carries_data(_profile: Profile, facts: Facts) -> Said:
 
 def _funds_channel(_profile: Profile, facts: Facts) -> Said:
     return Said(facts.funds_channel, "it funds a channel" if facts.funds_channel else "it funds no channel")
+
+
+def _by_channel(_profile: Profile, facts: Facts) -> Said:
+    holds = facts.spend.channel_payment is not None
+    return Said(holds, "it pays an invoice through channels" if holds else "it is a transaction")
 
 
 def _recipients(_profile: Profile, facts: Facts) -> int:
@@ -157,6 +164,7 @@ PAYING = (
         "funds_channel", "policy-funds-channel", "it is the funding transaction of a channel that `channels` allows",
         "the channel wallet's certified state", _funds_channel,
     ),
+    flag("by_channel", "policy-by-channel", "it pays an invoice through channels", "the request", _by_channel),
     *measured(
         "recipients", COUNT, _recipients, "the number of recipients is", "the number of recipients is", _WALLET,
         tags=("policy-recipients", "policy-recipients-above"),

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from policy.profile.values import Plain
-from policy.profile.wording import duration, rate, sats
+from policy.profile.wording import duration, rate, sats, share
 
 PEER_DELAY, OUR_DELAY = 1_008, 2_016
 """The fewest blocks that the peer waits after its forced close, and the most that we do. A profile may only tighten."""
@@ -34,6 +34,22 @@ class Accept:
 
 
 @dataclass(frozen=True, slots=True)
+class PaymentLimits:
+    """Routing may cost `fee_sats` plus `fee_share` basis points of the amount, and lock the money for `blocks`."""
+
+    fee_sats: int = 10
+    fee_share: int = 300
+    blocks: int = 2_016
+
+    def most_fee_msat(self, msat: int) -> int:
+        """Return the highest fee cap for a payment of `msat`."""
+        return 1_000 * self.fee_sats + msat * self.fee_share // 10_000
+
+    def __str__(self) -> str:
+        return f"fees of {sats(self.fee_sats)} plus {share(self.fee_share)}, for {self.blocks:_} blocks"
+
+
+@dataclass(frozen=True, slots=True)
 class ChannelRule:
     """The limits on channels. `dealers` has each dealer's roster name and cap. Fee rates are in sat per 1,000 vB."""
 
@@ -50,10 +66,12 @@ class ChannelRule:
     close_fee_sats: int = 20_000
     opened_by: Names = None
     closed_by: Names = None
+    payments: PaymentLimits = PaymentLimits()
     line: int = field(default=0, compare=False)
 
     def plain(self) -> Plain:
-        """Return the canonical form used for the profile's digest."""
+        """Return the canonical form used for the profile's digest. Default `payments` leave it as it always was."""
+        limits = self.payments
         return (
             "channels",
             self.dealers,
@@ -64,6 +82,7 @@ class ChannelRule:
             tuple(
                 None if names is None else tuple(sorted(names)) for names in (self.opened_by, self.closed_by)
             ),
+            *(() if limits == PaymentLimits() else ((limits.fee_sats, limits.fee_share, limits.blocks),)),
         )
 
     def words(self) -> dict[str, str]:
@@ -81,6 +100,7 @@ class ChannelRule:
             "close_fee": sats(self.close_fee_sats),
             "opened_by": _clients(self.opened_by),
             "closed_by": _clients(self.closed_by),
+            "payments": str(self.payments),
         }
 
 

@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from policy.profile.wording import fee_words, place, remaining, sats, shown
+from policy.profile.wording import fee_words, msats, place, remaining, sats, shown
 from taproot import Locks, Network, Spend
 from taproot.spend import Swap, Unproven
 
@@ -43,6 +43,16 @@ class Earlier:
 
 def describe(spend: Spend, earlier: Sequence[Earlier] = ()) -> tuple[str, ...]:
     """Return lines that describe a spend: payments, change, fee, total, and any warnings."""
+    if (payment := spend.channel_payment) is not None:
+        invoice = payment.invoice
+        return (
+            f"pay {msats(invoice.amount_msat)} to {place(spend.outputs[0])}",
+            "  a Lightning invoice, paid through this wallet's channels",
+            *([f"  its words (unverified): “{shown(invoice.words)}”"] if invoice.words else []),
+            f"routing fee: at most {msats(payment.max_fee_msat)}",
+            f"leaves the wallet at most: {msats(invoice.amount_msat + payment.max_fee_msat)} ({spend.network.value})",
+            *Unusual.of(spend).lines(),
+        )
     lines = [refund_line(coin.amount_sats, coin.refund) for coin in spend.inputs if coin.refund is not None]
     for output in spend.outputs_to_others:
         lines.append(f"pay {sats(output.amount_sats)} to {place(output)}")
@@ -81,9 +91,9 @@ def refund_line(locked_sats: int, swap: Swap) -> str:
 
 
 def odd_fee(fee_sats: int, sent_sats: int, vsize: int) -> str:
-    """Return "high" or "low" if the fee is unusual, else ""."""
+    """Return "high" or "low" if the fee is unusual, else "". A payment through channels has a `vsize` of 0."""
     is_large_part = fee_sats > HIGH_FEE_SATS and 0 < sent_sats * HIGH_SHARE < fee_sats * 100
-    if is_large_part or fee_sats * 1_000 > HIGH_RATE * vsize:
+    if is_large_part or 0 < HIGH_RATE * vsize < fee_sats * 1_000:
         return "high"
     return "low" if fee_sats * 1_000 < LOW_RATE * vsize else ""
 

@@ -46,7 +46,7 @@ class Destinations:
         """Return True if `output` pays one of these destinations."""
         if output.path is not None and self.own:
             return True
-        if output.swap is not None:
+        if output.swap is not None or node_of(output.script_pubkey):
             return self.anyone or output.payee in self.scripts or INVOICES in self.scripts
         if output.script_pubkey in self.scripts or self.is_memo(output):
             return True

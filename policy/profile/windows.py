@@ -43,6 +43,8 @@ class Per(Enum):
 
     RECIPIENT = "recipient"
     INITIATOR = "initiator"
+    KIND = "kind"
+    """Payments through channels have one budget, and transactions another."""
 
 
 class Period(Enum):
@@ -299,7 +301,7 @@ def _read_zone(fields: Fields, zones: Callable[[str], Zone], zone: Zone | None) 
 def _read_per(node: Node | None) -> Per | None:
     if node is None:
         return None
-    hint = "write recipient or initiator, or leave it out for the whole wallet"
+    hint = "write recipient, initiator or kind, or leave it out for the whole wallet"
     word = need_text(node, hint)
     if word not in {per.value for per in Per}:
         raise ProfileError(node.line, node.path, f"`{shown(word, 40)}` is not a valid value; {hint}")

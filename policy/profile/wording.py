@@ -65,6 +65,11 @@ def _decimal(value: int, digits: int) -> str:
     return f"{whole:_}.{part:0{digits}d}".rstrip("0").rstrip(".")
 
 
+def msats(msat: int) -> str:
+    """Format an amount in sats, with its fraction of a sat if it has one."""
+    return f"{_decimal(msat, 3)}sat" if msat % 1_000 else sats(msat // 1_000)
+
+
 def rate(millisats_per_vb: int) -> str:
     """Format a fee rate in profile syntax, such as `2.5sat/vB`."""
     return f"{_decimal(millisats_per_vb, 3)}sat/vB"

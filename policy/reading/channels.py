@@ -6,18 +6,18 @@ import re
 from dataclasses import replace
 
 from curve import Point
-from policy.profile.channels import OUR_DELAY, PEER_DELAY, Accept, ChannelRule, Names
+from policy.profile.channels import OUR_DELAY, PEER_DELAY, Accept, ChannelRule, Names, PaymentLimits
 from policy.profile.profile import Profile
 from policy.profile.read_values import WHO, one_or_more, read_whos
 from policy.profile.tree import Fields, Mapping, Node, ProfileError, Scalar, kind_of, need_text
-from policy.profile.units import COUNT, DURATION, RATE, SATS, Unit
+from policy.profile.units import COUNT, DURATION, RATE, SATS, SHARE, Unit
 from policy.profile.wording import shown
 
 MAX_DEALERS = 16
 
 _KEYS = (
     "dealers", "max", "funding", "accept", "peer_delay", "our_delay", "reserve", "commitment_rate", "exit_rate",
-    "close_fee", "opened_by", "closed_by",
+    "close_fee", "opened_by", "closed_by", "payments",
 )  # fmt: skip
 _NODE_ID = re.compile(r"node:(0[23][0-9a-fA-F]{64})")
 _LEAST_RATE, _MOST_RATE = 1_012, 100_000
@@ -40,6 +40,7 @@ def read_channels(node: Node, base: Profile | None) -> ChannelRule:
         _accept(fields.get("accept")),
         opened_by=_names(fields.get("opened_by")),
         closed_by=_names(fields.get("closed_by")),
+        payments=_payments(fields.get("payments")),
         line=node.line,
     )
     return replace(
@@ -65,6 +66,18 @@ def _optional(node: Node | None, unit: Unit[int], default: int, bounds: tuple[in
             node.line, node.path, f"{unit.show(value)} is out of range; write {least} to {most}"
         )
     return value
+
+
+def _payments(node: Node | None) -> PaymentLimits:
+    usual = PaymentLimits()
+    if node is None:
+        return usual
+    fields = Fields(node, ("fee", "fee_share", "blocks"))
+    return PaymentLimits(
+        _optional(fields.get("fee"), SATS, usual.fee_sats),
+        _optional(fields.get("fee_share"), SHARE, usual.fee_share),
+        _optional(fields.get("blocks"), COUNT, usual.blocks, (1, usual.blocks)),
+    )
 
 
 def _dealers(node: Node) -> tuple[tuple[str, int], ...]:

@@ -59,6 +59,13 @@ class WatchedJudge:
         return self.inner.channel_gates
 
     @property
+    def paid(self):
+        return self.inner.paid
+
+    def with_payments(self):
+        return self.inner.with_payments()
+
+    @property
     def chain_report(self):
         return self.inner.chain_report
 

@@ -28,6 +28,7 @@ from cluster.devices.person import Person
 from cluster.judge.frozen import Holds
 from cluster.judge.grants import Grants
 from cluster.judge.judgement import Judge, Judgement, Replies
+from cluster.judge.paid import PaidByChannel
 from cluster.judge.profiles import Profiles
 from cluster.judge.swaps import NodeSwaps
 from cluster.keys.seed import Secrets
@@ -140,6 +141,11 @@ class ScriptedJudge:
     swaps: NodeSwaps = field(default_factory=lambda: NodeSwaps(MemoryLog()))
     channel_gates: dict = field(default_factory=dict)
     chain_report: object = None
+    paid: PaidByChannel | None = None
+
+    def with_payments(self) -> PaidByChannel:
+        self.paid = self.paid or PaidByChannel(MemoryLog())
+        return self.paid
 
     def judge(self, subject: Subject, words: Replies, now: Now) -> Judgement:
         decision = self.decide(subject, None if words.owner is None else words.owner.yes)

@@ -22,6 +22,7 @@ from cluster.node.channels.membership import Membership
 from cluster.node.channels.older import obey_readably, readable_report
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.node.keygen import KeygenHandler
+from cluster.node.signing import SigningHandler
 from cluster.node.vault import Vault
 from cluster.peers.heads import HeadHandler
 from cluster.records.clocks import ClockRecord
@@ -46,13 +47,14 @@ class ChannelHandler:
         keygen: KeygenHandler,
         heads: HeadHandler,
         chain: ChainHandler,
+        signing: SigningHandler,
         readers: Mapping[bytes, bytes],
         records: RecordLog,
     ) -> None:
         self._roster, self._identity = roster, identity
         self._secrets = ChannelSecrets.of(vault)
         self._judge, self._wallets, self._heads = judge, keygen.wallets, heads
-        self._chain, self._readers, self._records = chain, readers, records
+        self._chain, self._signing, self._readers, self._records = chain, signing, readers, records
         self.members: dict[bytes, Member] = {}
         self._reports: dict[bytes, Report] = {}
         self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}
@@ -63,7 +65,9 @@ class ChannelHandler:
         charter = self._wallets[wallet_id].first_charter
         continuity = Continuity(self._heads, charter, digest(codec.encode(charter)), is_new=is_new)
         membership = Membership(self._roster, self._identity, self._wallets, wallet_id, continuity)
-        self.members[wallet_id] = Member(membership, self._secrets, self._judge, self._chain, self._records)
+        self.members[wallet_id] = Member(
+            membership, self._secrets, self._judge, self._chain, self._records, self._signing
+        )
 
     def has_channels(self, wallet_id: bytes) -> bool:
         """Return False if the wallet has no channel that holds coins, or soon may."""

@@ -15,9 +15,11 @@ from cluster.node.channels.exits import Exits
 from cluster.node.channels.following import Follower
 from cluster.node.channels.judging import Judging
 from cluster.node.channels.membership import Membership
+from cluster.node.channels.payments import Payments
 from cluster.node.channels.preimages import PreimageOpener
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.node.channels.signing import ChannelSigner
+from cluster.node.signing import SigningHandler
 from cluster.records.log import Body
 from cluster.records.past import RecordLog
 from cluster.wallets.channel_wallet import channel_spec
@@ -67,6 +69,7 @@ class Member:
         judge: Judge,
         chain: ChainHandler,
         records: RecordLog,
+        signing: SigningHandler,
     ) -> None:
         self.membership = membership
         self._judge = judge
@@ -78,6 +81,8 @@ class Member:
         self.exits = Exits(membership, secrets, self.claiming.is_overdue)
         self.judging = Judging(membership, judge, self.claiming.view)
         self.preimages = PreimageOpener(membership, secrets, self.claiming.fresh_sight)
+        self.payments = Payments(membership, judge, signing)
+        self.follower.listeners.append(self.payments.ends.certified)
         self.warnings: tuple[str, ...] = ()
 
     def _is_reserved(self, coin: Outpoint) -> bool:
@@ -115,6 +120,7 @@ class Member:
             exiting=tuple(
                 channel_id for channel_id in approved if not self.claiming.has_commitment(channel_id)
             ),
+            unsettled=self.payments.ends.unsettled(),
             trouble=(_SUSPENDED if self._is_host_suspended() else "") if fault is None else fault.reason,
             preimages=self.claiming.preimages_for_log(),
         )
@@ -146,6 +152,12 @@ class Member:
                 return self.judging.ask_verdict(order, turn)
             case orders.AskAbandon():
                 return self.judging.ask_abandon(order, turn)
+            case orders.AskPayment():
+                return self.payments.ask_payment(order, turn)
+            case orders.AskLapsed():
+                return self.payments.ask_lapsed(order)
+            case orders.ShowEnded():
+                return self.payments.ends.show(order, turn)
             case orders.AskClose():
                 self.judging.check_close(order.channel, order.request, turn, force=False)
                 return Done()

@@ -1,0 +1,141 @@
+"""The totals of a wallet's payments through channels. They are too many to keep one by one, and can be lowered."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator
+
+from msgspec import Struct
+
+from policy.budget.bookings import WALLET, Booking, Scope, Usage
+from taproot import OutPoint
+
+MINUTE_MS = 60_000
+
+_NO_ID = bytes(32)
+
+
+class Paid(Struct, frozen=True, array_like=True):
+    """`count` payments that one client made to one payee, the last of them at `at_ms`. Amounts exclude `fee_sats`.
+
+    `is_by_all` is True if every member had to approve them, so that every honest member has counted them.
+    """
+
+    at_ms: int
+    payee: bytes
+    initiator: str
+    grant: bytes
+    is_by_all: bool
+    sats: int
+    fee_sats: int
+    count: int = 1
+
+
+def rolled_up(rows: Iterable[Paid], span_ms: int = MINUTE_MS) -> list[Paid]:
+    """Merge the rows that differ only in their amounts, and in their time within a span. Return them oldest first."""
+    merged: dict[tuple[int, bytes, str, bytes, bool], Paid] = {}
+    for row in rows:
+        parties = row.payee, row.initiator, row.grant, row.is_by_all
+        key = row.at_ms // span_ms, *parties
+        old = merged.get(key, Paid(0, *parties, 0, 0, 0))
+        sums = old.sats + row.sats, old.fee_sats + row.fee_sats, old.count + row.count
+        merged[key] = Paid(max(old.at_ms, row.at_ms), *parties, *sums)
+    return sorted(merged.values(), key=lambda row: row.at_ms)
+
+
+class _Minutes:
+    """Running totals by minute. `totals[i]` is the amount, count and fees of the minutes before `minutes[i]`."""
+
+    __slots__ = ("minutes", "totals")
+
+    def __init__(self) -> None:
+        self.minutes: list[int] = []
+        self.totals = [(0, 0, 0)]
+
+    def add(self, minute: int, sats: int, count: int, fee_sats: int) -> None:
+        place = bisect_left(self.minutes, minute)
+        if self.minutes[place : place + 1] != [minute]:
+            self.minutes.insert(place, minute)
+            self.totals.insert(place + 1, self.totals[place])
+        self.totals[place + 1 :] = [
+            (a + sats, b + count, c + fee_sats) for a, b, c in self.totals[place + 1 :]
+        ]
+
+    def since(self, minute: int) -> Usage:
+        before, after = self.totals[bisect_left(self.minutes, minute)], self.totals[-1]
+        return Usage(after[0] - before[0], after[1] - before[1], after[2] - before[2])
+
+
+class Tally:
+    """Sums payments by minute for each scope. A payment counts in a window if any part of its minute does.
+
+    Rows are dated by the policy clock, and windows by the wall clock, which is `ahead_ms` behind it.
+    """
+
+    def __init__(self, rows: Iterable[Paid] = ()) -> None:
+        self.ahead_ms = 0
+        self._last: tuple[int, int | None] | None = None
+        self._scopes: dict[Scope, _Minutes] = {}
+        self._by_all: dict[bytes, _Minutes] = {}
+        self._payees: dict[Scope, tuple[dict[bytes, int], _Minutes]] = {}
+        """The newest minute in which each payee was paid, and the number of payees by that minute."""
+        for row in rows:
+            self.add(row)
+
+    def add(self, row: Paid, height: int | None = None) -> None:
+        """Count a row. `height` is that of the chain when it was approved."""
+        self._change(row, 1)
+        for scope in (WALLET, Scope.initiator(row.initiator)):
+            newest, minutes = self._payees.setdefault(scope, ({}, _Minutes()))
+            if (before := newest.get(row.payee, -1)) < (minute := row.at_ms // MINUTE_MS):
+                if before >= 0:
+                    minutes.add(before, 0, -1, 0)
+                minutes.add(minute, 0, 1, 0)
+                newest[row.payee] = minute
+        if self._last is None or row.at_ms >= self._last[0]:
+            self._last = row.at_ms, height
+
+    def remove(self, row: Paid) -> None:
+        """Take back a row that was added. Its payee still counts as a recipient."""
+        self._change(row, -1)
+
+    def _change(self, row: Paid, sign: int) -> None:
+        for minutes, sats in self._series(row):
+            minutes.add(row.at_ms // MINUTE_MS, sign * sats, sign * row.count, sign * row.fee_sats)
+
+    def _series(self, row: Paid) -> Iterator[tuple[_Minutes, int]]:
+        costs = [(scope, row.sats + row.fee_sats) for scope in (WALLET, Scope.initiator(row.initiator))]
+        costs.append((Scope.recipient(row.payee), row.sats))
+        if row.grant:
+            costs.append((Scope.grant(row.grant), row.sats))
+            if row.is_by_all:
+                yield self._by_all.setdefault(row.grant, _Minutes()), row.sats
+        for scope, sats in costs:
+            yield self._scopes.setdefault(scope, _Minutes()), sats
+
+    def usage(self, start_ms: int, scope: Scope = WALLET) -> Usage:
+        """Return the amount, count and fees of the payments in `scope` since `start_ms`."""
+        minutes = self._scopes.get(scope)
+        return Usage() if minutes is None else minutes.since((start_ms + self.ahead_ms) // MINUTE_MS)
+
+    def by_all(self, grant_id: bytes) -> Usage:
+        """Return the totals of the payments under a grant that every member had to approve."""
+        minutes = self._by_all.get(grant_id)
+        return Usage() if minutes is None else minutes.since(0)
+
+    def recipients(self, start_ms: int, scope: Scope, besides: Iterable[bytes] = ()) -> int:
+        """Count the payees of a wallet or of a client since `start_ms`, except `besides`. Other scopes have none."""
+        if scope not in self._payees:
+            return 0
+        (newest, minutes), first = self._payees[scope], (start_ms + self.ahead_ms) // MINUTE_MS
+        return minutes.since(first).count - sum(
+            payee in newest and newest[payee] >= first for payee in besides
+        )
+
+    @property
+    def last(self) -> Booking | None:
+        """The time and height of the newest payment, as a booking without an amount."""
+        if self._last is None:
+            return None
+        at_ms, height = self._last
+        return Booking(_NO_ID, at_ms - self.ahead_ms, 0, (OutPoint(_NO_ID, 0),), height=height)
