@@ -9,7 +9,8 @@ from functools import partial
 
 from cluster.channels.orders import AskAbandon, Judged
 from cluster.channels.requests import Phase
-from cluster.host import closing, exits, opening, updates
+from cluster.host import closing, exits, opening, sending, updates
+from cluster.host.filling import htlc_facts
 from cluster.host.hosted import Hosted
 from cluster.host.jobs import Action, Job, Worker
 from cluster.host.negotiation import interrupted
@@ -82,8 +83,8 @@ class ChannelWorkers:
             return action
         if talk.trouble is not None:
             return closing.retry_due(hosted, talk)
-        action = updates.owed(hosted, talk) or _reading_due(hosted, talk)
-        action = action or updates.sign_due(hosted, talk) or closing.close_due(hosted, talk)
+        action = sending.owed(hosted, talk) or updates.revocation_due(hosted, talk)
+        action = action or _reading_due(hosted, talk) or closing.close_due(hosted, talk)
         return None if action is None else partial(_talking, talk, action)
 
     def _resume_opening(self) -> Action | None:
@@ -100,9 +101,7 @@ def _talking(talk: Talk, action: Action) -> Job[None]:
     try:
         yield from action() or ()
     except Violation as violation:
-        # An `error` would make the peer close by force, and one that has lost its state would be punished for it.
-        talk.send(wire.Warn(talk.channel_id, f"the channel cannot continue ({violation.tag})".encode()))
-        talk.halt(violation)
+        talk.refuse(violation)
 
 
 def _reading_due(hosted: Hosted, talk: Talk) -> Action | None:
@@ -122,10 +121,12 @@ def _read(hosted: Hosted, talk: Talk, message: Message) -> Job[None]:
             raise Violation(f"the peer sent {type(message).__name__} before the channel was ready")
         case wire.UpdateAddHtlc() | wire.UpdateFee():
             updates.take_update(talk, message)
+        case wire.UpdateFulfillHtlc() | wire.UpdateFailHtlc() | wire.UpdateFailMalformedHtlc():
+            updates.take_removal(hosted, talk, message)
         case wire.CommitmentSigned():
             yield from updates.take_commitment(hosted, talk, message)
         case wire.RevokeAndAck():
-            yield from updates.take_revocation(hosted, talk, message)
+            updates.take_revocation(hosted, talk, message)
         case wire.ClosingComplete():
             yield from closing.take_offer(hosted, talk, message)
         case wire.ClosingSig():
@@ -146,6 +147,11 @@ def _fact_due(hosted: Hosted, channel: Channel) -> Action | None:
     wallet = hosted.wallet
     for kind in _FACTS.get(channel.stage, ()):
         fact = Fact(hosted.id, kind)
+        # Once the channel is resolved, its open HTLCs count as sent, and their preimages find no payment.
+        if kind is FactKind.RESOLVED and (
+            wallet.preimages.unlogged or htlc_facts(wallet, wallet.records.state)
+        ):
+            continue
         if len(verdicts := wallet.members.verdicts(fact)) >= wallet.group.w:
             return partial(_see, hosted, Seen(fact, verdicts))
     return partial(_abandon, hosted) if hosted.note.is_cancelled and channel.stage is Stage.FUNDING else None

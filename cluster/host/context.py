@@ -25,6 +25,9 @@ class Versions(Protocol):
     def reads_channels(self, who: bytes) -> bool:
         """Return True if the machine has greeted as a release that knows channels."""
 
+    def lacks_channel_payments(self, who: bytes) -> bool:
+        """Return True if the machine has greeted as a release without payments through channels."""
+
     def reads_channel_payments(self, who: bytes) -> bool:
         """Return True if the machine has greeted as a release that knows payments through channels."""
 
@@ -46,6 +49,7 @@ class Context:
     graph: Graph = field(default_factory=Graph)
     _turn: Turn | None = None
     _started_ms: int = 0
+    _alarms: set[int] = field(default_factory=set)
 
     def enter(self, turn: Turn) -> None:
         """Make `turn` the one to which records and messages go."""
@@ -68,6 +72,15 @@ class Context:
     def is_settled(self) -> bool:
         """True once members that are up have had the time to report."""
         return self.now_ms - self._started_ms >= SETTLE_MS
+
+    def wake_by(self, at_ms: int) -> None:
+        """Ask for a turn at this time, for a timer that is shorter than the host's polling. Ask again in each turn."""
+        self._alarms.add(at_ms)
+
+    def take_alarms(self) -> set[int]:
+        """Return the times that this turn has asked for."""
+        alarms, self._alarms = self._alarms, set()
+        return alarms
 
     def wait(self, is_done: Callable[[], object], most_ms: int) -> Job[bool]:
         """Wait until `is_done()`, and return False if that takes longer than `most_ms`."""

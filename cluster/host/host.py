@@ -119,6 +119,8 @@ class Host:
             for connection in self._peers.connections():
                 with self._contained():
                     self._take_offers(connection)
+            with self._contained():
+                self._pass_on_unfiled()
             dues = []
             for wallet in self.wallets.values():
                 with self._contained():
@@ -126,6 +128,7 @@ class Host:
                         dues.append(due)
             with self._contained():
                 self._keep_connections()
+            dues += self._context.take_alarms()
             is_busy = any(wallet.is_busy for wallet in self.wallets.values())
             self._due_ms = max(now_ms + 1, min([now_ms + (BUSY_POLL_MS if is_busy else IDLE_POLL_MS), *dues]))
         return self._due_ms
@@ -173,6 +176,21 @@ class Host:
             if (reason := unexpected(fault).reason) not in self._reported:
                 self._reported.add(reason)
                 self._context.turn.notify(Notice(NO_ID, "", reason, Trouble.FAULT.value))
+
+    def _pass_on_unfiled(self) -> None:
+        """Show every wallet the peers' preimages and forwarding terms."""
+        peers = self._peers
+        preimages, updates, peers.preimages, peers.channel_updates = (
+            peers.preimages,
+            peers.channel_updates,
+            [],
+            [],
+        )
+        for wallet in self.wallets.values():
+            for preimage in preimages if wallet.parts.log.leads else ():
+                wallet.parts.preimages.learn(preimage)
+            for peer, update in updates if wallet.parts.log.leads else ():
+                wallet.money.hints.take_update(peer, update)
 
     def _take_offers(self, connection: Connection) -> None:
         context = self._context

@@ -2,32 +2,34 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
 
 from msgspec.structs import replace
 
 from cluster.host.context import Context
+from cluster.host.jobs import Job
 from cluster.host.log_leader import LogLeader
 from cluster.host.members import Members
-from cluster.host.peers import Connection, Peers, Talk
+from cluster.host.onions import Onions
+from cluster.host.peers import Connection, Peers, SignerNonces, Talk
+from cluster.host.preimages import Opener, Preimages
 from cluster.host.records import HostRecords, Note, store
 from cluster.host.rounds import Rounds
-from cluster.host.shelves import Shelf
+from cluster.host.shelves import Shelves
 from cluster.host.troubles import Trouble
 from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id
 from lightning.book import BookHeader, Purpose
 from lightning.dealing import Book
 from lightning.group import Group
-from lightning.log.queries import is_book_low
+from lightning.log.queries import is_usable
 from lightning.log.state import Channel, Proposal, Stage
 from lightning.log.steps import Fund, NamedSigners
 from lightning.log.validator import known_channel
+from lightning.terms import Htlc
 from lightning.values import Refusal
 from lightning.wire import messages as wire
-
-_T = TypeVar("_T")
 
 
 @dataclass(slots=True)
@@ -42,16 +44,16 @@ class WalletParts:
     members: Members
     rounds: Rounds
     log: LogLeader
+    shelves: Shelves
+    onions: Onions
+    preimages: Preimages
+    opener: Opener
     proposals: dict[bytes, Proposal] = field(default_factory=dict)
-    shelves: dict[str, Shelf[Any]] = field(default_factory=dict)
     channels: dict[bytes, Hosted] = field(default_factory=dict)
     """The channels that have not ended."""
     wants_upgrade: bool = False
-
-    def shelf(self, name: str, kind: type[_T]) -> Shelf[_T]:
-        """Return a new shelf. It must be made with the wallet, before its records are replayed."""
-        shelf = self.shelves[name] = Shelf(self.context, self.group.wallet_id, name, kind)
-        return shelf
+    on_failed: Callable[[bytes, Htlc, bytes, int], None] = lambda channel, htlc, reason, code: None
+    """Gets a peer's reason or code for failing an HTLC of ours."""
 
     def reserved(self) -> list[Proposal]:
         """Return the proposals that may still enter the log. Their books and key indexes are not free."""
@@ -89,6 +91,8 @@ class Hosted:
     accepted: wire.AcceptChannel | None = None
     """The peer's answer, while the client drafts the funding transaction."""
     fund: Fund | None = None
+    nonces_ahead: tuple[int, Job[SignerNonces]] | None = None
+    """The number of the peer's next commitment, and the round for its nonces that began with its entry."""
     renames: int = 0
     """How often new signers were named since the last `take`."""
     close_errors: int = 0
@@ -147,14 +151,24 @@ class Hosted:
         return bool(note.forcing or note.exit_tx) or wallet.members.exiting(self.id) > wallet.group.f
 
     @property
-    def takes_htlcs(self) -> bool:
-        """True if the peer is there and the channel is not closing, so that HTLCs can be added now or in a moment."""
-        channel, note, talk = self.logged, self.note, self.talk
-        if channel is None or talk is None or not talk.is_live or talk.trouble is not None:
-            return False
+    def is_talking(self) -> bool:
+        """True if the peer is there and takes the channel's updates."""
+        talk = self.talk
+        is_live = talk is not None and talk.is_live and talk.trouble is None
+        return is_live and self.needs_peer and not self.is_exiting
+
+    @property
+    def is_ending(self) -> bool:
+        """True if the channel is closing or must close, so that it takes no new HTLC."""
+        channel, note = self.logged, self.note
         is_closing = note.is_shut_down or (note.closing is not None and note.closing.is_approved)
-        is_sound = channel.stage is Stage.FUNDED and not channel.must_close and not is_book_low(channel)
-        return is_sound and not is_closing and self.needs_peer and not self.is_exiting
+        is_spent = note.view is not None and note.view.ending is not None
+        return channel is None or not is_usable(channel) or is_closing or is_spent or self.is_exiting
+
+    @property
+    def takes_htlcs(self) -> bool:
+        """True if HTLCs can be added now or in a moment."""
+        return self.is_talking and not self.is_ending and self.has_book
 
     @property
     def has_book(self) -> bool:

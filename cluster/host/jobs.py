@@ -5,7 +5,7 @@ Jobs keep nothing that matters: whatever must outlast one is stored, and the nex
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator
+from collections.abc import Callable, Generator, Sequence
 from typing import TypeVar
 
 from cluster.host.troubles import unexpected
@@ -21,6 +21,24 @@ FIRST_PAUSE_MS, LONGEST_PAUSE_MS = 1_000, 30_000
 
 _MAX_ACTIONS = 256
 """The most actions of one worker in one turn, so that no peer can keep the coordinator busy."""
+
+
+def in_order(jobs: Sequence[Job[_T]], take: Callable[[_T], None]) -> Job[None]:
+    """Run jobs side by side, and give `take` their results in order. A refusal waits for the jobs before its own."""
+    ended: dict[int, Refusal | StopIteration] = {}
+    for awaited in range(len(jobs)):
+        while awaited not in ended:
+            for index in range(awaited, len(jobs)):
+                try:
+                    if index not in ended:
+                        next(jobs[index])
+                except (Refusal, StopIteration) as end:
+                    ended[index] = end
+            if awaited not in ended:
+                yield
+        if isinstance(outcome := ended[awaited], Refusal):
+            raise outcome
+        take(outcome.value)
 
 
 class Worker:

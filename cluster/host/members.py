@@ -6,8 +6,11 @@ from collections import Counter
 from collections.abc import Callable, Iterable
 from statistics import median_low
 
+from msgspec.structs import replace
+
 from cluster.channels.orders import Report, Wishes
 from cluster.host.context import Context
+from cluster.host.records import HostRecords
 from cluster.host.troubles import Trouble
 from lightning.group import Group
 from lightning.log.certificates import check_verdict
@@ -18,12 +21,14 @@ from lightning.views import ChannelView
 
 ASLEEP_AFTER_MS = 15_000
 
+_TOO_OLD = "its release of Assent does not know payments through channels; upgrade it"
+
 
 class Members:
     """The members' latest reports, and the order in which they are asked to sign. Nothing here is stored."""
 
-    def __init__(self, group: Group, context: Context) -> None:
-        self._group, self._context = group, context
+    def __init__(self, group: Group, context: Context, records: HostRecords) -> None:
+        self._group, self._context, self._records = group, context, records
         self._reports: dict[int, tuple[Report, int]] = {}
         self._verdicts: dict[int, dict[Fact, Verdict]] = {}
         self._preferred = list(range(group.n))
@@ -31,6 +36,8 @@ class Members:
     def take_report(self, member: int, report: Report) -> None:
         """Keep a member's report, and those of its verdicts that are valid."""
         before = self._reports.get(member)
+        if self._is_too_old(self._group.members[member]):
+            report = replace(report, trouble=_TOO_OLD)
         self._reports[member] = report, self._context.now_ms
         if before is None or before[0].facts != report.facts:
             self._verdicts[member] = {
@@ -54,7 +61,11 @@ class Members:
     def reachable(self) -> list[int]:
         """Return the members to which orders can be sent."""
         now_ms = self._context.now_ms
-        return [i for i, key in enumerate(self._group.members) if self._context.can_reach(key, now_ms)]
+        keys = enumerate(self._group.members)
+        return [i for i, key in keys if self._context.can_reach(key, now_ms) and not self._is_too_old(key)]
+
+    def _is_too_old(self, identity: bytes) -> bool:
+        return self._context.versions.lacks_channel_payments(identity) and self._records.is_upgrading
 
     def reports(self) -> dict[int, Report]:
         """Return the recent reports, by member."""
@@ -139,6 +150,11 @@ class Members:
     def verdicts(self, fact: Fact) -> tuple[Verdict, ...]:
         """Return the members' current, valid statements of a fact."""
         return tuple(stated[fact] for _, stated in sorted(self._verdicts.items()) if fact in stated)
+
+    def agreed_facts(self) -> list[Fact]:
+        """Return the facts that w members state."""
+        stated = Counter(fact for facts in self._verdicts.values() for fact in facts)
+        return [fact for fact, count in stated.items() if count >= self._group.w]
 
     def _middle(self, reported: Iterable[int]) -> int:
         """Return a value that an honest member reported, or that lies between two such values. Else return 0."""

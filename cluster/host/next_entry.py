@@ -27,17 +27,21 @@ class NextEntry:
         self.steps: list[Step] = []
         self._bytes = 0
 
-    def add(self, *steps: Step) -> None:
-        """Add all of `steps`, or raise Refusal. With the tag `Trouble.ENTRY_FULL`, the next entry may take them."""
-        size, is_sign = len(encode(steps)), bool(steps) and isinstance(steps[-1], Sign)
-        is_long = self._bytes + size > _MAX_BYTES + is_sign * _SIGN_BYTES
+    def state_after(self, *steps: Step) -> State:
+        """Return the state that `steps` would lead to, or raise the refusal of `add`."""
+        is_sign = bool(steps) and isinstance(steps[-1], Sign)
+        is_long = self._bytes + len(encode(steps)) > _MAX_BYTES + is_sign * _SIGN_BYTES
         if (self.steps and is_long) or len(self.steps) + len(steps) > MAX_STEPS - (
             not is_sign
         ) * MAX_CHANNELS:
             raise Refusal(Trouble.ENTRY_FULL, "the next entry of the log is full")
-        self.state = apply_steps(self._group, self.state, steps)
+        return apply_steps(self._group, self.state, steps)
+
+    def add(self, *steps: Step) -> None:
+        """Add all of `steps`, or raise Refusal. With the tag `Trouble.ENTRY_FULL`, the next entry may take them."""
+        self.state = self.state_after(*steps)
         self.steps += steps
-        self._bytes += size
+        self._bytes += len(encode(steps))
 
     def add_each(self, steps: Sequence[_S]) -> list[tuple[_S, Refusal]]:
         """Add those of `steps` that are valid, and return the others. It is cheaper than `add` for each."""

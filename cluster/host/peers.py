@@ -19,6 +19,7 @@ from cluster.host.ports import (
 from cluster.host.troubles import Trouble, quoted
 from lightning.log.mutual import CloseSession
 from lightning.log.state import Update
+from lightning.log.steps import Revoked
 from lightning.values import MAX_CHANNELS, Refusal
 from lightning.wire import messages as wire
 from lightning.wire.features import SIMPLE_CLOSE, SIMPLE_TAPROOT, Features, offers
@@ -80,6 +81,10 @@ class Talk:
     their_nonce: bytes = b""
     updates: list[Update] = field(default_factory=list)
     """The peer's updates that it has not yet signed."""
+    adds: list[wire.UpdateAddHtlc] = field(default_factory=list)
+    revoked: Revoked | None = None
+    """The peer's revocation, until it is in the log."""
+    enter_revoked_at_ms: int = 0
     close: CloseTalk = field(default_factory=CloseTalk)
     trouble: Refusal | None = None
     warning: Refusal | None = None
@@ -87,6 +92,13 @@ class Talk:
     def send(self, message: Message) -> None:
         """Send a message on this talk's connection, if that still exists."""
         self.connection.send(message)
+
+    def refuse(self, violation: Refusal) -> None:
+        """Warn the peer that it has broken a rule, and say nothing more until it reconnects."""
+        # An `error` would make the peer close by force, and one that has lost its state would be punished for it.
+        if self.trouble is None:
+            self.send(wire.Warn(self.channel_id, f"the channel cannot continue ({violation.tag})".encode()))
+        self.halt(violation)
 
     def halt(self, trouble: Refusal) -> None:
         """Ignore whatever else the connection says about this channel."""
@@ -147,6 +159,9 @@ class Peers:
     def __init__(self) -> None:
         self.actions: list[PeerAction] = []
         self.failures: dict[bytes, str] = {}
+        self.preimages: list[bytes] = []
+        """The unread preimages. They count even if their connection ends, or their channel has a trouble."""
+        self.channel_updates: list[tuple[bytes, wire.ChannelUpdate]] = []
         self._by_peer: dict[bytes, Connection] = {}
 
     def connection(self, peer: bytes) -> Connection | None:
@@ -172,6 +187,10 @@ class Peers:
                 connection.is_open, self.failures[connection.peer] = False, reason
             case Received(connection=number, message=message) if connection := self._numbered(number):
                 _file(connection, message)
+                if isinstance(message, wire.UpdateFulfillHtlc):
+                    self.preimages.append(message.preimage)
+                elif isinstance(message, wire.ChannelUpdate):
+                    self.channel_updates.append((connection.peer, message))
 
     def prune(self, needed: Collection[bytes], now_ms: int) -> None:
         """Forget ended connections, and bound what peers other than the `needed` ones can cost."""

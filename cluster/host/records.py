@@ -7,13 +7,10 @@ from cluster.channels.requests import MAX_SHOWN, Phase
 from cluster.machine.turn import Turn
 from cluster.messages.types import SignedMessage
 from cluster.records.channels import ChannelHostRecord
-from lightning.log.state import Proposal, State
+from lightning.log.state import PAYMENT_RULES, Proposal, State
 from lightning.log.steps import Certificate, Entry, Upgrade
 from lightning.values import Value, decode, encode
 from lightning.views import ChannelView
-
-PAYMENT_RULES = 2
-"""The first version of the log's rules that has payments."""
 
 
 class Proposed(Value, frozen=True, tag="proposed"):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Generic, TypeVar
+from typing import Any, Generic, TypeVar
 
 from cluster.host.context import Context
 from cluster.records.channels import ChannelItemRecord
@@ -72,3 +72,16 @@ class Shelf(Generic[_T]):
             item = read(record)
             if isinstance(item, ChannelItemRecord) and item.shelf == self._name and key in item.keys:
                 yield item.payload
+
+
+class Shelves(dict[str, Shelf[Any]]):
+    """The shelves of one wallet, by name."""
+
+    def __init__(self, context: Context, wallet_id: bytes) -> None:
+        super().__init__()
+        self._context, self._wallet_id = context, wallet_id
+
+    def add(self, name: str, kind: type[_T]) -> Shelf[_T]:
+        """Return a new shelf. It must be made with the wallet, before its records are replayed."""
+        shelf = self[name] = Shelf(self._context, self._wallet_id, name, kind)
+        return shelf

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 
 from cluster.channels.orders import (
     AskExitNonce,
@@ -24,6 +25,7 @@ from cluster.host.troubles import Trouble, Violation, blaming_peer
 from frost.errors import InvalidContributionError
 from frost.locks import unlock
 from frost.nested import NestedSession
+from lightning.bolt3.commitment import untrimmed
 from lightning.book import Lock, Purpose
 from lightning.log import sessions
 from lightning.log.queries import next_number
@@ -59,6 +61,19 @@ def fresh_nonces(hosted: Hosted, place: Place, htlcs: int = 0) -> Job[SignerNonc
     """Choose signers, and return their new nonces for one place of the channel."""
     signers = hosted.wallet.members.choose_signers()
     return ask_nonces(hosted, AskNonces(hosted.id, place, signers, htlcs), signers, 1 + htlcs)
+
+
+def ask_nonces_ahead(hosted: Hosted, signed: Channel) -> None:
+    """Ask for the nonces of the peer's new commitment in the message that proposes it, which saves a round."""
+    hosted.nonces_ahead = None
+    with suppress(Refusal):
+        job = fresh_nonces(hosted, Place.THEIR_COMMITMENT, _htlc_outputs(signed))
+        next(job)
+        hosted.nonces_ahead = signed.theirs[-1].number, job
+
+
+def _htlc_outputs(channel: Channel) -> int:
+    return len(untrimmed(channel.theirs[-1].balances, sessions.terms_of(channel).theirs.limits.dust_sats))
 
 
 def exit_nonces(hosted: Hosted) -> Job[SignerNonces | None]:
@@ -114,8 +129,11 @@ def sign_theirs(hosted: Hosted, peer_nonce: bytes) -> Job[tuple[PsigWithNonce, t
     """Return our signatures of the peer's newest commitment and of its HTLC transactions."""
     channel = hosted.channel
     number = channel.theirs[-1].number
-    htlcs = len(sessions.their_commitment(channel, number).htlcs)
-    nonces = yield from fresh_nonces(hosted, Place.THEIR_COMMITMENT, htlcs)
+    ahead, hosted.nonces_ahead = hosted.nonces_ahead, None
+    if ahead is not None and ahead[0] == number:
+        nonces = yield from ahead[1]
+    else:
+        nonces = yield from fresh_nonces(hosted, Place.THEIR_COMMITMENT, _htlc_outputs(channel))
     built = sessions.their_session(hosted.wallet.group, channel, number, nonces.ids, nonces.sums, peer_nonce)
     tasks = [(built.htlc_path, digest) for digest in built.htlc_digests]
     order = SignCommitment(hosted.id, number, nonces.nonces, peer_nonce)

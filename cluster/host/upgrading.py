@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from cluster.host.hosted import WalletParts
-from cluster.host.records import PAYMENT_RULES
 from cluster.host.troubles import Trouble
+from lightning.log.state import PAYMENT_RULES
 from lightning.values import Refusal
 
 

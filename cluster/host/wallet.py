@@ -25,53 +25,58 @@ from cluster.host.channel import ChannelWorkers
 from cluster.host.claims import ClaimLeader
 from cluster.host.context import Context
 from cluster.host.hosted import Hosted, WalletParts
-from cluster.host.htlcs import PayerSide
 from cluster.host.jobs import Worker
 from cluster.host.log_leader import LogLeader
 from cluster.host.members import Members
+from cluster.host.money import Money
 from cluster.host.news import blank_news, send_news
-from cluster.host.next_entry import NextEntry
+from cluster.host.onions import Onions
 from cluster.host.paying.payer import Payer
 from cluster.host.peers import Peers, Talk
 from cluster.host.preimage_relay import PreimageRelay
-from cluster.host.records import PAYMENT_RULES, HostRecords, Note
+from cluster.host.preimages import Opener, Preimages
+from cluster.host.records import HostRecords, Note
 from cluster.host.rounds import Rounds
+from cluster.host.shelves import Shelves
 from cluster.host.status import status_of
 from cluster.host.troubles import Trouble, shown
-from cluster.host.upgrading import ask_upgrade, check_upgradable
 from cluster.messages.codec import Message
 from frost.keys import ThresholdKey
 from lightning.group import Group
 from lightning.log.queries import has_uncounted_revocation
-from lightning.log.state import State
-from lightning.log.steps import CertifiedEntry, Upgrade
+from lightning.log.state import PAYMENT_RULES, State
 from lightning.values import Refusal
 from lightning.wire import messages as wire
 
 _MAX_PASSES = 16
+
+_OLD_CLIENT = Refusal(
+    Trouble.OLD_CLIENT,
+    "the wallet's channels carry payments, which this release cannot read; upgrade Assent here",
+)
 
 
 class HostedWallet:
     """One channel wallet at one coordinator. A coordinator that is not its host leads only exits and claims."""
 
     def __init__(self, group: Group, key: ThresholdKey, context: Context, peers: Peers, leads: bool) -> None:
-        records, members = HostRecords(), Members(group, context)
+        records, shelves = HostRecords(), Shelves(context, group.wallet_id)
+        members, preimages = Members(group, context, records), Preimages(context, records, shelves)
         rounds = Rounds(group, context, members, records)
         log = LogLeader(group, context, members, rounds, records, leads)
-        self.parts = WalletParts(group, key, context, peers, records, members, rounds, log)
+        payments = shelves, Onions(shelves), preimages, Opener(group, context, records, rounds, preimages)
+        self.parts = WalletParts(group, key, context, peers, records, members, rounds, log, *payments)
         self._claims, self._relay = ClaimLeader(key), PreimageRelay(self.parts)
         self._channels: dict[bytes, ChannelWorkers] = {}
         self._awake: set[int] = set()
         self._tidied_height = -1
-        self.payer: PayerSide | None = Payer(self.parts)
-        log.fill, log.on_reached = self._fill, self._reached
+        self.payer = Payer(self.parts)
+        self.money = Money(self.parts, self.payer)
 
     @property
     def is_busy(self) -> bool:
         """True while something waits for a reply or a short timer."""
-        is_waiting = any(worker.is_busy for worker in self._workers()) or bool(
-            self.payer and self.payer.is_busy
-        )
+        is_waiting = any(worker.is_busy for worker in self._workers()) or self.money.is_busy
         return is_waiting or (self.parts.log.leads and has_uncounted_revocation(self.parts.records.state))
 
     @property
@@ -105,8 +110,8 @@ class HostedWallet:
         if report is not None:
             parts.members.take_report(member, report)
             self._claims.report(member, report.claims, parts.context.now_ms)
-            if self.payer and parts.log.leads:
-                self.payer.take_report(member, report)
+            if parts.log.leads:
+                self.money.take_report(member, report)
             if report.height < parts.records.state.height and parts.log.is_at_rest:
                 parts.rounds.catch_up(member)
         if replies.replies and not self._claims.receive(member, session_id, replies.replies):
@@ -114,7 +119,10 @@ class HostedWallet:
 
     def answer(self, request: Request, message: Message) -> Status | None:
         """Carry out a client's request, and return the status. Return None if the client should ask again."""
-        book_bytes, refused = 0, None
+        book_bytes, refused, context = 0, None, self.parts.context
+        has_payments = self.parts.records.state.rules >= PAYMENT_RULES
+        if has_payments and context.versions.lacks_channel_payments(message.header.sender):
+            return Status(context.node_id, State(), refused=shown(_OLD_CLIENT))
         self._follow_records()
         try:
             if isinstance(request.asks, BookPiece):
@@ -141,22 +149,9 @@ class HostedWallet:
         self._follow_records()
         try:
             requests.check_host(self._usable_parts())
-            if isinstance(asks, AskQuote):
-                check_upgradable(self.parts)
-            elif not isinstance(asks, AskInvoices):
-                ask_upgrade(self.parts)
-            if self.payer and isinstance(asks, AskQuote | PayInvoices):
-                self.payer.answer(asks, message)
+            self.money.answer(asks, message)
         except Refusal as refusal:
             send_news(self.parts, message, replace(blank_news(self.parts), refused=shown(refusal)))
-
-    def _fill(self, entry: NextEntry) -> None:
-        if self.parts.wants_upgrade and entry.state.rules < PAYMENT_RULES:
-            entry.add_each([Upgrade(PAYMENT_RULES)])
-
-    def _reached(self, before: State, proof: CertifiedEntry | None) -> None:
-        if self.payer:
-            self.payer.certified(before, proof)
 
     def run(self) -> int | None:
         """Do all that is due. Return when the claims next need a turn, if they do."""
@@ -167,9 +162,10 @@ class HostedWallet:
         self._awake = awake
         for _ in range(_MAX_PASSES):
             self._follow_records()
-            has_paid = bool(self.payer and parts.log.leads and self.payer.run(now_ms))
+            has_paid = parts.log.leads and self.money.run(now_ms)
             if not [worker for worker in self._workers() if worker.run(now_ms)] and not has_paid:
                 break
+        self.money.end_turn()
         parts.rounds.flush()
         self._delete_used_books()
         for batch in self._claims.tick(now_ms, parts.context.turn.random):

@@ -8,6 +8,7 @@ from hashlib import sha256
 from typing import NamedTuple
 
 from msgspec.structs import astuple, replace
+from worlds.bolt_network import Network
 from worlds.nested import fresh, number, scalar
 
 from curve import (
@@ -23,13 +24,19 @@ from curve import (
 )
 from lightning.bolt3 import closing, commitment, scripts, shachain, wire_channel_id
 from lightning.bolt3.tx import Input, Output, Tx
+from lightning.invoices import read_payable
 from lightning.keys import revealed_point
+from lightning.node_key import NodeKey
+from lightning.onion.failures import open_failure
+from lightning.onion.packet import wrap
+from lightning.onion.payloads import final_payload
 from lightning.terms import Balances, Basepoints, Htlc, Limits, Side, Terms
 from lightning.wire import messages as wire
 from lightning.wire.features import CHANNEL_TYPE, OUR_FEATURES, chain_hash
 
 SCRIPT = b"\x51\x20" + b"p" * 32
 LND_LIMITS = Limits(354, 990_000_000, 10_000, 1, 144, 483)
+REMOVALS = wire.UpdateFulfillHtlc | wire.UpdateFailHtlc | wire.UpdateFailMalformedHtlc
 
 
 class Step(NamedTuple):
@@ -41,14 +48,14 @@ class Step(NamedTuple):
 
 
 class BoltPeer:
-    """`outbox` holds what it wants to send, and `broadcast` its transactions."""
+    """`outbox` holds what it wants to send, and `broadcast` its transactions. `network` takes the host's HTLCs.
+
+    `results` has, by the id of each HTLC of its own, the preimage, or the code with which the host failed it.
+    """
 
     def __init__(self):
-        self.node_id, self.features, self.limits = (
-            scalar(number()).point().to_bytes(),
-            OUR_FEATURES,
-            LND_LIMITS,
-        )
+        self.network = Network(NodeKey(scalar(number())))
+        self.node_id, self.features, self.limits = self.network.first.node_id, OUR_FEATURES, LND_LIMITS
         self._secrets, self._seed = [scalar(number()) for _ in range(5)], fresh()
         self.keys = Basepoints(*(secret.point().to_bytes() for secret in self._secrets))
         self.outbox, self.heard, self.broadcast = [], [], []
@@ -62,6 +69,7 @@ class BoltPeer:
         self.local, self.remote, self.remote_next = Step(), Step(), None
         self.is_confirmed = self.is_live = self.is_shut_down = self._revoked_last = False
         self._their_secrets, self._their_script = (), None
+        self.results, self._onion_secrets, self._routed, self._adds = {}, {}, 0, {}
 
     @property
     def is_ready(self):
@@ -70,10 +78,15 @@ class BoltPeer:
 
     @property
     def is_quiet(self):
-        """True if every update is in both commitments, and every HTLC has been failed."""
+        """True if every update is in both commitments, and no HTLC is open."""
         counts = len(self.sent), len(self.received)
         is_signed = self.local[1:] == self.remote[1:] == counts and self.remote_next is None
         return is_signed and not self._balances(self.local).htlcs
+
+    @property
+    def balances(self):
+        """What its own newest commitment gives to each side."""
+        return self._balances(self.local)
 
     # What a test makes it do.
 
@@ -91,8 +104,26 @@ class BoltPeer:
 
     def add(self, *amounts_msat):
         for msat in amounts_msat:
-            htlc_id = sum(isinstance(update, wire.UpdateAddHtlc) for update in self.sent)
-            self._update(wire.UpdateAddHtlc(self.id, htlc_id, msat, fresh(), 500, fresh()[:2] * 683))
+            self._add(msat, fresh(), 500, b"\x00\x04" + fresh()[:2] * 682)
+        self._sign()
+
+    def pay(self, invoice, expiry, *parts_msat, total_msat=None, secret=None, sign=True):
+        """Add HTLCs for an invoice of the host, by default one for its amount. Return their ids."""
+        payable, ids = read_payable(invoice, "regtest"), []
+        for msat in parts_msat or (payable.msat,):
+            payload = final_payload(msat, expiry, secret or payable.secret, total_msat or payable.msat)
+            onion = wrap([(payable.payee, payload)], payable.payment_hash, scalar(number()))
+            ids.append(self._add(msat, payable.payment_hash, expiry, onion.packet))
+            self._onion_secrets[ids[-1]] = onion.secrets
+        if sign:
+            self._sign()
+        return ids
+
+    def release(self, *, fail=False):
+        """Settle or fail the host's HTLCs that its network has held."""
+        self.network.is_holding = False
+        for update in self.network.release(fail=fail):
+            self._update(update)
         self._sign()
 
     def set_fee(self, feerate):
@@ -193,10 +224,41 @@ class BoltPeer:
     # Updates.
 
     def _on_UpdateFailMalformedHtlc(self, failure):
-        [added] = (u for u in self.sent[: self.local.sent] if getattr(u, "id", None) == failure.id)
+        added = self._remove(failure, failure.code)
         assert failure.onion_hash == sha256(added.onion).digest() and failure.code & 0x8000
-        assert failure.id not in [earlier.id for earlier in self.received]
-        self.received.append(failure)
+
+    def _on_UpdateFailHtlc(self, failure):
+        opened = open_failure(self._onion_secrets.get(failure.id, ()), failure.reason)
+        self._remove(failure, opened and opened.code)
+
+    def _on_UpdateFulfillHtlc(self, fulfil):
+        assert self._remove(fulfil, fulfil.preimage).payment_hash == sha256(fulfil.preimage).digest()
+
+    def _on_UpdateAddHtlc(self, add):
+        assert add.id == sum(isinstance(update, wire.UpdateAddHtlc) for update in self.received)
+        assert not self._their_script
+        self.received.append(add)
+
+    def _remove(self, update, result):
+        index, added = self._adds[update.id]
+        assert index < self.local.sent
+        assert not any(isinstance(u, REMOVALS) and u.id == update.id for u in self.received)
+        self.received.append(update)
+        self.results[update.id] = result
+        return added
+
+    def _add(self, msat, payment_hash, expiry, onion):
+        add = wire.UpdateAddHtlc(self.id, len(self._adds), msat, payment_hash, expiry, onion)
+        self._adds[add.id] = len(self.sent), add
+        self._update(add)
+        return add.id
+
+    def _route(self):
+        """Pass on the host's HTLCs that have become irrevocable."""
+        news, self._routed = self.received[self._routed : self.remote.received], self.remote.received
+        for add in news:
+            for update in self.network.route(add) if isinstance(add, wire.UpdateAddHtlc) else ():
+                self._update(update)
 
     def _on_CommitmentSigned(self, signed):
         step = Step(self.local.number + 1, self.remote.sent, len(self.received))
@@ -212,6 +274,7 @@ class BoltPeer:
         self.remote, self.remote_next = self.remote_next, None
         self._their_point, self._their_next_point = self._their_next_point, revocation.next_point
         self._their_nonce = wire.nonce_for(revocation, self.terms.txid)
+        self._route()
         self._sign()
 
     def _on_ChannelReestablish(self, message):
@@ -252,14 +315,24 @@ class BoltPeer:
         return wire.RevokeAndAck(self.id, secret, self._point(self.local.number + 1), self._next_nonce())
 
     def _balances(self, step):
-        offer, failed = self._offer, {failure.id for failure in self.received[: step.received]}
-        sent = self.sent[: step.sent]
-        adds = [u for u in sent if isinstance(u, wire.UpdateAddHtlc) and u.id not in failed]
-        htlcs = tuple(Htlc(True, u.id, u.msat, u.payment_hash, u.expiry, bytes(32)) for u in adds)
-        feerate = [offer, *(u for u in sent if isinstance(u, wire.UpdateFee))][-1].feerate
-        funder, other = offer.sats * 1000 - offer.push_msat, offer.push_msat
-        ours, theirs = (funder, other) if self.terms.we_fund else (other, funder)
-        return Balances(ours - sum(htlc.msat for htlc in htlcs), theirs, feerate, htlcs)
+        offer, htlcs = self._offer, {}
+        updates = [(True, u) for u in self.sent[: step.sent]] + [
+            (False, u) for u in self.received[: step.received]
+        ]
+        feerate = [offer, *(u for _, u in updates if isinstance(u, wire.UpdateFee))][-1].feerate
+        msat = {
+            self.terms.we_fund: offer.sats * 1000 - offer.push_msat,
+            not self.terms.we_fund: offer.push_msat,
+        }
+        for ours, u in updates:
+            if isinstance(u, wire.UpdateAddHtlc):
+                htlcs[ours, u.id] = Htlc(ours, u.id, u.msat, u.payment_hash, u.expiry, bytes(32))
+                msat[ours] -= u.msat
+        for ours, u in updates:
+            if isinstance(u, REMOVALS):
+                msat[ours == isinstance(u, wire.UpdateFulfillHtlc)] += htlcs.pop((not ours, u.id)).msat
+        assert min(msat.values()) >= 0
+        return Balances(msat[True], msat[False], feerate, tuple(htlcs.values()))
 
     # Closing.
 

@@ -15,6 +15,7 @@ from worlds.world import TestIdentity
 
 from cluster.channels.group import group_of
 from cluster.channels.orders import NOT_READY, Orders, Refused, Replies
+from cluster.channels.payments import MAX_BATCH, AddInvoices, NewInvoice, News, PayInvoices, PaymentRequest
 from cluster.channels.requests import (
     BookPiece,
     CloseChannel,
@@ -35,6 +36,7 @@ from cluster.messages.kinds import NO_ID, Kind
 from cluster.messages.kinds import Request as Spending
 from cluster.records.channels import ChannelHostRecord
 from cluster.records.journal import read
+from cluster.requests.payment_orders import PaymentOrder, write_order
 from cluster.requests.subject import describe
 from curve import SecretScalar, schnorr_verify
 from lightning.bolt3 import funding_script
@@ -42,8 +44,9 @@ from lightning.bolt3.tx import Input, Output, Tx
 from lightning.dealing import Book, deal
 from lightning.gossip.graph import Graph
 from lightning.keys import basepoints
-from lightning.log.certificates import check_certified
+from lightning.log.certificates import check_certified, ends_in
 from lightning.node_key import NodeKey
+from lightning.preimages import make_invoice_lock
 from lightning.publishing import unconfirmed
 from lightning.sightings import Mined, Sight, Trace, WalletCoin, advance
 from lightning.values import decode, encode
@@ -132,6 +135,8 @@ class Cluster(Nodes):
     """`tamper(member, order, reply)` returns what a member replies instead, or None for silence.
 
     `on_message(sender, addressee)` is called before each message about channels arrives.
+    `news` has all that the host has told the client. `payments` and `invoices` have the newest of each by id or hash,
+    and `ends` each verified `End`.
     An unexpected error in the host fails the test, unless `faults` is a list.
     """
 
@@ -147,6 +152,7 @@ class Cluster(Nodes):
         self.tamper, self.on_message = None, lambda sender, addressee: None
         self._numbers, self._dial_at_ms, self._look_at_ms, self._attached = count(1), 0, 0, None
         self._work, self._orders, self._statuses, self._entries, self._wire = {}, {}, {}, {}, []
+        self.news, self.ends, self.payments, self.invoices = [], {}, {}, {}
         self._paths = {
             self.wallet.public.script(path): path
             for path in (WalletPath(branch, index) for branch in (0, 1) for index in range(3))
@@ -274,6 +280,9 @@ class Cluster(Nodes):
             message = self._open(envelope)
             self._statuses[message.header.session_id] = decode(message.body.payload, Status)
             return
+        if self.is_built and envelope.kind is Kind.CHANNEL_NEWS:
+            self._take_news(self._open(envelope))
+            return
         if self.is_built and envelope.kind in _ABOUT_CHANNELS:
             boots = [self.seats[name].boots for name in (envelope.sender, envelope.addressee)]
             self.on_message(envelope.sender, envelope.addressee)
@@ -282,6 +291,13 @@ class Cluster(Nodes):
             envelope = self._tampered(envelope) if self.tamper else envelope
         if envelope is not None:
             super().deliver(envelope)
+
+    def _take_news(self, message):
+        news = self._statuses[message.header.session_id] = decode(message.body.payload, News)
+        self.news.append(news)
+        self.payments |= {each.id: each for each in news.payments}
+        self.invoices |= {each.payment_hash: each for each in news.invoices}
+        self.ends |= {end.payment.id: end for proof in news.proofs for end in ends_in(self.group, proof)}
 
     def _open(self, envelope):
         return open_message(envelope.letter, envelope.signature, self.seats[envelope.sender].identity.public)
@@ -355,6 +371,15 @@ class Cluster(Nodes):
 
     def ask(self, asks, request_id=None, to=HOST):
         """Send a request until it is answered, and return the status."""
+        status = self._ask(Kind.CHANNEL_REQUEST, Request(asks), request_id, to)
+        check_certified(self.group, status.state, status.certificate)
+        return status
+
+    def ask_news(self, asks, to=HOST):
+        """Send a request about payments or invoices until it is answered, and return the first news."""
+        return self._ask(Kind.CHANNEL_PAYMENTS, PaymentRequest(asks), None, to)
+
+    def _ask(self, kind, asks, request_id, to):
         session_id, key = fresh(), self.seats["client"].identity.public
         ids = {
             "wallet_id": self.wallet.wallet_id,
@@ -362,17 +387,13 @@ class Cluster(Nodes):
             "session_id": session_id,
         }
         for _ in range(30):
-            signed = self.signed(
-                "client", Kind.CHANNEL_REQUEST, to, ChannelPayload(encode(Request(asks))), DAY_MS, **ids
-            )
+            signed = self.signed("client", kind, to, ChannelPayload(encode(asks)), DAY_MS, **ids)
             if (machine := self.seats[to].machine) is not None:
                 self.perform(
                     to, machine.receive(key, signed.letter, signed.signature, self.now, self.entropy())
                 )
             if self.run(lambda: session_id in self._statuses, ms=2_000):
-                status = self._statuses.pop(session_id)
-                check_certified(self.group, status.state, status.certificate)
-                return status
+                return self._statuses.pop(session_id)
         raise AssertionError(f"no answer to {asks}")
 
     def status(self, to=HOST):
@@ -459,6 +480,57 @@ class Cluster(Nodes):
         """Let the peer add HTLCs, and wait until they are failed."""
         self.peer.add(*amounts_msat or (5_000_000,))
         self.wait(lambda: self.peer.is_quiet)
+
+    # Payments.
+
+    @property
+    def now_s(self):
+        return self.now.wall_ms // 1_000
+
+    def new_invoice(self, msat, life_s=3_600, note=""):
+        return NewInvoice(make_invoice_lock(self.group.key, msat, fresh()), self.now_s, life_s, note)
+
+    def invoice(self, msat, **terms):
+        """Have the host sign an invoice, and return its news."""
+        news = self.ask_news(AddInvoices((self.new_invoice(msat, **terms),)))
+        assert news.refused is None and news.invoices[0].refused is None, news
+        return news.invoices[0]
+
+    def be_paid(self, invoice, *parts_msat, blocks=147, **changes):
+        """Let the peer pay an invoice of the host, and return each HTLC's preimage or failure code."""
+        ids = self.peer.pay(invoice.invoice, self.blocks.tip + blocks, *parts_msat, **changes)
+        self.wait(lambda: self.peer.is_quiet)
+        return [self.peer.results[htlc_id] for htlc_id in ids]
+
+    def peer_invoice(self, msat, payee=None, **terms):
+        """Return an invoice of the peer or of a node in its network, and the preimage."""
+        return self.peer.network.invoice(msat, self.now_s, payee, **terms)
+
+    def order(self, invoice, max_fee_msat=5_000, blocks=1_000, entries=128, life_ms=DAY_MS):
+        """Return the id and the client's signed request for a payment."""
+        height = self.hosted().parts.records.state.height
+        order = PaymentOrder(invoice, max_fee_msat, self.blocks.tip + blocks, height + entries)
+        body = Spending(write_order(order), "", fresh())
+        subject = describe(self.wallet, body, self.seats["client"].identity.public)
+        ids = {"wallet_id": self.wallet.wallet_id, "request_id": subject.request_id}
+        return subject.request_id, self.signed("client", Kind.REQUEST, HOST, body, life_ms, **ids)
+
+    def settle_orders(self, *orders, ms=120_000):
+        """Send orders as a client does, until each has ended, and return each `End`."""
+        end_ms = self.now.monotonic_ms + ms
+        while waiting := [request for payment_id, request in orders if payment_id not in self.ends]:
+            assert self.now.monotonic_ms < end_ms, (self.news[-1], self.shown())
+            self.ask_news(PayInvoices(tuple(waiting[:MAX_BATCH])))
+            self.run(lambda: all(payment_id in self.ends for payment_id, _ in orders), ms=3_000)
+        return [self.ends[payment_id] for payment_id, _ in orders]
+
+    def pay_invoice(self, invoice, **terms):
+        """Pay an invoice, and return its `End` once the channel is quiet."""
+        [end] = self.settle_orders(self.order(invoice, **terms))
+        self.wait(lambda: self.peer.is_quiet)
+        return end
+
+    # The end.
 
     def finish(self, to=HOST):
         """Mine until the channel's money is back in the wallet, and return the host's account of it."""

@@ -1,0 +1,108 @@
+"""Signs and stores the wallet's invoices, and tells their clients when they are paid."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from cluster.channels.orders import Refused
+from cluster.channels.payments import MAX_BATCH, InvoiceNews, NewInvoice
+from cluster.host.hints import Hints
+from cluster.host.hosted import WalletParts
+from cluster.host.news import blank_news, send_news
+from cluster.host.troubles import Trouble, shown
+from lightning import invoices
+from lightning.log import queries
+from lightning.log.state import Accepted
+from lightning.preimages import check_invoice_lock
+from lightning.values import Refusal, Value
+
+_UNKNOWN = Refused(
+    Trouble.UNKNOWN_INVOICE.value, "the host has no such invoice, so it cannot be paid; make a new one"
+)
+
+
+class Issued(Value, frozen=True):
+    """One of our invoices. `secret` is its payment secret, and `client` the identity that asked for it."""
+
+    asked: NewInvoice
+    client: bytes
+    secret: bytes
+    text: str
+    preimage: bytes | None = None
+    received_msat: int = 0
+    paid_at_ms: int = 0
+
+    def news(self) -> InvoiceNews:
+        """Return what a client is told."""
+        payment_hash = self.asked.lock.payment_hash
+        return InvoiceNews(payment_hash, self.text, self.preimage, self.received_msat, self.paid_at_ms)
+
+
+class Invoices:
+    """All invoices of a wallet. None is replayed at a start: each is found on disk by its hash."""
+
+    def __init__(self, wallet: WalletParts, hints: Hints) -> None:
+        self._wallet, self._hints = wallet, hints
+        self._shelf = wallet.shelves.add("invoices", Issued)
+        self._untold: dict[bytes, list[InvoiceNews]] = {}
+
+    def find(self, payment_hash: bytes) -> Issued | None:
+        """Return the invoice with this hash, or None."""
+        return self._shelf.get(payment_hash)
+
+    def news(self, payment_hash: bytes) -> InvoiceNews:
+        """Return the news of the invoice with this hash."""
+        issued = self.find(payment_hash)
+        return InvoiceNews(payment_hash, refused=_UNKNOWN) if issued is None else issued.news()
+
+    def add(self, asked: Sequence[NewInvoice], client: bytes) -> list[InvoiceNews]:
+        """Sign and store invoices, and return the news of each. A repeat gets the same invoice."""
+        paths, news = self._hints.paths(), []
+        for new in asked:
+            try:
+                news.append(self._add(new, client, paths).news())
+            except Refusal as refusal:
+                news.append(InvoiceNews(new.lock.payment_hash, refused=shown(refusal)))
+        return news
+
+    def mark_paid(self, accepted: Accepted, preimage: bytes) -> None:
+        """Store that an invoice is paid."""
+        issued = self.find(accepted.invoice.payment_hash)
+        if issued is not None and issued.preimage is None:
+            msat, now_ms = sum(part.msat for part in accepted.parts), self._wallet.context.turn.now.wall_ms
+            paid = replace(issued, preimage=preimage, received_msat=msat, paid_at_ms=now_ms)
+            self._shelf.put(paid, accepted.invoice.payment_hash, is_open=False)
+            self._untold.setdefault(paid.client, []).append(paid.news())
+
+    def tell_clients(self) -> None:
+        """Send the news of the invoices that were paid in this turn. A client that misses it asks."""
+        while self._untold:
+            client, paid = self._untold.popitem()
+            for start in range(0, len(paid), MAX_BATCH):
+                batch = tuple(paid[start : start + MAX_BATCH])
+                send_news(self._wallet, client, replace(blank_news(self._wallet), invoices=batch))
+
+    def _add(self, new: NewInvoice, client: bytes, paths: invoices.Hints) -> Issued:
+        wallet, lock = self._wallet, new.lock
+        if (known := self.find(lock.payment_hash)) is not None:
+            if known.asked != new:
+                raise Refusal(Trouble.BAD_REQUEST, "another invoice has this payment hash; make a new one")
+            return known
+        if not any(map(queries.is_usable, wallet.records.state.channels)):
+            raise Refusal(
+                Trouble.NO_CHANNEL, "the wallet has no open channel that could receive; open one first"
+            )
+        check_invoice_lock(wallet.group.key, lock)
+        key, secret = wallet.context.key, wallet.context.turn.random()
+        assert key is not None
+        terms = invoices.InvoiceTerms(
+            lock.msat, lock.payment_hash, secret, new.made_s, new.life_s, new.note, paths
+        )
+        try:
+            issued = Issued(new, client, secret, invoices.write_invoice(key, wallet.group.network, terms))
+        except ValueError as fault:
+            raise Refusal(Trouble.BAD_REQUEST, f"the invoice cannot be written: {fault}") from None
+        self._shelf.put(issued, lock.payment_hash, is_open=False)
+        return issued

@@ -1,0 +1,119 @@
+"""The nodes behind a `BoltPeer`. Each peels its layer of a real onion, and forwards, is paid or fails as lnd would."""
+
+from hashlib import sha256
+from typing import NamedTuple
+
+from worlds.nested import fresh, number, scalar
+
+from lightning.gossip.graph import Edge
+from lightning.invoices import InvoiceTerms, write_invoice
+from lightning.node_key import NodeKey
+from lightning.onion.codes import Code
+from lightning.onion.failures import seal_failure
+from lightning.onion.packet import BadOnion, masked, peel
+from lightning.onion.payloads import AMOUNT, EXPIRY, NEXT_CHANNEL, PAYMENT_DATA
+from lightning.wire import messages as wire
+from lightning.wire.codec import Reader
+
+
+class Arrival(NamedTuple):
+    """An HTLC at its payee: the first hop's message, the amount, and the secrets of the nodes on its way."""
+
+    add: wire.UpdateAddHtlc
+    msat: int
+    secrets: tuple[bytes, ...]
+
+
+class Network:
+    """`broken` has the failure code of each channel that forwards nothing, and `liquidity` its largest HTLC.
+
+    `received` has the msat of each paid invoice by hash. While `is_holding`, payees settle nothing.
+    """
+
+    def __init__(self, first):
+        self.first, self.keys = first, {first.node_id: first}
+        self.edges, self.broken, self.liquidity = {}, {}, {}
+        self.invoices, self.received, self.held = {}, {}, {}
+        self.is_holding = False
+
+    def node(self):
+        """Add a node, and return its id."""
+        key = NodeKey(scalar(number()))
+        self.keys[key.node_id] = key
+        return key.node_id
+
+    def link(self, source, target, graph=None, *, base_msat=1_000, ppm=100, delta=40):
+        """Add a channel that forwards in one direction, announce it in `graph` if given, and return its edge."""
+        edge = Edge(source, target, 50 << 40 | len(self.edges) << 16, base_msat, ppm, delta)
+        self.edges[edge.scid] = edge
+        if graph is not None:
+            graph.add_channel(edge.scid, source, target)
+            graph.set_edge(edge)
+        return edge
+
+    def invoice(self, msat, now_s, payee=None, *, life_s=3_600, note="", hints=()):
+        """Return an invoice of a node, by default of the first, and its preimage."""
+        preimage, key = fresh(), self.keys[payee or self.first.node_id]
+        terms = InvoiceTerms(msat, sha256(preimage).digest(), fresh(), now_s, life_s, note, hints, 80)
+        self.invoices[terms.payment_hash] = key.node_id, terms, preimage
+        return write_invoice(key, "regtest", terms), preimage
+
+    def route(self, add):
+        """Carry an HTLC to its payee, and return the first node's updates that follow now."""
+        key, onion, msat, expiry, secrets = self.first, add.onion, add.msat, add.expiry, ()
+        while True:
+            try:
+                peeled = peel(key, onion, add.payment_hash)
+            except BadOnion as fault:
+                assert not secrets
+                return [
+                    wire.UpdateFailMalformedHtlc(add.channel_id, add.id, sha256(onion).digest(), fault.code)
+                ]
+            records, secrets = dict(Reader(peeled.payload).records()), (*secrets, peeled.shared_secret)
+            next_msat, next_expiry = (int.from_bytes(records[field]) for field in (AMOUNT, EXPIRY))
+            if peeled.inner is None:
+                assert (next_msat, next_expiry) == (msat, expiry)
+                return self._arrive(key.node_id, Arrival(add, msat, secrets), records[PAYMENT_DATA])
+            edge = self.edges.get(int.from_bytes(records[NEXT_CHANNEL]))
+            if code := self._obstacle(key.node_id, edge, next_msat, msat - next_msat, expiry - next_expiry):
+                return [_failure(Arrival(add, msat, secrets), code, bytes(10))]
+            key, onion, msat, expiry = self.keys[edge.target], peeled.inner, next_msat, next_expiry
+
+    def release(self, *, fail=False):
+        """Return the updates that settle every payment which has arrived whole, or that fail all held parts."""
+        updates = []
+        for payment_hash, parts in list(self.held.items()):
+            _, terms, preimage = self.invoices[payment_hash]
+            if fail:
+                updates += [_failure(part, Code.MPP_TIMEOUT) for part in self.held.pop(payment_hash)]
+            elif (msat := sum(part.msat for part in parts)) >= terms.msat:
+                self.received[payment_hash] = msat
+                adds = [part.add for part in self.held.pop(payment_hash)]
+                updates += [wire.UpdateFulfillHtlc(add.channel_id, add.id, preimage) for add in adds]
+        return updates
+
+    def _obstacle(self, node, edge, msat, fee_msat, delta):
+        if edge is None or edge.source != node:
+            return Code.UNKNOWN_NEXT_PEER
+        if fee_msat < edge.fee_msat(msat):
+            return Code.FEE_INSUFFICIENT
+        if delta < edge.delta:
+            return Code.INCORRECT_CLTV_EXPIRY
+        if msat > self.liquidity.get(edge.scid, msat):
+            return Code.TEMPORARY_CHANNEL_FAILURE
+        return self.broken.get(edge.scid)
+
+    def _arrive(self, node, arrival, payment_data):
+        payment_hash = arrival.add.payment_hash
+        payee, terms, _ = self.invoices.get(payment_hash, (None, None, None))
+        if payee != node or payment_data[:32] != terms.secret or payment_hash in self.received:
+            return [_failure(arrival, Code.INCORRECT_OR_UNKNOWN_PAYMENT_DETAILS, bytes(12))]
+        self.held.setdefault(payment_hash, []).append(arrival)
+        return [] if self.is_holding else self.release()
+
+
+def _failure(arrival, code, data=b""):
+    reason = seal_failure(arrival.secrets[-1], code, data)
+    for secret in reversed(arrival.secrets[:-1]):
+        reason = masked(b"ammag", secret, reason)
+    return wire.UpdateFailHtlc(arrival.add.channel_id, arrival.add.id, reason)
