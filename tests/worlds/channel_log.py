@@ -269,6 +269,12 @@ class World:
         self.entries.append(entry)
         self.tell(by if told is None else told)
 
+    def certify(self, state):
+        """Put any state in place of the certified one. Only hostile members acknowledge that."""
+        entry = self.entries[-1]
+        acks = [member.acknowledge(entry, state) for member in self.members]
+        self.state, self.certificate = state, certificate_of(self.group, entry, state, acks)
+
     def tell(self, members):
         for i in members:
             self.members[i].catch_up(self.state, self.certificate)

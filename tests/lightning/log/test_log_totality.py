@@ -7,8 +7,24 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_log import World, tag_of
 
-from lightning.log import exchange, validator
-from lightning.log.state import MAX_FUNDING_INPUTS, MAX_INDEXES, Add, Fail, SetFee, State
+from lightning.log import exchange, sizes, validator
+from lightning.log.state import (
+    MAX_AHEAD,
+    MAX_FUNDING_INPUTS,
+    MAX_INDEXES,
+    MAX_PAYMENTS,
+    Accepted,
+    Add,
+    Fail,
+    InvoiceLock,
+    Part,
+    Paying,
+    Payment,
+    SetFee,
+    Settle,
+    Signers,
+    State,
+)
 from lightning.log.steps import Entry, FactKind, Open, Rename, Seen
 from lightning.log.tags import Tag
 from lightning.terms import Htlc
@@ -117,6 +133,57 @@ def test_the_largest_state_stays_within_its_limit():
     listing = replace(world.certificate.acks[0], listed=(bytes(32),) * MAX_CHANNELS)
     certificate = replace(world.certificate, acks=(listing,) * 7)
     assert validator.MAX_STATE_BYTES + validator.MAX_ENTRY_BYTES + len(encode(certificate)) < 995 * 1024
+
+
+def full_channel(channel, count):
+    """Return a funded channel with `count` HTLCs in every place that one can be in, and the largest numbers."""
+    big = 2**62
+    htlcs = (Htlc(True, big, 10**18, bytes(32), 2**31, bytes(32)),) * count
+    balances = replace(channel.ours[0].balances, ours_msat=10**18, theirs_msat=10**18, htlcs=htlcs)
+    signers = Signers(tuple(range(7)), replace(channel.next_signers.exit_lock, number=big))
+    signatures = (bytes(64),) * count
+    ours = replace(
+        channel.ours[0], number=big, balances=balances, htlc_signatures=signatures, signers=signers
+    )
+    numbers = dict.fromkeys(("their_next_htlc_id", "our_next_htlc_id", "signed_at", "first_payable_id"), big)
+    return replace(
+        channel,
+        next_signers=signers,
+        ours=(ours,) * 2,
+        theirs=(replace(channel.theirs[0], number=big, balances=balances),) * 2,
+        their_next_point=bytes(33),
+        revoked_lock=signers.exit_lock,
+        their_secrets=((big, bytes(32)),) * 49,
+        signed=tuple(Add(htlc, bytes(32)) for htlc in htlcs),
+        acked=(Fail(big, 2**15),) * min(count, 1),
+        taken=(*(Settle(big, bytes(32)),) * count, SetFee(2**31)),
+        returned=(SetFee(2**31),),
+        took_last=True,
+        must_close=True,
+        **numbers,
+    )
+
+
+def test_a_wallet_that_pays_is_charged_all_that_its_state_can_take():
+    """Only what enters a state is checked, so nothing that it already holds may outgrow its charge."""
+    channel, big = World().open().channel, 2**62
+    part, payment = (
+        Part(bytes(32), big, 10**18, 2**31),
+        Payment(bytes(32), bytes(32), 10**18, 10**18, 2**31, big),
+    )
+    empty, full = (len(encode(full_channel(channel, count))) for count in (0, 100))
+    assert empty <= sizes.CHANNEL_BYTES and (full - empty) / 100 + len(encode(part)) <= sizes.HTLC_BYTES
+    assert len(encode(((bytes(32), 2**31),) * MAX_FUNDING_INPUTS)) + 20 + 34 <= sizes.FUNDING_BYTES
+    rest = State(
+        big,
+        2,
+        used_indexes=(MAX_INDEXES - 1,) * MAX_INDEXES,
+        payments=(Paying(payment, True, (), 10**18, bytes(32)),) * MAX_PAYMENTS,
+        entered=(*((big, b""),) * MAX_AHEAD, (big, bytes(8 * sizes.MAX_ENTERED))),
+        accepted=(Accepted(InvoiceLock(bytes(32), 10**18, bytes(129)), (part,), bytes(32)),)
+        * sizes.MAX_ACCEPTED_PARTS,
+    )
+    assert len(encode(rest)) + 4_096 + sizes.MAX_CHARGED_BYTES <= validator.MAX_STATE_BYTES
 
 
 def test_an_oversized_entry_is_refused():

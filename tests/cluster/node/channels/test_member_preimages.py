@@ -1,0 +1,132 @@
+"""A node opens the preimage of an accepted invoice by its own view of the chain, and stores little for a payment."""
+
+import pytest
+from msgspec.structs import replace
+from worlds import channel_members
+from worlds.channel_members import OTHER, TIP
+from worlds.paying_log import EXPIRY, Payments
+
+from cluster.channels import orders
+from cluster.channels.orders import NOT_READY, AskPreimage
+from cluster.node.channels import following, older
+from cluster.node.channels.claiming import FRESH_MS
+from cluster.records.channel_payloads import event_in, record_of
+from cluster.records.journal import read
+from cluster.records.snapshots import unpacked
+from lightning.bolt3.commitment import funding_output
+from lightning.log import sessions
+from lightning.log.state import Settle
+from lightning.log.steps import FactKind, Pay, Rename
+from lightning.log.tags import Tag
+from lightning.preimages import unlock_preimage
+from lightning.sightings import Closing, Funding, Sight, Trace, watch_of
+from lightning.values import encode
+from lightning.views import Claim, ClaimKind
+
+LAST_TIP = EXPIRY - 36 - 12 * 2
+
+
+class World(Payments, channel_members.World):
+    def see(self, member, tip=TIP, **changes):
+        channel = self.channel
+        trace = Trace(watch_of(self.group, channel), Funding(90, funding_output(channel.terms), False))
+        member.member.claiming.see(Sight(tip, 253, {channel.id: replace(trace, **changes)}), self.nodes.now)
+
+
+def standing_kinds(world, member):
+    world.nodes.snapshot(member.name)
+    return [member.seat.disk[height].kind for height in unpacked(read(member.seat.disk[-2]).standing)]
+
+
+def test_a_preimage_is_opened_only_when_its_htlcs_are_certified_and_can_be_claimed():
+    world = World().open()
+    step, member = world.be_offered(world.invoice()), world.members[0]
+    order = AskPreimage(step.invoice.payment_hash)
+    world.commit(step, told=())
+    assert member.refusal(order) == Tag.PREIMAGE_PAID
+    world.tell(world.everyone)
+    assert member.refusal(order) == NOT_READY
+    closing = Closing(TIP, sessions.our_commitment(world.channel, world.channel.ours[0]).tx)
+    for view in ({"tip": LAST_TIP + 1}, {"closing": closing}, {"funding": None}, {"has_gap": True}):
+        world.see(member, **view)
+        assert member.refusal(order) == Tag.HTLC_IN_TIME
+    world.see(member)
+    world.nodes.advance(FRESH_MS + 1)
+    assert member.refusal(order) == NOT_READY
+    openings = {}
+    for each in world.members[:2]:
+        world.see(each, LAST_TIP)
+        openings[each.index] = each.ask(order, OTHER).point
+    assert unlock_preimage(2, world.group.key, step.invoice, openings)
+
+
+def test_a_stored_opening_is_repeated_until_its_invoice_is_paid():
+    world = World().open()
+    step, member = world.be_offered(world.invoice()), world.members[0]
+    order = AskPreimage(step.invoice.payment_hash)
+    world.update(Settle(0), before=(step,))
+    world.see(member)
+    first = member.ask(order)
+    assert standing_kinds(world, member).count("channel-opened") == 1
+    world.members[2].restart()
+    assert world.members[2].refusal(order) == NOT_READY
+    member.restart()
+    records = len(member.seat.disk)
+    assert member.batch(*[order] * 20) == (first,) * 20 and len(member.seat.disk) == records
+    world.commit(Rename(world.channel.id, world.named()))
+    world.exchange()
+    assert "channel-opened" not in standing_kinds(world, member)
+
+
+def test_a_state_is_stored_once_and_survives_a_snapshot_beneath_a_newer_entry():
+    world = World().open()
+    world.pay()
+    member, certified = world.members[0], world.state
+    entry, state = member.seat.disk[-2:]
+    assert (entry.kind, state.kind) == ("channel-entry", "channel-state") and len(read(state).payload) < 600
+    world.commit(Pay(world.payment()), told=())
+    before = member.member.membership.promises
+    kinds = standing_kinds(world, member)
+    assert (kinds.count("channel-state"), kinds.count("channel-entry")) == (1, 3)
+    member.restart()
+    assert member.member.membership.promises == before and before.state == certified
+    with pytest.raises(ValueError, match="missing"):
+        event_in(read(state))
+    damaged = record_of(before.last, 0)
+    with pytest.raises(ValueError, match="malformed"):
+        event_in(replace(damaged, payload=damaged.payload[:-40]))
+
+
+def test_payments_need_no_allowance_of_storage_but_empty_entries_do(monkeypatch):
+    world = World().open()
+    monkeypatch.setattr(following, "BURST_BYTES", 0)
+    monkeypatch.setattr(following, "MAX_FREE_ENTRIES", 8)
+    for htlc_id in range(2):
+        payment = world.pay()
+        world.peer_settles(payment, htlc_id)
+        world.exchange()
+        world.end(payment)
+    for _ in range(8):
+        if world.members[0].refusal(orders.Propose(world.entry())) is None:
+            world.commit()
+    assert world.members[0].refusal(orders.Propose(world.entry())) == NOT_READY
+
+
+def test_a_coordinator_of_release_10_is_sent_nothing_that_it_cannot_read(monkeypatch):
+    world = World().open()
+    member, channel_id = world.members[0], world.channel.id
+    facts = [world.seen(FactKind.CLOSED), world.seen_htlc(FactKind.HTLC_GONE)]
+    facts = tuple((seen.fact, seen.verdicts[0]) for seen in facts)
+    claims = tuple(
+        Claim(channel_id, kind, bytes(32), 1) for kind in (ClaimKind.JUSTICE, ClaimKind.HTLC_JUSTICE)
+    )
+    readable = replace(member.report(), facts=facts[:1], claims=claims[:1])
+    full = replace(readable, facts=facts, claims=claims, preimages=(bytes(32),), unsettled=(bytes(32),))
+    monkeypatch.setattr(member.member, "report", lambda _: full)
+    sent = world.nodes.greet(member.name, OTHER, (6).to_bytes(32)).send
+    other = world.nodes.seats[OTHER].identity.public
+    assert [
+        body.report for header, body in world.nodes.replies(member.name, sent) if header.addressee == other
+    ] == [readable]
+    assert member.report() == full and encode("unsettled") not in encode(readable)
+    assert member.refusal(orders.AskLog(), OTHER) == older.TOO_OLD and member.refusal(orders.AskLog()) is None
