@@ -26,6 +26,7 @@ from assent._client.lightning.payment import InvoicePayment, pay_invoice
 from assent._client.paying import (
     preview_order,
     queue_payment,
+    settle_cancel,
     start_bump,
     start_cancel,
     start_payment,
@@ -343,7 +344,7 @@ class Wallet(WalletAccess):
             plan = start_cancel(
                 command, exact_id(command.wallet.ledger, payment), wanted_fee, on_chain=on_chain
             )
-            return command.settle(plan, until_confirmed=False)
+            return settle_cancel(command, plan, until_confirmed=False)
 
     def sign_psbt(
         self, psbt: bytes | str, *, note: str = "", leaf: str = "", wait_s: float = 30

@@ -19,13 +19,26 @@ from assent._client.payment_state.event_log import EventLog
 from assent._client.state import SyncedWallet
 from cluster.errors import ChainError, StateError, UsageError
 from cluster.storage.files import write_private
+from cluster.wallets.channel_wallet import is_channel_wallet
 
-__all__ = ["COLUMNS", "Exported", "Period", "check_target", "csv_lines", "period_of", "write_csv"]
+__all__ = [
+    "CHANNEL_COLUMNS",
+    "COLUMNS",
+    "Exported",
+    "Period",
+    "check_target",
+    "csv_lines",
+    "period_of",
+    "write_csv",
+]
 
 COLUMNS = (
     *("time", "id", "key", "txid", "status", "name", "address", "sats", "fee", "note", "origin", "approvers"),
     *("balance", "kind", "confirmations", "unpaid_sats"),
 )
+
+CHANNEL_COLUMNS = ("channel_msat", "channel_fee_msat", "preimage")
+"""The further columns of a channel wallet."""
 
 _BYTE_ORDER_MARK = "\ufeff"
 """Without it, Excel reads the file in the computer's legacy encoding."""
@@ -100,11 +113,12 @@ def _lines(
     index_signers(wallet.ledger)
     with wallet.book.reading():
         _require_complete(wallet, log)
-        yield _BYTE_ORDER_MARK + csv_line(COLUMNS)
+        columns = COLUMNS + (CHANNEL_COLUMNS if is_channel_wallet(wallet.known.wallet.charter) else ())
+        yield _BYTE_ORDER_MARK + csv_line(columns)
         balance_sats = 0
         for row in journal(wallet, period, with_unpaid=with_unpaid):
             balance_sats += row.change_sats
-            yield csv_line(_cells(row, balance_sats))
+            yield csv_line(_cells(row, balance_sats)[: len(columns)])
 
 
 def _require_complete(wallet: SyncedWallet, log: EventLog) -> None:
@@ -141,6 +155,9 @@ def _cells(row: Row, balance_sats: int) -> tuple[str, ...]:
         row.kind,
         _number(row.confirmations),
         _number(row.unpaid_sats),
+        _number(row.channel_msat),
+        _number(row.channel_fee_msat),
+        row.preimage,
     )
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from assent._client.payment_state.channel_history import LightningEntry, lightning_history
 from assent._client.payment_state.labels import transaction_labels
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.swaps import unconfirmed_lockup_sats
@@ -118,6 +119,8 @@ class History(Struct, frozen=True):
     unsent: frozenset[str]
     summaries: dict[str, str]
     """The payee and amount of each unfinished payment, by txid."""
+    lightning: tuple[LightningEntry, ...] = ()
+    """What came and went through the wallet's channels, oldest first."""
 
 
 def freshness(wallet: SyncedWallet) -> Freshness:
@@ -214,4 +217,5 @@ def history(wallet: SyncedWallet) -> History:
         tuple(unsent),
         frozenset(entry.txid for entry in unsent if entry.state == "signed"),
         {entry.txid: summarise(payment, wallet.book.wallet.network) for entry, payment in unsent.items()},
+        lightning_history(wallet.ledger),
     )

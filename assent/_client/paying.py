@@ -13,7 +13,7 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
 from assent._client.payments.plan import Plan
 from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
-from assent._client.payments.results import PaymentInfo
+from assent._client.payments.results import PaymentInfo, PaymentResult
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.waiting import has_service
 from assent.events import Event, Level
@@ -24,6 +24,7 @@ __all__ = [
     "PreviewRepeats",
     "preview_order",
     "queue_payment",
+    "settle_cancel",
     "start_bump",
     "start_cancel",
     "start_payment",
@@ -86,9 +87,21 @@ def start_bump(command: PaymentCommand, name: str, fee: Fee) -> Plan:
 
 
 def start_cancel(command: PaymentCommand, name: str, fee: Fee, *, on_chain: bool) -> Plan:
-    """Sync, and store the withdrawal or cancellation of the payment that `payment_to_cancel` finds."""
+    """Sync, and store the withdrawal or cancellation of the payment that `payment_to_cancel` finds.
+
+    Pass the plan to `settle_cancel`.
+    """
     command.sync()
     command.payment_id = payment_to_cancel(command.wallet, name)
     return command.instruct(
         ReplacementPlanner(command.wallet, command.payment_id, Role.CANCEL, fee, on_chain)
     )
+
+
+def settle_cancel(command: PaymentCommand, plan: Plan, *, until_confirmed: bool = True) -> PaymentResult:
+    """Drive a stored cancellation, of a transaction or of a payment through channels, while the command waits."""
+    if command.wallet.ledger.index.channels.load(plan.payment.id) is None:
+        return command.settle(plan, until_confirmed=until_confirmed)
+    from assent._client.channels.paying import settle
+
+    return settle(command, plan)

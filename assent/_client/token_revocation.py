@@ -27,8 +27,10 @@ __all__ = ["Revocation", "TokenPayment", "revoke_and_withdraw"]
 _LOADED_AT_ONCE = 500
 
 _STOPPED = """
-SELECT p.id, p.stop FROM payment_queue q CROSS JOIN payment_record p ON p.id = q.payment
-WHERE q.token = ? AND q.members = 0 AND p.stop IS NOT NULL ORDER BY q.number
+SELECT p.id, p.stop FROM (
+    SELECT number, payment FROM payment_queue WHERE token = ?1 AND members = 0
+    UNION ALL SELECT number, payment FROM channel_payment WHERE token = ?1
+) q CROSS JOIN payment_record p ON p.id = q.payment WHERE p.stop IS NOT NULL ORDER BY q.number
 """
 
 
@@ -107,5 +109,5 @@ def _described(wallet: str, state: PaymentState, payment: Payment) -> TokenPayme
         sum(output.sats for output in payment.record.outputs),
         state.status(payment),
         len(payment.members),
-        bool(state.guards(payment)),
+        bool(state.guards(payment)) or (payment.channel is not None and payment.channel.can_succeed),
     )

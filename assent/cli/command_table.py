@@ -55,7 +55,9 @@ GROUPS = {
         "watch": Entry("money.watch:watch", "Stream deposits and payments as JSON lines."),
         "export": Entry("money.export:export", "Write the books as CSV, with a running balance."),
         "rescan": Entry("money.rescan:rescan", "Scan the chain again for the wallet's transactions."),
-        "invoice": Entry("lightning.invoice:invoice", "Decode a Lightning invoice."),
+        "invoice": Entry(
+            "lightning.invoice:invoice", "Create a Lightning invoice, see if it is paid, or decode one."
+        ),
         "swap": Entry("lightning.swap:swap", "Inspect and refund the swaps that pay Lightning invoices."),
         "channel": Entry("channel.commands:channel", "Open, list and close Lightning channels."),
         "sign": Entry("sign:sign", "Ask the nodes to sign a PSBT."),

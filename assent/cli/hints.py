@@ -11,11 +11,14 @@ __all__ = ["with_hint"]
 
 _FEE = "--fee RATE sets the fee rate"
 
+_SWAP = "--provider URL pays by a swap instead"
+
 _HINTS = {
     "already-started": "run the command without --dry-run to resume the payment",
     "ambiguous-network": "choose one with --network",
     "ambiguous-wallet": "choose a wallet with --wallet",
     "broadcast-uncertain": _FEE,
+    "channel-capacity": _SWAP,
     "earlier-attempt-pending": "--again pays anyway, possibly twice",
     "fee-below-relay-minimum": _FEE,
     "fee-estimate-too-high": _FEE,
@@ -27,10 +30,12 @@ _HINTS = {
     "metrics-need-tls": "give --certificate, --key and --token-file, or listen on 127.0.0.1",
     "no-payee": "give PAYEE AMOUNT, --batch FILE, or --all PAYEE",
     "no-provider": "give --provider URL, which is saved for later payments",
+    "no-route": _SWAP,
     "offer-failed": "choose the provider with --provider URL",
     "refund-fee-too-high": _FEE,
     "refund-not-broadcast": _FEE,
     "replacement-fee-too-low": _FEE,
+    "routing-fee-too-high": "--max-fee AMOUNT raises the cap",
     "successor-name-taken": "move into it with --to WALLET, or choose another name with --name",
     "successor-policy-differs": "if the new policy is at least as strict, add --accept-policies",
     "successor-policy-unknown": "once their owners have checked `assent policy show`, add --accept-policies",

@@ -8,16 +8,13 @@ from pathlib import Path
 
 import click
 
-from assent._client.dry_run import preview_plan
-from assent._client.lightning.invoices import parse_invoice
-from assent._client.lightning.payment import InvoicePayment, pay_invoice
 from assent._client.payees import read_payees
 from assent._client.paying import preview_order, start_payment
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order, output_of
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.lightning.swap_view import swap_facts
+from assent.cli.lightning.paying import InvoiceOptions, pay_an_invoice
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
@@ -51,6 +48,16 @@ __all__ = ["pay"]
         "Spend through the recovery script (Taproot leaf) with this name, instead of with the usual keys. "
         "`assent wallet show` lists the names."
     ),
+)
+@click.option(
+    "--via",
+    type=click.Choice(["channel", "swap"]),
+    help="Pay a Lightning invoice only this way (default: through a channel if one can pay it, else by a swap).",
+)
+@click.option(
+    "--max-fee",
+    metavar="AMOUNT",
+    help="Pay a Lightning invoice through a channel, for at most this fee (default: 1 %, and at least 5 sat).",
 )
 @click.option(
     "--provider",
@@ -98,6 +105,8 @@ def pay(
     everything: bool,
     coins: str,
     leaf: str,
+    via: str | None,
+    max_fee: str | None,
     provider: str,
     offline: bool,
     dry_run: bool,
@@ -111,7 +120,7 @@ def pay(
     """Pay to one or more addresses, or pay a Lightning invoice.
 
     PAYEE is an address, a bitcoin: URI, or a name given with `assent label`. AMOUNT needs its unit, BTC or sat. Give a
-    Lightning invoice alone, without an AMOUNT.
+    Lightning invoice alone, without an AMOUNT. It is paid through a channel if one can pay it, and otherwise by a swap.
 
     Each node checks the payment against its own policy. The payment goes on after the command ends, as long as
     `assent run` is running; `assent payments` shows it. Repeating the command never pays twice: once the payment is
@@ -121,20 +130,23 @@ def pay(
     Examples:
       assent pay bc1q... 0.005 BTC
       assent pay alice 5,000 sat --key rent-2027-01 --note "January rent"
-      assent pay lnbc1... --provider https://swaps.example
+      assent pay lnbc1...
     """
     with unpaid_on_usage_error(key):
         wait_s = duration_s(wait, "--wait", zero=True)
         inputs = frozenset(coin_of(text.strip(), "--coins") for text in coins.split(",") if text.strip())
         kind = PaymentKind.SWEEP if everything else PaymentKind.PAY
         order = Order(kind, (), fee_of(fee, within), b"", inputs, leaf, offline, again, key, note, replaces)
-    read = partial(read_payees, payees, batch=batch, everything=everything, prefer_invoice=bool(provider))
+        options = InvoiceOptions.of(order, wallet, via, provider, max_fee)
+    is_invoice = bool(provider or via) or max_fee is not None
+    read = partial(read_payees, payees, batch=batch, everything=everything, prefer_invoice=is_invoice)
     if is_relayed(call):
         from assent.cli.money.relayed import pay_relayed
 
         pay_relayed(call, wallet, order, read, wait_s=wait_s, yes=yes, dry_run=dry_run)
         return
-    with paying(call, wallet, wait_s=wait_s, confirms=not yes and not dry_run, key=key) as command:
+    options = options.with_wallet(call, payees)
+    with paying(call, options.wallet, wait_s=wait_s, confirms=not yes and not dry_run, key=key) as command:
         network = command.wallet.book.wallet.network
         asked = read(network, command.wallet.labels)
         for warning in asked.warnings:
@@ -147,9 +159,7 @@ def pay(
                 "give a Lightning invoice without --leaf, --offline or --again", code="invoice-not-alone"
             )
         else:
-            invoice = parse_invoice(asked.invoice, network)
-            payment = InvoicePayment(invoice, replace(order, kind=PaymentKind.INVOICE), provider)
-            _pay_invoice(call, command, payment, dry_run=dry_run)
+            pay_an_invoice(call, command, order, asked.invoice, options, dry_run=dry_run)
 
 
 def _pay_on_chain(call: Call, command: PaymentCommand, order: Order, *, dry_run: bool) -> None:
@@ -157,14 +167,3 @@ def _pay_on_chain(call: Call, command: PaymentCommand, order: Order, *, dry_run:
         print_preview(call.output, preview_order(command, order))
     else:
         print_payment(call.output, command.settle(start_payment(command, order)))
-
-
-def _pay_invoice(call: Call, command: PaymentCommand, payment: InvoicePayment, *, dry_run: bool) -> None:
-    if dry_run:
-        planner = payment.planner(command.wallet)
-        command.prepare(planner, is_dry_run=True)
-        print_preview(call.output, preview_plan(command.unlock(), command.wallet, planner()))
-        return
-    paid = pay_invoice(command, payment)
-    facts = {**swap_facts(paid.swap), "payment": paid.payment, "outcome": paid.outcome}
-    call.output.give(facts, f"paid; the receipt (preimage): {paid.swap.details.preimage}")

@@ -10,6 +10,7 @@ from cluster.process.party import Party, opened
 from cluster.records.log import NO_WALLET
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
+from cluster.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["LogWatch"]
 
@@ -24,6 +25,7 @@ class LogWatch:
         self._party: Party | None = None
         self._stamp = b""
         self.wallet_ids: set[bytes] = set()
+        self.channel_wallet_ids: set[bytes] = set()
         self.roster: Roster | None = None
         """The client's roster. It stays the same object until a link changes it."""
         self.removal: AuthenticationError | None = None
@@ -39,7 +41,9 @@ class LogWatch:
         if party is None or all_of_them or has_new_wallet or has_new_link:
             with opened(self._datadir, "client") as party:
                 self._note_roster(party)
-                before, self.wallet_ids = self.wallet_ids, set(wallets_of_client(party).by_id)
+                wallets = wallets_of_client(party).by_id
+                before, self.wallet_ids = self.wallet_ids, set(wallets)
+                self.channel_wallet_ids = {id_ for id_, w in wallets.items() if is_channel_wallet(w.charter)}
             changed |= self.wallet_ids - before if has_new_wallet else self.wallet_ids
         self._party, self._stamp = party, stamp
         return changed

@@ -44,7 +44,7 @@ _LOOK_AT_ALL_S = 600.0
 """How often every wallet is looked at, for changes that leave no record, such as a recovered swap."""
 
 _READ_EVERY_S = 1.0
-_LONGEST_RETRY_S = 60.0
+_LONGEST_RETRY_S, _LONGEST_CHANNEL_RETRY_S = 60.0, 5.0
 
 
 def serve(
@@ -125,6 +125,7 @@ class _Wallets:
         self._progress, self._datadir, self._keys, self._requests = progress, datadir, keys, requests
         self._log, self._retry = LogWatch(datadir), Retry(_LONGEST_RETRY_S)
         self._threads: dict[bytes, Thread] = {}
+        self._with_channels: set[bytes] = set()
         self._changed: set[bytes] = set()
         self._look_at_all_at = self._read_at = 0.0
         self._board = StatusBoard(progress)
@@ -147,6 +148,9 @@ class _Wallets:
             self._changed.remove(wallet_id)
             self._threads[wallet_id] = Thread(target=self._work, args=(wallet_id,), daemon=True)
             self._threads[wallet_id].start()
+        for wallet_id in self._log.channel_wallet_ids - self._with_channels:
+            self._with_channels.add(wallet_id)
+            Thread(target=self._work_on_channels, args=(wallet_id,), daemon=True).start()
 
     def _follow_log(self) -> None:
         before = self._log.roster
@@ -167,6 +171,22 @@ class _Wallets:
         self._retry = Retry(_LONGEST_RETRY_S)
         if all_of_them:
             self._look_at_all_at = time.monotonic() + _LOOK_AT_ALL_S
+
+    def _work_on_channels(self, wallet_id: bytes) -> None:
+        from assent.service.channels import drive_channels
+
+        retry = Retry(_LONGEST_CHANNEL_RETRY_S)
+        while True:
+            try:
+                drive_channels(self._progress, self._datadir, self._keys, wallet_id, self.roster)
+                retry = Retry(_LONGEST_CHANNEL_RETRY_S)
+            except Exception as error:
+                retry.postpone()
+                retry.report(
+                    self._progress, ServiceTrouble.of(f"channels of wallet {wallet_id.hex()[:16]}", error)
+                )
+            while not retry.is_due:
+                time.sleep(_IDLE_MS / 1000)
 
     def _work(self, wallet_id: bytes) -> None:
         retry = Retry(_LONGEST_RETRY_S)

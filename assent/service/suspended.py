@@ -9,7 +9,7 @@ import time
 
 from assent._client.boards import barred_parties, node_beside
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import Payment
+from assent._client.payment_state.model import Payment, Status
 from assent._client.payment_state.upkeep import refresh
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
@@ -22,6 +22,7 @@ from cluster.records.payments import Origin, StopReason, StopRecord
 __all__ = ["SuspendedDevices"]
 
 _ASK_EVERY_S = 2.0
+_UNAPPROVED = (Status.QUEUED, Status.AWAITING_APPROVAL)
 
 
 class SuspendedDevices:
@@ -52,6 +53,13 @@ class SuspendedDevices:
         """Return True if no signature may be requested for a payment, because the node cannot say who is suspended."""
         return self._names is None and _is_unsigned(payment)
 
+    def bars(self, payment: Payment) -> bool:
+        """Return True if a payment through channels is from a device that is suspended, or may be."""
+        if payment.record.origin is not Origin.DEVICE:
+            return False
+        self._ask_node()
+        return self._names is None or payment.record.device in self._names
+
     def _ask_node(self) -> None:
         if time.monotonic() < self._ask_at:
             return
@@ -70,7 +78,10 @@ class SuspendedDevices:
 
 
 def _unsigned(state: PaymentState) -> list[Payment]:
-    return [payment for payment in state.holders() if _is_unsigned(payment)]
+    by_channel = (
+        p for p in state.payments.values() if p.channel is not None and state.status(p) in _UNAPPROVED
+    )
+    return [payment for payment in (*state.holders(), *by_channel) if _is_unsigned(payment)]
 
 
 def _is_unsigned(payment: Payment) -> bool:

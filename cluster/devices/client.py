@@ -26,12 +26,13 @@ from cluster.devices.device import REPEAT_MS, Device, Enrolled
 from cluster.devices.dry_run import DryRunVerdicts
 from cluster.devices.exchanges import Exchange, Exchanges
 from cluster.devices.host_call import HostCall
+from cluster.devices.host_news import HostNews
 from cluster.devices.service_call import ServiceCall
 from cluster.devices.swap_search import SwapSearch
 from cluster.devices.wallet_search import WalletSearch
 from cluster.machine.courier import Courier
 from cluster.machine.step import Now, Outgoing, Step
-from cluster.machine.turn import Turn
+from cluster.machine.turn import Topic, Turn
 from cluster.messages.activity import Activity
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.closing import WITHDRAWN, CloseReceipt
@@ -103,6 +104,7 @@ class Client(Device):
         self.cluster = ClusterView()
         self.courier = Courier()
         self.search: WalletSearch | None = None
+        self.host_news: HostNews | None = None
         self._swaps: SwapSearch | None = None
         self._call: ServiceCall | None = None
         self._exchanges = Exchanges(self._greetings)
@@ -285,6 +287,23 @@ class Client(Device):
         self._begin(call, turn)
         return self._said(turn)
 
+    def ask_host_news(self, now: Now, entropy: bytes) -> Step:
+        """Ask for the verdicts that `host_news` follows, without waiting for the next repeat."""
+        turn = self._turn(now, entropy)
+        if self.host_news is not None:
+            self.host_news.ask(turn)
+        return self._said(turn)
+
+    def write_order(
+        self, read: Subject, host: bytes, life_ms: int, now: Now, entropy: bytes
+    ) -> tuple[bytes, SignedMessage]:
+        """Sign the request for a payment through channels, and return its id too. The caller stores and sends it."""
+        turn = self._turn(now, entropy)
+        nonce = turn.random()
+        topic = Topic(read.wallet.wallet_id, read.asked_with(nonce).request_id)
+        body = Request(read.psbt, read.note, nonce, None, read.route.name)
+        return topic.request_id, turn.write(topic, Kind.REQUEST, host, body, life_ms=life_ms)
+
     def clocks_ahead_ms(self, now: Now) -> dict[bytes, int]:
         """Return how far each coordinator's and online node's clock is ahead of this one, by identity key."""
         beats = {node: seen.beat for node, seen in self.cluster.nodes.items() if seen.reach == "online"}
@@ -344,6 +363,8 @@ class Client(Device):
             self._swaps.ask(self._turning.all, turn)
         if self._call is not None:
             self._call.ask(turn)
+        if self.host_news is not None:
+            self.host_news.ask(turn)
         for coordinator in self._exchanges.repeat(turn):
             self._greet(turn, coordinator)
         unheard: list[SignedMessage] = []
@@ -367,6 +388,8 @@ class Client(Device):
     def _handle(self, message: Message, turn: Turn) -> None:
         request_id = message.header.request_id
         view = self.signing.get(request_id)
+        if self.host_news is not None:
+            self.host_news.receive(message, self.roster, turn.now.wall_ms)
         match message.body:
             case Hello() as hello:
                 self.cluster.heard = self.cluster.greeted = True

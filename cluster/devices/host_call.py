@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from cluster.machine.turn import MESSAGE_LIFE_MS, Topic, Turn
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import Message
-from cluster.messages.hello import reads_channels
+from cluster.messages.hello import reads_channel_payments, reads_channels
 from cluster.messages.kinds import Kind
 
 
@@ -23,6 +23,7 @@ class HostCall:
     coordinators: tuple[bytes, ...]
     payload: bytes = b""
     life_ms: int = MESSAGE_LIFE_MS
+    kind: Kind = Kind.CHANNEL_REQUEST
     replies: dict[bytes, bytes] = field(default_factory=dict)
     older: set[bytes] = field(default_factory=set)
     _sent: set[bytes] = field(default_factory=set)
@@ -34,7 +35,8 @@ class HostCall:
 
     def offer(self, coordinator: bytes, revision: bytes, turn: Turn, *, again: bool) -> None:
         """Send the request to a coordinator that has greeted with this revision. With `again`, also a second time."""
-        if not reads_channels(revision):
+        reads = reads_channels if self.kind is Kind.CHANNEL_REQUEST else reads_channel_payments
+        if not reads(revision):
             self.older.add(coordinator)
         elif not self.payload:
             self.replies[coordinator] = b""
@@ -42,7 +44,7 @@ class HostCall:
             self._sent.add(coordinator)
             turn.send_about(
                 self.topic,
-                Kind.CHANNEL_REQUEST,
+                self.kind,
                 coordinator,
                 ChannelPayload(self.payload),
                 session_id=self.session_id,

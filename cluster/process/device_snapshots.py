@@ -17,6 +17,7 @@ from cluster.records.journal import (
 )
 from cluster.records.log import Body
 from cluster.records.payments import (
+    CHANNEL_KINDS,
     AddressKeyRecord,
     AttemptRecord,
     PaymentRecord,
@@ -37,7 +38,7 @@ REPLY_RETENTION_MS = 8 * 86_400_000
 
 def _client_needs(entry: Body, _: bytes) -> bool:
     """Return True if a client must load this record at start-up. Requests and payments are looked up on demand."""
-    return not isinstance(
+    return type(entry) not in CHANNEL_KINDS.values() and not isinstance(
         entry,
         RequestRecord
         | CosigningRecord

@@ -16,6 +16,8 @@ MAX_KEY_CHARS = 128
 MAX_NAME_CHARS = 255
 
 _Sats = Annotated[int, Meta(ge=0, le=2**53)]
+_Msat = Annotated[int, Meta(ge=0, le=21 * 10**17)]
+_Invoice = Annotated[str, Meta(max_length=7_089)]
 _Name = Annotated[str, Meta(max_length=MAX_NAME_CHARS)]
 
 
@@ -158,6 +160,75 @@ class SettledRecord(Body, frozen=True):
     is_refunded: bool = False
 
 
+class ChannelOrderRecord(Body, frozen=True):
+    """A payment of the kind INVOICE goes through channels, and so has requests instead of attempts.
+
+    `description` and `amount_msat` repeat the invoice. `token` and `instruction` are as in `QueuedRecord`.
+    """
+
+    payment: Bytes16
+    invoice: _Invoice
+    description: _Invoice
+    amount_msat: _Msat
+    max_fee_msat: _Msat
+    token: bytes
+    instruction: SignedMessage | None
+
+
+class ChannelRequestRecord(Body, frozen=True):
+    """The request for a payment through channels. The fields before `request` repeat facts of that message."""
+
+    payment: Bytes16
+    request_id: Bytes32
+    last_block: Count
+    last_height: Count
+    request: SignedMessage
+
+
+class ChannelResultRecord(Body, frozen=True):
+    """What the client has verified about a request. A later record of the same request repeats all of it.
+
+    `sent_msat` is None until the payment's end is certified. With `is_lapsed`, the request came too late to enter the
+    log, and another may follow. `code` is the host's unverified reason for a failure.
+    """
+
+    payment: Bytes16
+    request_id: Bytes32
+    preimage: bytes
+    sent_msat: _Msat | None
+    is_lapsed: bool
+    code: _Name
+
+
+class InvoiceRecord(Body, frozen=True):
+    """The client made an invoice of a channel wallet, and verified the text that the host signed."""
+
+    payment_hash: Bytes32
+    key: Annotated[str, Meta(max_length=MAX_KEY_CHARS)]
+    invoice: _Invoice
+    amount_msat: _Msat
+    note: _Invoice
+    expires_ms: Millis
+
+
+class InvoicePaidRecord(Body, frozen=True):
+    """The client saw the preimage of one of its invoices. Of `received_msat`, only the invoice's amount is proven."""
+
+    payment_hash: Bytes32
+    preimage: Bytes32
+    received_msat: _Msat
+
+
+CHANNEL_KINDS: dict[str, type[Body]] = {
+    "payment-channel": ChannelOrderRecord,
+    "payment-channel-request": ChannelRequestRecord,
+    "payment-channel-result": ChannelResultRecord,
+    "invoice": InvoiceRecord,
+    "invoice-paid": InvoicePaidRecord,
+}
+"""The stored names of the records that only a client with a channel wallet has."""
+
+
 class AddressKeyRecord(Body, frozen=True):
     """The receiving address at `index` was handed out under `key`. It is stored together with its `address` record."""
 
@@ -173,6 +244,7 @@ RECORD_KINDS: dict[str, type[Body]] = {
     "payment-settled": SettledRecord,
     "address-key": AddressKeyRecord,
     "wallet-move": MoveRecord,
+    **CHANNEL_KINDS,
     **TOKEN_KINDS,
 }
 """The stored name of each kind of record that only a client has."""

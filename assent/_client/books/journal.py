@@ -7,6 +7,7 @@ from dataclasses import dataclass
 
 from assent._client.books.rows import Row, RowKind
 from assent._client.books.transactions import RowMaker, StoredTx
+from assent._client.payment_state.channel_history import movements
 from assent._client.state import SyncedWallet
 from cluster.walletdb.database import WalletDb
 
@@ -59,6 +60,9 @@ def journal(wallet: SyncedWallet, period: Period, *, with_unpaid: bool) -> Itera
         earlier = _movements(wallet, maker, Period(until_s=period.from_s))
         yield Row(kind=RowKind.OPENING, time_s=period.from_s, sats=sum(row.change_sats for row in earlier))
     yield from _movements(wallet, maker, period)
+    yield from (
+        maker.of_channels(moved) for moved in movements(wallet.ledger) if period.has(moved.entry.time)
+    )
     if with_unpaid:
         yield from _unpaid(wallet, maker, period)
 
@@ -121,5 +125,6 @@ def _unpaid(wallet: SyncedWallet, maker: RowMaker, period: Period) -> Iterator[R
         state = wallet.ledger.state_of(*page)
         for payment in map(state.payments.__getitem__, page):
             is_listed = any(wallet.book.rows(counted, attempt.txid) for attempt in payment.paying)
+            is_listed |= payment.channel is not None and payment.channel.is_unproven
             if not is_listed and not payment.members and period.has(payment.record.at_ms // 1000):
                 yield from maker.of_unpaid(payment, state.status(payment), state.paying_txid(payment))

@@ -20,6 +20,7 @@ class RowKind(StrEnum):
     SHARED = "shared"  # the wallet's part of a transaction that also has inputs of others
     PRUNED = "pruned"  # coins that came or went in blocks that the chain backend no longer has
     OPENING = "opening"
+    RECEIVED = "received"  # an invoice of the wallet, paid through its channels
 
 
 class RowStatus(StrEnum):
@@ -37,6 +38,7 @@ class Row(Struct, frozen=True, kw_only=True):
         sats: positive if the wallet received them.
         fee_sats: set on one row of each transaction whose fee the wallet paid.
         unpaid_sats: the amount of a payment or deposit that moved no money.
+        channel_msat, channel_fee_msat: as `sats` and `fee_sats`, for money in channels, which is not in the balance.
     """
 
     kind: PaymentKind | RowKind
@@ -54,6 +56,9 @@ class Row(Struct, frozen=True, kw_only=True):
     approvers: tuple[str, ...] = ()
     confirmations: int | None = None
     unpaid_sats: int | None = None
+    channel_msat: int | None = None
+    channel_fee_msat: int | None = None
+    preimage: str = ""
 
     @property
     def change_sats(self) -> int:

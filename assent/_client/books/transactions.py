@@ -11,8 +11,10 @@ from msgspec.structs import replace
 from assent._client.books.rows import Row, RowKind, RowStatus
 from assent._client.books.signers import signer_names, signers_of
 from assent._client.payment_state.address_keys import key_of_address
+from assent._client.payment_state.channel_history import Movement
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.model import SWEEPING, Attempt, Payment, Status
+from assent._client.payments.wording import node_text
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.records.payments import Origin, PaymentKind, PaymentOutput, StopReason
@@ -96,6 +98,9 @@ class RowMaker:
         """Return the rows of a payment that has moved no money to its payees."""
         base = Row(kind=payment.record.kind, time_s=payment.record.at_ms // 1000, txid=txid[::-1].hex())
         base = self._named(replace(base, status=status), payment)
+        if payment.channel is not None:
+            [payee] = payment.record.outputs
+            return [replace(base, address=node_text(payee.script), unpaid_sats=payee.sats)]
         sweeps = (
             a.record.outputs for a in payment.paying if a.txid == txid and payment.record.kind in SWEEPING
         )
@@ -104,6 +109,26 @@ class RowMaker:
             replace(self._to_payee(base, output), unpaid_sats=output.sats or drafted.get(output.script, 0))
             for output in payment.record.outputs
         ] or [replace(base, unpaid_sats=0)]
+
+    def of_channels(self, movement: Movement) -> Row:
+        """Return the row of money that came or went through channels."""
+        entry, payment = movement
+        row = Row(
+            kind=RowKind.RECEIVED,
+            time_s=entry.time,
+            id=entry.payment_hash,
+            key=entry.key or "",
+            status=Status.CONFIRMED if entry.preimage else Status.BROADCAST,
+            note=entry.note,
+            channel_msat=entry.msat,
+            channel_fee_msat=entry.fee_msat,
+            preimage=entry.preimage or "",
+        )
+        if payment is None or payment.channel is None:
+            return row
+        approvers = tuple(said.node for said in payment.channel.verdicts if said.decision == "approve")
+        payee = node_text(payment.record.outputs[0].script)
+        return replace(self._named(row, payment), address=payee, approvers=approvers)
 
     def _members(self, payment: Payment) -> list[Payment]:
         """Return the members of a batch in the order of its outputs, or else only the payment itself."""

@@ -2,24 +2,37 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+import re
+import time
 from enum import StrEnum
 
 from msgspec import Struct
 
+from assent._client.invoice_wish import InvoiceWish
+from assent._client.payment_state.channel_index import StoredInvoice
+from assent._client.payments.channel_intake import check_channel_wallet
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
+from cluster.errors import UsageError
+from cluster.inputs.destinations import parse_invoice
+from policy.profile.wording import shown
+from taproot.invoices import is_lightning
 
 __all__ = [
     "InvoiceStatus",
     "InvoiceWish",
     "OwnInvoice",
     "create_invoice",
+    "create_invoices",
     "find_invoice",
     "list_invoices",
     "refresh_invoices",
     "wait_for_invoice",
+    "watch_invoice",
 ]
+
+_LOOK_EVERY_S = 0.1
+_HASH = re.compile(r"[0-9a-f]{12,64}")
 
 
 class InvoiceStatus(StrEnum):
@@ -31,7 +44,10 @@ class InvoiceStatus(StrEnum):
 
 
 class OwnInvoice(Struct, frozen=True, kw_only=True):
-    """An invoice of a channel wallet. Only its `preimage` makes it paid."""
+    """An invoice of a channel wallet. Only its `preimage` makes it paid, and an expired one may yet prove to be.
+
+    The preimage proves `amount_msat`. What `received_msat` has beyond that is the host's unverified account.
+    """
 
     wallet: str
     payment_hash: str
@@ -47,36 +63,93 @@ class OwnInvoice(Struct, frozen=True, kw_only=True):
     preimage: str | None
 
 
-@dataclass(frozen=True, slots=True)
-class InvoiceWish:
-    """An invoice to create. The payer sees `note`. The same `key` always means the same invoice."""
-
-    amount_msat: int
-    note: str = ""
-    life_s: int = 3600
-    key: str | None = None
-
-
 def create_invoice(client: ClientSession, wallet: SyncedWallet, wish: InvoiceWish) -> tuple[OwnInvoice, bool]:
     """Have the host sign a new invoice, or find the one with this key. Return it, and whether it is new."""
-    raise NotImplementedError
+    return create_invoices(client, wallet, [wish])[0]
+
+
+def create_invoices(
+    client: ClientSession, wallet: SyncedWallet, wishes: list[InvoiceWish]
+) -> list[tuple[OwnInvoice, bool]]:
+    """Create invoices as `create_invoice` does, with one message and one commit for each 128."""
+    check_channel_wallet(wallet)
+    from assent._client.channels.invoicing import issue
+
+    return [(_shown(wallet, stored), is_new) for stored, is_new in issue(client, wallet, wishes)]
 
 
 def find_invoice(wallet: SyncedWallet, name: str) -> OwnInvoice:
-    """Return the stored invoice with this key, payment hash or text. Raise UsageError (`unknown-invoice`) otherwise."""
-    raise NotImplementedError
+    """Return the stored invoice with this key, text, or start of a payment hash. Raise UsageError if there is none."""
+    return _shown(wallet, _named(wallet, name))
 
 
 def list_invoices(wallet: SyncedWallet, most: int, *, before: str | None = None) -> tuple[OwnInvoice, ...]:
     """Return the newest `most` stored invoices, newest first; with `before`, those older than that invoice."""
-    raise NotImplementedError
+    index = wallet.ledger.index.invoices
+    listed = index.newest(most) if before is None else index.newest(most, _named(wallet, before).number)
+    return tuple(_shown(wallet, stored) for stored in listed)
 
 
 def refresh_invoices(client: ClientSession, wallet: SyncedWallet) -> None:
     """Ask the host about the unpaid invoices, and store the payments. A running wallet service does this itself."""
-    raise NotImplementedError
+    if wallet.ledger.index.invoices.watched(0, 1):
+        from assent._client.channels.receiving import ask_about_all
+
+        ask_about_all(client, wallet)
 
 
 def wait_for_invoice(client: ClientSession, wallet: SyncedWallet, name: str, wait_s: float) -> OwnInvoice:
     """Return an invoice once it is paid or has expired, or as it stands after `wait_s` seconds."""
-    raise NotImplementedError
+    if (stored := _named(wallet, name)).paid is None:
+        from assent._client.channels.receiving import await_payment
+
+        await_payment(client, wallet, stored.record, wait_s)
+    return find_invoice(wallet, name)
+
+
+def watch_invoice(wallet: SyncedWallet, name: str, wait_s: float) -> OwnInvoice:
+    """Wait as `wait_for_invoice` does, but without keys, for the running wallet service to store the payment."""
+    end_s = time.monotonic() + wait_s
+    while (invoice := find_invoice(wallet, name)).status is InvoiceStatus.OPEN and time.monotonic() < end_s:
+        time.sleep(_LOOK_EVERY_S)
+        name = invoice.payment_hash
+    return invoice
+
+
+def _named(wallet: SyncedWallet, name: str) -> StoredInvoice:
+    index = wallet.ledger.index.invoices
+    stored = index.with_key(name) if name.isprintable() else None
+    if stored is None and is_lightning(name):
+        invoice = parse_invoice(name, wallet.book.wallet.network)
+        stored = index.with_hash(invoice.payment_hash)
+        # Anybody can write an invoice with one of our hashes and another amount.
+        stored = stored if stored is not None and stored.record.invoice == invoice.text else None
+    elif stored is None and _HASH.fullmatch(name.lower()):
+        matches = index.starting_with(name.lower())
+        stored = matches[0] if len(matches) == 1 else None
+    if stored is None:
+        raise UsageError(
+            f"this client has made no invoice with the key, text or payment hash '{shown(name, 64)}'; "
+            "see `assent invoice list`",
+            code="unknown-invoice",
+        )
+    return stored
+
+
+def _shown(wallet: SyncedWallet, stored: StoredInvoice) -> OwnInvoice:
+    record, paid = stored.record, stored.paid
+    unpaid = InvoiceStatus.EXPIRED if wallet.ledger.now_ms() >= record.expires_ms else InvoiceStatus.OPEN
+    return OwnInvoice(
+        wallet=wallet.known.wallet.charter.name,
+        payment_hash=record.payment_hash.hex(),
+        invoice=record.invoice,
+        key=record.key or None,
+        amount_msat=record.amount_msat,
+        note=record.note,
+        status=unpaid if paid is None else InvoiceStatus.PAID,
+        created_ms=record.at_ms,
+        expires_ms=record.expires_ms,
+        paid_ms=None if paid is None else paid.at_ms,
+        received_msat=0 if paid is None else paid.received_msat,
+        preimage=None if paid is None else paid.preimage.hex(),
+    )

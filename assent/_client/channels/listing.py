@@ -19,6 +19,7 @@ from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from lightning.book import BookHeader
 from lightning.log.certificates import check_certified
+from lightning.log.queries import receivable_msat, spendable_msat
 from lightning.log.state import Channel, Stage
 from lightning.values import Refusal, decode
 from lightning.views import ChannelView, Ending
@@ -29,6 +30,7 @@ __all__ = [
     "ChannelList",
     "MemberInfo",
     "book_info",
+    "capacity_msat",
     "channel_list",
     "dealing_key",
     "find_channel",
@@ -129,6 +131,8 @@ class ChannelList(Struct, frozen=True, kw_only=True):
     members: tuple[MemberInfo, ...]
     books: tuple[BookInfo, ...]
     channels: tuple[ChannelInfo, ...]
+    sendable_msat: int = 0
+    receivable_msat: int = 0
 
 
 def read_status(wallet: Wallet, payload: bytes) -> Status:
@@ -154,6 +158,7 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
     group, troubles = group_of(wallet), dict(status.troubles)
     hosted = {channel.channel: channel for channel in status.channels}
     hidden = [_unhosted(channel) for channel in status.state.channels if channel.id not in hosted]
+    sendable, receivable = capacity_msat(status)
     return ChannelList(
         wallet=wallet.charter.name,
         node_id=status.node_id.hex(),
@@ -170,7 +175,16 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
         ),
         books=tuple(book_info(header, roster) for header in status.books),
         channels=tuple(_channel_info(channel, status) for channel in (*hosted.values(), *hidden)),
+        sendable_msat=sendable,
+        receivable_msat=receivable,
     )
+
+
+def capacity_msat(status: Status) -> tuple[int, int]:
+    """Return the most that the certified channels can send and receive, without those that the host is closing."""
+    ending = {channel.channel for channel in status.channels if channel.phase in _ENDING}
+    usable = [c for c in status.state.channels if c.stage is Stage.FUNDED and c.id not in ending]
+    return sum(map(spendable_msat, usable)), sum(map(receivable_msat, usable))
 
 
 def book_info(header: BookHeader, roster: Roster | None) -> BookInfo:

@@ -10,8 +10,10 @@ from assent._client.lightning.offers import check_payable, check_same_invoice, o
 from assent._client.lightning.status import refresh_reports
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.one_way import check_not_by_channel, other_way
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.plan import Plan
+from assent._client.payments.repeats import Repeat
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.wording import shown_txid
 from cluster.errors import AlreadyPaid, ChainError, Refused
@@ -33,6 +35,15 @@ class InvoicePlanner(PaymentPlanner):
     provider: str = ""
     _offer: StoredSwap | None = field(default=None, init=False)
     _warning: InvoiceEndsSoon | None = field(default=None, init=False)
+
+    def repeat(self) -> Repeat:
+        """Return how the order relates to earlier payments. Raise if it means one that goes through channels."""
+        repeat = PaymentPlanner.repeat(self)
+        if repeat.match is None:
+            check_not_by_channel(self.wallet.ledger, self.invoice.payment_hash)
+        elif repeat.match.channel is not None:
+            raise other_way(repeat.state, repeat.match, self.wallet.known.wallet.charter.name)
+        return repeat
 
     def __call__(self, earlier: Plan | None = None) -> Plan:
         """Return the plan. Raise Refused if the invoice, or the payment that the order replaces, is already funded."""

@@ -22,6 +22,7 @@ __all__ = [
     "Change",
     "EventApproval",
     "EventDeposit",
+    "EventInvoice",
     "EventLog",
     "EventPayment",
     "EventType",
@@ -49,6 +50,7 @@ class EventType(StrEnum):
     DEPOSIT_CONFIRMED = "deposit.confirmed"
     DEPOSIT_REVERTED = "deposit.reverted"
     DEPOSIT_FINAL = "deposit.final"
+    INVOICE_PAID = "invoice.paid"
 
 
 class EventApproval(Struct, frozen=True):
@@ -79,6 +81,7 @@ class EventPayment(Struct, frozen=True):
             whole batch, and `id` is then the same.
         request_id: the open signing request, if any.
         approval: set only in `payment.approval`.
+        preimage, fee_msat: the receipt and the routing fee of a payment through channels, once they are known.
     """
 
     id: str
@@ -91,6 +94,8 @@ class EventPayment(Struct, frozen=True):
     batch: str | None
     request_id: str | None
     approval: EventApproval | None = None
+    preimage: str | None = None
+    fee_msat: int | None = None
 
 
 class EventDeposit(Struct, frozen=True):
@@ -115,8 +120,18 @@ class EventDeposit(Struct, frozen=True):
     coinbase: bool
 
 
+class EventInvoice(Struct, frozen=True):
+    """An invoice of the wallet that was paid with at least `amount_msat`. `key` is the one it was created with."""
+
+    payment_hash: str
+    key: str | None
+    note: str
+    amount_msat: int
+    preimage: str
+
+
 class WalletEvent(Struct, frozen=True):
-    """Something that happened to a `payment` or to a `deposit`. `time_ms` is when this client noticed it."""
+    """Something that happened to a `payment`, a `deposit` or an `invoice`. `time_ms` is when this client noticed it."""
 
     cursor: str
     type: EventType
@@ -124,6 +139,7 @@ class WalletEvent(Struct, frozen=True):
     wallet: str
     payment: EventPayment | None = None
     deposit: EventDeposit | None = None
+    invoice: EventInvoice | None = None
 
 
 class Change(Struct, frozen=True, omit_defaults=True):
@@ -132,6 +148,7 @@ class Change(Struct, frozen=True, omit_defaults=True):
     type: EventType
     payment: EventPayment | None = None
     deposit: EventDeposit | None = None
+    invoice: EventInvoice | None = None
 
 
 _CHANGE = msgpack.Decoder(Change)
@@ -219,5 +236,11 @@ class EventLog:
 def _event(epoch: Epoch, number: int, time_ms: int, body: bytes) -> WalletEvent:
     change = _CHANGE.decode(body)
     return WalletEvent(
-        f"{epoch.id}-{number}", change.type, time_ms, epoch.wallet_name, change.payment, change.deposit
+        f"{epoch.id}-{number}",
+        change.type,
+        time_ms,
+        epoch.wallet_name,
+        change.payment,
+        change.deposit,
+        change.invoice,
     )

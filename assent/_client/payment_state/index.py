@@ -8,12 +8,20 @@ from typing import Any
 
 from msgspec import msgpack
 
+from assent._client.payment_state.channel_index import ChannelIndex, InvoiceIndex
 from assent._client.payment_state.model import Attempt, OpenRequest, Payment, Queued
 from assent._client.payment_state.queue import PaymentQueue, Stage
 from assent._client.payment_state.tables import TABLES
 from assent._client.verdicts import NodeVerdict
 from cluster.messages.codec import decode
-from cluster.records.payments import AttemptRecord, PaymentRecord, QueuedRecord, SettledRecord, StopRecord
+from cluster.records.payments import (
+    AttemptRecord,
+    PaymentKind,
+    PaymentRecord,
+    QueuedRecord,
+    SettledRecord,
+    StopRecord,
+)
 from cluster.walletdb.database import WalletDb
 
 __all__ = ["PaymentIndex"]
@@ -58,18 +66,21 @@ class PaymentIndex:
 
     def __init__(self, book: WalletDb) -> None:
         self._book, self.queue = book, PaymentQueue(book)
+        self.channels, self.invoices = ChannelIndex(book), InvoiceIndex(book)
         book.lay_out(TABLES)
 
     def load(self, payment_id: bytes) -> Payment | None:
         """Return the payment with this id, or None. A member of a batch has no attempts of its own."""
         for body, number, stop, settled, *queued in self._book.rows(_PAYMENT, payment_id):
+            record = decode(body, PaymentRecord)
             return Payment(
-                decode(body, PaymentRecord),
+                record,
                 number,
                 tuple(map(_attempt, self._book.rows(_ATTEMPTS, payment_id))),
                 stop and decode(stop, StopRecord),
                 settled and decode(settled, SettledRecord),
                 queued=_queued(*queued) if queued[0] else None,
+                channel=self.channels.load(payment_id) if record.kind is PaymentKind.INVOICE else None,
             )
         return None
 

@@ -1,20 +1,57 @@
-"""The state machine's rules for payments that fund a Lightning swap. This module does no I/O."""
+"""The state machine's rules for payments of Lightning invoices. This module does no I/O."""
 
 from __future__ import annotations
 
 from collections.abc import Sequence
 
-from assent._client.payment_state.model import FINAL_DEPTH, Attempt, InvoiceStage, Payment
-from cluster.records.payments import StopReason
+from assent._client.payment_state.by_channel import SENDING, ByChannel
+from assent._client.payment_state.model import FINAL_DEPTH, Attempt, InvoiceStage, Payment, Status
+from cluster.records.payments import StopReason, StopRecord
 from cluster.walletdb.provider import LEAST_BLOCKS
 
-__all__ = ["invoice_stage", "is_swap_final", "lockup_failure", "preimage_of"]
+__all__ = [
+    "channel_stage",
+    "channel_status",
+    "invoice_stage",
+    "is_channel_final",
+    "is_swap_final",
+    "lockup_failure",
+    "preimage_of",
+]
 
 
 def preimage_of(payment: Payment) -> bytes:
     """Return the preimage of a payment's invoice, or empty bytes if it is not known."""
+    if payment.channel is not None:
+        return payment.channel.preimage
     settled = b"" if payment.settled is None else payment.settled.preimage
     return next((lockup.preimage for lockup in payment.lockups if lockup.preimage), settled)
+
+
+def channel_status(channel: ByChannel, stop: StopRecord | None) -> Status:
+    """Return the status of a payment through channels. A stop counts only once the payment cannot succeed."""
+    if channel.preimage:
+        return Status.CONFIRMED
+    if not channel.can_succeed:
+        if stop is None:
+            return Status.QUEUED if channel.request is None else Status.FAILED
+        return Status.WITHDRAWN if stop.reason is StopReason.WITHDRAW else Status.FAILED
+    if stop is not None:
+        return Status.CANCELLING
+    return Status.BROADCAST if channel_stage(channel) is InvoiceStage.SENDING else Status.AWAITING_APPROVAL
+
+
+def channel_stage(channel: ByChannel) -> InvoiceStage:
+    """Return the stage of a payment through channels."""
+    if channel.preimage:
+        return InvoiceStage.PAID
+    is_out = channel.is_unproven or (channel.can_succeed and channel.progress == SENDING)
+    return InvoiceStage.SENDING if is_out else InvoiceStage.UNFUNDED
+
+
+def is_channel_final(channel: ByChannel, stop: StopRecord | None) -> bool:
+    """Return True if a payment through channels is paid and its fee is known, or if it can no longer succeed."""
+    return channel.fee_msat is not None or channel_status(channel, stop) in (Status.WITHDRAWN, Status.FAILED)
 
 
 def invoice_stage(payment: Payment, height: int) -> InvoiceStage:

@@ -157,6 +157,11 @@ class Ledger:
             self.party.append([note(body, self.wallet_id) for body in bodies])
             self._catch_up(self.party)
 
+    def catch_up(self) -> None:
+        """Index the new records while the ledger of another wallet holds the client's lock."""
+        assert self.party is not None  # only a client has payments
+        self._catch_up(self.party)
+
     def _catch_up(self, party: Party) -> None:
         """Index the new records. Start again if the tables were made from another log, as after a recovery."""
         store = party.store

@@ -110,7 +110,7 @@ class _Loader:
         payment = None if payment_id in self.payments else self._index.load(payment_id)
         if payment is None:
             return
-        if lockups := load_lockups(self._swaps, payment):
+        if payment.channel is None and (lockups := load_lockups(self._swaps, payment)):
             payment = replace(payment, lockups=lockups)
         self.payments[payment_id] = payment
         if payment.record.replaces:

@@ -7,7 +7,14 @@ from dataclasses import dataclass, field
 from functools import cached_property
 
 from assent._client.payment_state.graph import TxGraph
-from assent._client.payment_state.invoices import invoice_stage, is_swap_final, lockup_failure
+from assent._client.payment_state.invoices import (
+    channel_stage,
+    channel_status,
+    invoice_stage,
+    is_channel_final,
+    is_swap_final,
+    lockup_failure,
+)
 from assent._client.payment_state.model import (
     FINAL_DEPTH,
     HOLDING,
@@ -55,6 +62,8 @@ class PaymentState:
         return self._statuses[payment]
 
     def _status(self, payment: Payment) -> Status:
+        if payment.channel is not None:
+            return channel_status(payment.channel, payment.stop)
         if self.confirmations(payment):
             return Status.FAILED if self.stage(payment) is InvoiceStage.REFUNDED else Status.CONFIRMED
         if payment.stop is not None:
@@ -78,6 +87,8 @@ class PaymentState:
         """Return how far the payment of an invoice has come, or None for any other payment."""
         if payment.record.kind is not PaymentKind.INVOICE:
             return None
+        if payment.channel is not None:
+            return channel_stage(payment.channel)
         if self.confirmations(payment):
             return invoice_stage(payment, self.graph.height)
         if payment.stop is not None or not any(attempt.was_broadcast for attempt in self.wanted(payment)):
@@ -87,6 +98,8 @@ class PaymentState:
 
     def has_paid(self, payment: Payment) -> bool:
         """Return True if a payment's coins have left in a block, and no final refund has brought them back."""
+        if payment.channel is not None:
+            return bool(payment.channel.preimage)
         is_back = self.stage(payment) is InvoiceStage.REFUNDED and self.is_final(payment)
         return bool(self.confirmations(payment)) and not is_back
 
@@ -110,6 +123,8 @@ class PaymentState:
         return undecided
 
     def _has_result(self, payment: Payment) -> bool:
+        if payment.channel is not None:
+            return is_channel_final(payment.channel, payment.stop)
         if confirmations := self.confirmations(payment):
             is_invoice = payment.record.kind is PaymentKind.INVOICE
             is_deep = confirmations >= FINAL_DEPTH or self._is_settled(payment)
@@ -151,8 +166,10 @@ class PaymentState:
 
     @cached_property
     def driven(self) -> list[Payment]:
-        """All payments except the members of batches, oldest first."""
-        return [payment for payment in self.payments.values() if not payment.batch_id]
+        """All payments except the members of batches and those through channels, oldest first."""
+        return [
+            payment for payment in self.payments.values() if not payment.batch_id and payment.channel is None
+        ]
 
     def carrier(self, payment: Payment) -> Payment:
         """Return the batch that pays a member, and any other payment itself."""
@@ -318,7 +335,9 @@ class PaymentState:
         """Return the failure that must be recorded for a payment, or for one of its attempts, or None."""
         if payment not in self._due_stops:
             # A batch passes its stop on to its members.
-            self._due_stops[payment] = None if payment.batch_id else self._due_stop(payment)
+            self._due_stops[payment] = (
+                None if payment.batch_id or payment.channel else self._due_stop(payment)
+            )
         return self._due_stops[payment]
 
     @cached_property

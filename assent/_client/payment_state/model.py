@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from functools import cached_property
 
+from assent._client.payment_state.by_channel import ByChannel
 from assent._client.verdicts import NodeVerdict
 from cluster.messages.offline import ROUND_TRIP_MS
 from cluster.records.payments import (
@@ -83,10 +84,12 @@ HOLDING = OPEN | {Status.CANCELLING}
 class InvoiceStage(StrEnum):
     """How far the payment of a Lightning invoice has come. The values appear in output that scripts parse.
 
-    CLAIMED means that the provider took the coins, but the chain backend did not show the preimage.
+    CLAIMED means that the provider took the coins, but the chain backend did not show the preimage. SENDING is
+    the only stage between UNFUNDED and PAID of a payment through channels.
     """
 
     UNFUNDED = "unfunded"
+    SENDING = "sending"
     LOCKUP_BROADCAST = "lockup_broadcast"
     LOCKED = "locked"
     CLAIMED = "claimed"
@@ -213,6 +216,7 @@ class Payment:
     """A payment with its attempts, oldest first. `number` is its position among the wallet's payments.
 
     A member of a batch has the attempts of its batches. Those are payments too, and only they are driven.
+    A payment through channels has `channel` instead of attempts.
     """
 
     record: PaymentRecord
@@ -222,6 +226,7 @@ class Payment:
     settled: SettledRecord | None = None
     lockups: tuple[Lockup, ...] = ()
     queued: Queued | None = None
+    channel: ByChannel | None = None
 
     @property
     def id(self) -> bytes:
@@ -246,6 +251,8 @@ class Payment:
     @property
     def token(self) -> bytes:
         """The id of the token that asked for the payment, or empty bytes."""
+        if self.channel is not None:
+            return self.channel.order.token
         return b"" if self.queued is None else self.queued.record.token
 
     @property

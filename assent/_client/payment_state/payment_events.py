@@ -78,6 +78,10 @@ def _reported(book: WalletDb, payments: Sequence[Payment]) -> dict[bytes, tuple[
 
 
 def _facts(state: PaymentState, payment: Payment) -> _Facts:
+    if (channel := payment.channel) is not None:
+        stop = None if payment.stop is None else payment.stop.reason
+        status, is_final = state.status(payment), state.is_final(payment)
+        return _Facts(status, stop, is_final, b"", channel.open_request_id, channel.verdicts)
     newest = payment.attempts[-1] if payment.attempts and not payment.batch_id else None
     reason = None if payment.stop is None else payment.stop.reason
     if payment.batch_id and reason is StopReason.DUPLICATE and state.confirmations(payment):
@@ -133,6 +137,20 @@ def _status_events(before: _Facts | None, now: _Facts) -> Iterator[EventType]:
 
 
 def _shown(state: PaymentState, payment: Payment, facts: _Facts) -> EventPayment:
+    if (channel := payment.channel) is not None:
+        return EventPayment(
+            id=payment.id.hex(),
+            key=payment.record.key or None,
+            status=facts.status,
+            reason=None if channel.preimage else facts.stop,
+            final=facts.is_final,
+            txid=None,
+            sats=payment.record.outputs[0].sats,
+            batch=None,
+            request_id=facts.request_id.hex() or None,
+            preimage=channel.preimage.hex() or None,
+            fee_msat=channel.fee_msat,
+        )
     reason = None if state.confirmations(payment) else facts.stop
     unsigned = state.to_request(state.carrier(payment))
     attempt = None if payment.batch_id else state.attempt(facts.txid)

@@ -11,6 +11,7 @@ from enum import IntEnum
 from sqlite3 import Connection
 from typing import NamedTuple
 
+from assent._client.payment_state.channel_tables import open_of_token
 from cluster.messages.codec import decode
 from cluster.records.payments import AttemptRecord, PaymentRecord, QueuedRecord, StopReason, StopRecord
 from cluster.records.tokens import TokenRecord, TokenRevokedRecord
@@ -196,6 +197,7 @@ def withdraw_revoked(db: Connection, entry: TokenRevokedRecord) -> list[StopReco
         " AND EXISTS (SELECT 1 FROM payment_attempt WHERE payment = p.id AND raw <> x'')",
         (entry.id,),
     ).fetchall()
+    unsigned += ((payment_id, b"") for payment_id in open_of_token(db, entry.id))
     return [StopRecord(entry.at_ms, id_, txid, StopReason.WITHDRAW, _REVOKED) for id_, txid in unsigned]
 
 
@@ -279,7 +281,10 @@ class PaymentQueue:
 
     def is_token_or_batch(self, payment_id: bytes) -> bool:
         """Return True if a token started this payment, or if it is a batch."""
-        query = "SELECT 1 FROM payment_queue WHERE payment = ? AND (token <> x'' OR members > 0)"
+        query = (
+            "SELECT 1 FROM payment_queue WHERE payment = ?1 AND (token <> x'' OR members > 0)"
+            " UNION ALL SELECT 1 FROM channel_payment WHERE payment = ?1 AND token <> x''"
+        )
         return bool(self._book.rows(query, payment_id))
 
     def max_unsigned(self, token: bytes) -> int:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
+from assent._client.payment_state.channel_index import StoredInvoice
 from assent._client.payment_state.deposit_events import (
     has_deposit_changes,
     skip_final_deposits,
     take_deposit_changes,
 )
-from assent._client.payment_state.event_log import EventLog
+from assent._client.payment_state.event_log import Change, EventInvoice, EventLog, EventType
 from assent._client.payment_state.graph import TxGraph
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
@@ -33,6 +34,7 @@ def record_events(ledger: Ledger, state: PaymentState) -> None:
         unsettled = (p for p in state.payments.values() if p.settled is None or not state.is_final(p))
         reporter.report(state, unsettled)
         ledger.last_reported = state.payments
+    reporter.report_channels()
     reporter.report_closed(state)
     reporter.report_chain(state.graph)
 
@@ -54,6 +56,9 @@ class Reporter:
             started_ms = self._start(state.now_ms)
             if self._epoch.height is None:  # an import or a migration may have brought a long history
                 old = {p.id for p in listed if p.is_imported or p.record.at_ms < started_ms}
+                old -= {
+                    p.id for p in listed if p.channel is not None
+                }  # `is_reported` has left out the old ones
                 updates = [u._replace(changes=()) if u.is_final and u.id in old else u for u in updates]
             store_updates(self._book, updates)
             self._log.append([change for update in updates for change in update.changes], state.now_ms)
@@ -68,6 +73,22 @@ class Reporter:
             with self._book.writing() as db:
                 self.report(closed, (payment for payment in closed.payments.values() if payment.id in wanted))
                 db.executemany("DELETE FROM unreported_payment WHERE id = ?", zip(ids))
+
+    def report_channels(self) -> None:
+        """Report the payments through channels and the paid invoices. Neither depends on the chain."""
+        index = self._ledger.index
+        while ids := index.channels.unreported(_PAGE):
+            state = self._ledger.state_of(*ids)
+            with self._book.writing() as db:
+                self.report(state, map(state.payments.__getitem__, ids))
+                db.executemany("UPDATE channel_payment SET is_reported = 1 WHERE payment = ?", zip(ids))
+                db.executemany("DELETE FROM unreported_payment WHERE id = ?", zip(ids))
+        while invoices := index.invoices.unreported(_PAGE):
+            with self._book.writing() as db:
+                self._start(now_ms := self._ledger.now_ms())
+                self._log.append([_invoice_paid(invoice) for invoice in invoices], now_ms)
+                numbers = [(invoice.number,) for invoice in invoices]
+                db.executemany("UPDATE own_invoice SET is_reported = 1 WHERE number = ?", numbers)
 
     def report_chain(self, graph: TxGraph) -> None:
         """Report the deposits, and store the tip. The first such call of an epoch skips those that are final."""
@@ -107,3 +128,11 @@ class Reporter:
         self._book.rows(waiting, Stage.UNSIGNED)
         self._epoch = self._log.epoch
         return now_ms
+
+
+def _invoice_paid(invoice: StoredInvoice) -> Change:
+    record, preimage = invoice.record, b"" if invoice.paid is None else invoice.paid.preimage
+    paid = EventInvoice(
+        record.payment_hash.hex(), record.key or None, record.note, record.amount_msat, preimage.hex()
+    )
+    return Change(EventType.INVOICE_PAID, invoice=paid)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import hashlib
 from sqlite3 import Connection
 
-from assent._client.payment_state import queue
+from assent._client.payment_state import channel_tables, queue
 from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_address_key
 from assent._client.payment_state.model import fingerprint
 from cluster.messages.codec import encode, open_inner
@@ -13,6 +13,7 @@ from cluster.messages.kinds import Kind, Request
 from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord, UsedRecord, read
 from cluster.records.log import Body, Record
 from cluster.records.payments import (
+    CHANNEL_KINDS,
     AddressKeyRecord,
     AttemptRecord,
     PaymentRecord,
@@ -67,12 +68,20 @@ _SWAP_PSBTS = (
 )
 """A queue of the PSBTs whose swaps have not been compared with the stored ones yet."""
 
-TABLES = _TABLES + _NEW_SPENDS + _SWAP_PSBTS + ADDRESS_KEY_TABLE + queue.QUEUE_TABLES
+TABLES = (
+    _TABLES
+    + _NEW_SPENDS
+    + _SWAP_PSBTS
+    + ADDRESS_KEY_TABLE
+    + queue.QUEUE_TABLES
+    + channel_tables.CHANNEL_TABLES
+)
 """The SQL schema. Only broadcast evidence and verdicts are not rebuilt from the record log; the driver fetches them."""
 
 _REBUILT = (
     *("payment_log", "payment_record", "payment_attempt", "payment_request"),
     *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key"),
+    *("channel_payment", "own_invoice"),
 )
 
 _PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final", "token-revoked"})
@@ -80,7 +89,7 @@ _PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final
 
 INDEXED_KINDS = _PAYMENT_KINDS | {
     *("payment-queued", "payment-settled", "request", "closed"),
-    *("address", "address-key", "used", *TOKEN_KINDS),
+    *("address", "address-key", "used", *TOKEN_KINDS, *CHANNEL_KINDS),
 }
 
 
@@ -104,7 +113,7 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
             _index_attempt(db, entry, record.body)
             _queue_swaps(db, height, entry.psbt, is_own=True)
         case StopRecord():
-            _index_stop(db, entry, record.body)
+            _index_stop(db, entry, record.body, is_restored=is_restored)
         case SettledRecord():
             _index_settled(db, entry, record.body)
         case RequestRecord():
@@ -116,7 +125,7 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
         case AddressRecord():
             db.execute("UPDATE payment_log SET next_address = max(next_address, ?)", (entry.index + 1,))
         case _:
-            _index_for_programs(db, entry, record.body)
+            _index_for_programs(db, entry, record.body, is_restored=is_restored)
     if isinstance(entry, FinalRecord | UsedRecord):
         db.execute(
             "UPDATE payment_log SET next_receive = max(next_receive, ?), next_change = max(next_change, ?)",
@@ -126,7 +135,7 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
         db.execute("UPDATE payment_log SET revision = ?", (height + 1,))
 
 
-def _index_for_programs(db: Connection, entry: Body, body: bytes) -> None:
+def _index_for_programs(db: Connection, entry: Body, body: bytes, *, is_restored: bool) -> None:
     match entry:
         case QueuedRecord():
             queue.index_queued(db, entry, body)
@@ -134,11 +143,11 @@ def _index_for_programs(db: Connection, entry: Body, body: bytes) -> None:
             queue.index_token(db, entry)
         case TokenRevokedRecord():
             for stop in queue.withdraw_revoked(db, entry):
-                _index_stop(db, stop, encode(stop))
+                _index_stop(db, stop, encode(stop), is_restored=is_restored)
         case AddressKeyRecord():
             index_address_key(db, entry)
         case _:
-            pass
+            channel_tables.index_channel_record(db, entry, body, is_restored=is_restored)
 
 
 def _index_payment(db: Connection, entry: PaymentRecord, body: bytes, *, is_restored: bool) -> None:
@@ -187,7 +196,7 @@ def _index_attempt(db: Connection, entry: AttemptRecord, body: bytes) -> None:
         queue.note_signed(db, _hash(entry.psbt))
 
 
-def _index_stop(db: Connection, entry: StopRecord, body: bytes) -> None:
+def _index_stop(db: Connection, entry: StopRecord, body: bytes, *, is_restored: bool) -> None:
     db.execute("INSERT INTO stop_count VALUES (1, 1) ON CONFLICT DO UPDATE SET stops = stops + 1")
     if entry.txid:
         db.execute(
@@ -200,6 +209,7 @@ def _index_stop(db: Connection, entry: StopRecord, body: bytes) -> None:
         (body, entry.payment, entry.reason is StopReason.CANCEL),
     )
     queue.note_stopped(db, entry, body)
+    channel_tables.note_stopped(db, entry.payment, is_restored=is_restored)
 
 
 def _index_request(db: Connection, entry: RequestRecord, height: int) -> None:

@@ -6,14 +6,18 @@ import os
 import time
 from collections import Counter
 from collections.abc import Sequence
+from contextlib import closing
 from dataclasses import dataclass
 from functools import cached_property
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, life_ms
+from assent._client.payment_state.reporting import Reporter
 from assent._client.payment_state.turns import TURN_S
 from assent._client.payments.authority import Authority
+from assent._client.payments.channel_intake import ChannelIntake
 from assent._client.payments.errors import already_paid
+from assent._client.payments.one_way import OtherWallets
 from assent._client.payments.order import Order
 from assent._client.payments.repeats import exact_id, find_repeat
 from assent._client.payments.results import PaymentInfo, payment_info
@@ -77,12 +81,12 @@ def _store_some(
 ) -> list[tuple[bytes, bool] | ClusterError]:
     """Store as many of the first submissions as one turn at the client's lock allows, and at least one."""
     results = list[tuple[bytes, bool] | ClusterError]()
-    with wallet.ledger.locked():
-        intake, end = _Intake(wallet, authority), time.monotonic() + TURN_S
+    with wallet.ledger.locked(), closing(OtherWallets(wallet.ledger)) as others:
+        intake, end = _Intake(wallet, authority, others), time.monotonic() + TURN_S
         for submission in submissions:
-            if submission.order.key in intake.keys or intake.has_retry:
+            if intake.depends_on_commit(submission.order):
                 intake.store()  # this submission may depend on an earlier one
-                intake = _Intake(wallet, authority)
+                intake = _Intake(wallet, authority, others)
             try:
                 results.append(intake.add(submission))
             except ClusterError as error:
@@ -116,17 +120,24 @@ def check_outputs(order: Order) -> None:
 class _Intake:
     """The submissions of one commit. The caller holds the client's lock."""
 
-    def __init__(self, wallet: SyncedWallet, authority: Authority) -> None:
+    def __init__(self, wallet: SyncedWallet, authority: Authority, others: OtherWallets) -> None:
         self._wallet, self._authority = wallet, authority
         self._records: list[Body] = []
         self._queued = Counter[bytes]()
         self._owed_sats = 0
-        self.keys: set[str | None] = set()
-        self.has_retry = False
+        self._keys: set[str | None] = set()
+        self._has_retry = False
+        self._channels = ChannelIntake(wallet, authority, others)
+
+    def depends_on_commit(self, order: Order) -> bool:
+        """Return True if the order may mean, or be affected by, a payment that is not stored yet."""
+        return order.key in self._keys or self._has_retry or order.reference in self._channels.hashes
 
     def add(self, submission: Submission) -> tuple[bytes, bool]:
         """Return the id of the payment that a submission means, and whether it is new."""
         order, token = submission.order, submission.token
+        if order.invoice is not None and order.key is not None:
+            return self._add_invoice(order, token)
         if (
             order.key is None
             or order.kind is not PaymentKind.PAY
@@ -149,10 +160,26 @@ class _Intake:
         self._check_funds(order)
         return self._queue(submission, repeat.state, repeat.replaces), True
 
+    def _add_invoice(self, order: Order, token: TokenRecord | None) -> tuple[bytes, bool]:
+        if token is not None:
+            _check_not_revoked(self._wallet, token)
+        if (repeated := self._channels.repeated(order)) is not None:
+            return repeated.id, False
+        if token is not None:
+            self._check_token(token, None)
+        token_id = b"" if token is None else token.id
+        payment, instructed = self._channels.start(order, token_id)
+        self._records += payment, instructed
+        self._queued[token_id] += 1
+        self._keys.add(order.key)
+        return payment.id, True
+
     def store(self) -> None:
         """Commit the new payments."""
         if self._records:
             self._wallet.ledger.append(self._records)
+        if self._channels.hashes:
+            Reporter(self._wallet.ledger).report_channels()
 
     def _check_retried(self, order: Order) -> None:
         """Raise UsageError unless a new payment's `replaces` can only mean the payment that the program intends."""
@@ -166,12 +193,12 @@ class _Intake:
             )
 
     def _check_token(self, token: TokenRecord, retried: Payment | None) -> None:
-        queue = self._wallet.ledger.index.queue
+        queue, channels = self._wallet.ledger.index.queue, self._wallet.ledger.index.channels
         # After a rotation, the new token retries what the revocation of the old one withdrew.
         if retried is not None and retried.token != token.id and not queue.is_revoked(retried.token):
             raise _not_yours(retried.id)
         if token.id not in self._queued:
-            self._queued[token.id] = queue.waiting(token.id)[0]
+            self._queued[token.id] = queue.waiting(token.id)[0] + channels.count_waiting(token.id)
         if self._queued[token.id] >= token.max_queued:
             raise Refused(
                 f"this token already has {token.max_queued:,} queued payments; try again when some are drafted",
@@ -218,8 +245,8 @@ class _Intake:
         self._records += payment, self._authority.sign(payment, queued)
         self._queued[token_id] += 1
         self._owed_sats += sum(output.sats for output in order.outputs)
-        self.keys.add(order.key)
-        self.has_retry |= retried is not None
+        self._keys.add(order.key)
+        self._has_retry |= retried is not None
         return payment.id
 
 

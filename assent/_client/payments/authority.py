@@ -16,14 +16,28 @@ from assent._client.payment_state.model import SWEEPING, Payment
 from assent._client.session import ClientSession
 from cluster.errors import StateError
 from cluster.messages.codec import Identity, encode
-from cluster.records.payments import AttemptRecord, PaymentKind, PaymentRecord, QueuedRecord, Role
+from cluster.records.payments import (
+    AttemptRecord,
+    ChannelOrderRecord,
+    PaymentKind,
+    PaymentRecord,
+    QueuedRecord,
+    Role,
+)
 from cluster.requests.instructions import is_instruction, sign_instruction
 from curve import tagged_hash
 from taproot import CHANGE, Spend
 
 __all__ = ["Authority", "conforms"]
 
-_Instructed = TypeVar("_Instructed", AttemptRecord, QueuedRecord)
+_Instructed = TypeVar("_Instructed", AttemptRecord, QueuedRecord, ChannelOrderRecord)
+_Step = AttemptRecord | QueuedRecord | ChannelOrderRecord
+
+_TAGS = {
+    AttemptRecord: "assent/payment/instruction",
+    QueuedRecord: "assent/payment/queued",
+    ChannelOrderRecord: "assent/payment/channel",
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,17 +54,17 @@ class Authority:
         return cls(client.keys.identity(), client.party.need_roster().cluster_id, wallet_id)
 
     def sign(self, payment: PaymentRecord, step: _Instructed) -> _Instructed:
-        """Return an attempt or a queued payment's record with a signature that covers it and its payment."""
+        """Return a step of a payment with a signature that covers it and that payment."""
         signed = sign_instruction(self.identity, self.cluster_id, self.wallet_id, _digest(payment, step))
         return replace(step, instruction=signed)
 
-    def has_signed(self, payment: PaymentRecord, step: AttemptRecord | QueuedRecord) -> bool:
+    def has_signed(self, payment: PaymentRecord, step: _Step) -> bool:
         """Return True if this client signed exactly this record of this payment."""
         return step.instruction is not None and is_instruction(
             step.instruction, self.identity.public, self.cluster_id, self.wallet_id, _digest(payment, step)
         )
 
-    def check(self, payment: Payment, step: AttemptRecord | QueuedRecord) -> None:
+    def check(self, payment: Payment, step: _Step) -> None:
         """Raise StateError unless this client signed exactly this record of this payment."""
         if not self.has_signed(payment.record, step):
             raise StateError(
@@ -60,10 +74,9 @@ class Authority:
             )
 
 
-def _digest(payment: PaymentRecord, step: AttemptRecord | QueuedRecord) -> bytes:
-    tag = "assent/payment/instruction" if isinstance(step, AttemptRecord) else "assent/payment/queued"
+def _digest(payment: PaymentRecord, step: _Step) -> bytes:
     parts = (encode(payment), encode(replace(step, instruction=None)))
-    return tagged_hash(tag, *(tagged_hash("assent/payment/record", p) for p in parts))
+    return tagged_hash(_TAGS[type(step)], *(tagged_hash("assent/payment/record", p) for p in parts))
 
 
 def conforms(payment: PaymentRecord, attempt: AttemptRecord, spend: Spend) -> bool:

@@ -241,6 +241,22 @@ class PaymentCommand:
         """Drive a stored plan while the command waits; see `Wait.settle`."""
         return self._wait(plan).settle(until_confirmed=until_confirmed)
 
+    @property
+    def deadline(self) -> float:
+        """The monotonic time at which the command stops waiting."""
+        return self._deadline
+
+    def ask_to_confirm(self) -> None:
+        """Have the user, if one is present, confirm the summary that was just shown. That time is not waiting time."""
+        if self.confirm is not None:
+            started = time.monotonic()
+            self.confirm()
+            self._deadline += time.monotonic() - started
+
+    def note_stored(self, payment_id: bytes, *, was_paid: bool) -> None:
+        """Make this the command's payment, which was stored without `instruct`."""
+        self.payment_id, self._was_broadcast = payment_id, was_paid
+
     def settle_signed(self, plan: Plan) -> tuple[PaymentResult, bytes, ChainError | None]:
         """Drive a refund or a rescue; see `Wait.settle_signed`."""
         return self._wait(plan).settle_signed()

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from msgspec import Struct
 
 from assent._client.payment_state.model import OPEN, Status
@@ -44,4 +46,19 @@ def count_payments(wallet: SyncedWallet) -> PaymentCounts:
         if status in OPEN:
             first = index.load(payment.members[0]) if payment.members else None
             started_ms.append((first or payment).record.at_ms)
+    for status, count, first_ms in _through_channels(wallet):
+        counts[status] += count
+        started_ms += [first_ms] if status in OPEN else []
     return PaymentCounts(counts, min(started_ms, default=None))
+
+
+def _through_channels(wallet: SyncedWallet) -> Iterator[tuple[Status, int, int]]:
+    """Yield groups of unfinished payments: their status, their number, and when the oldest was started."""
+    channels = wallet.ledger.index.channels
+    counts = {requested.payment: 1 for requested in channels.requested()}
+    for token in channels.waiting_tokens():
+        counts |= dict.fromkeys(channels.waiting(token, 1), channels.count_waiting(token))
+    state = wallet.ledger.state_of(*counts)
+    for payment_id, count in counts.items():
+        payment = state.payments[payment_id]
+        yield state.status(payment), count, payment.record.at_ms

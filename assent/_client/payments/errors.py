@@ -8,7 +8,7 @@ from assent._client.payments.wording import date_of, explain_stage, explain_stop
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, PeerError, Refused
 from cluster.records.payments import StopReason, StopRecord
 
-__all__ = ["already_paid", "stop_error"]
+__all__ = ["already_paid", "channel_failure", "stop_error", "trouble_error"]
 
 
 def already_paid(state: PaymentState, payment: Payment, advice: str, *, lead: str = "") -> ClusterError:
@@ -22,9 +22,10 @@ def already_paid(state: PaymentState, payment: Payment, advice: str, *, lead: st
             f"{advice}",
             code="invoice-already-funded",
         )
+    how = "through a channel" if payment.channel else f"in {shown_txid(state.paying_txid(payment))}"
     return AlreadyPaid(
-        f"{lead}this was already paid, by payment {payment.short_id} of {date_of(payment.record.at_ms)}, in "
-        f"{shown_txid(state.paying_txid(payment))}; {advice}"
+        f"{lead}this was already paid, by payment {payment.short_id} of {date_of(payment.record.at_ms)}, {how}; "
+        f"{advice}"
     )
 
 
@@ -44,3 +45,31 @@ def stop_error(stop: StopRecord, consequence: str) -> ClusterError:
             return ChainError(text, code="payment-conflict")
         case StopReason.REFUNDED:
             return PeerError(text, code="swap-refunded")
+
+
+def channel_failure(payment: Payment) -> ClusterError:
+    """Return the error for a payment through channels that can no longer succeed."""
+    stop, result = payment.stop, None if payment.channel is None else payment.channel.result
+    if stop is not None and stop.reason is not StopReason.REJECTED:
+        return stop_error(stop, "nothing was paid")
+    text = "it has failed" if stop is None else explain_stop(stop)
+    return trouble_error("" if result is None else result.code, f"{text}; nothing was paid")
+
+
+def trouble_error(tag: str, text: str) -> ClusterError:
+    """Return the error for a host's reason why channels cannot pay an invoice."""
+    match tag:
+        case "payment-no-channel" | "payment-no-capacity":
+            return Refused(text, code="channel-capacity")
+        case "payment-no-route" | "payment-too-slow" | "payment-timeout":
+            return PeerError(text, code="no-route")
+        case "payment-fee-cap":
+            return Refused(text, code="routing-fee-too-high")
+        case "payment-peer-away":
+            return PeerError(text, code="channel-peer-failed")
+        case "payment-rejected":
+            return PeerError(text, code="invoice-rejected")
+        case "members-asleep":
+            return NoQuorum(text, code="channel-members-asleep")
+        case _:
+            return Refused(text, code="channel-refused")

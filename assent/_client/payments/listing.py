@@ -21,6 +21,7 @@ def find_payment(wallet: SyncedWallet, name: str) -> PaymentInfo:
 def list_payments(wallet: SyncedWallet, most: int) -> tuple[PaymentInfo, ...]:
     """Return the newest `most` payments and all open ones that have a transaction, oldest first."""
     newest = set(islice(wallet.ledger.index.newest(), most))
+    newest |= {requested.payment for requested in wallet.ledger.index.channels.requested()}
     state = wallet.ledger.state(*newest)
     shown = newest | {payment.id for payment in state.holders()}
     return tuple(payment_info(wallet, state, p) for p in state.payments.values() if p.id in shown)

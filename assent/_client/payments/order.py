@@ -16,7 +16,7 @@ from cluster.records.payments import (
     PaymentOutput,
     PaymentRecord,
 )
-from taproot import MAX_INPUTS, OutPoint
+from taproot import MAX_INPUTS, Invoice, OutPoint
 
 __all__ = ["Order", "output_of"]
 
@@ -36,7 +36,7 @@ class Order:
         device: the name of the phone or computer that asks, if it is not this one.
         expires_ms: a time by which the payment must be broadcast, if earlier than the usual deadline.
         most: the most coins that a consolidation merges.
-        invoice: the invoice to pay through channels; "" for any other payment, also one by a swap.
+        invoice: the invoice to pay through channels; None for any other payment, also one by a swap.
         max_fee_msat: the most that its routing may cost, or None for the default.
     """
 
@@ -55,7 +55,7 @@ class Order:
     device: str = ""
     expires_ms: int | None = None
     most: int = MAX_INPUTS
-    invoice: str = ""
+    invoice: Invoice | None = None
     max_fee_msat: int | None = None
 
     def __post_init__(self) -> None:

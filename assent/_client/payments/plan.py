@@ -13,6 +13,7 @@ from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.batches import batch_without
 from assent._client.payments.events import AncestorsUsed, PaymentWithdrawn
+from assent._client.payments.one_way import check_not_by_channel
 from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.selection import ancestors_of, fee_shortfall
 from assent._client.payments.wording import shown_txid, summarise
@@ -128,6 +129,8 @@ def commit(
             shown, plan = plan, planner(plan)
             if was_shown and not (plan.has_summary_of if only_summary else plan.has_effect_of)(shown):
                 raise StalePlan("the wallet has changed since this draft was made; review it and try again")
+        if plan.is_new and plan.payment.kind is PaymentKind.INVOICE:
+            check_not_by_channel(ledger, plan.payment.reference)
         records: list[Body] = [plan.payment] if plan.is_new else []
         if plan.leaves_batch:  # before the old batch's stop, which then reaches only this member
             records += batch_without(ledger, authority, plan.payment.id)

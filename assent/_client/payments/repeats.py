@@ -14,7 +14,15 @@ from cluster.errors import UsageError
 from cluster.records.payments import Origin, PaymentKind
 from policy.profile.wording import shown
 
-__all__ = ["Repeat", "exact_id", "find_named", "find_repeat", "retry_of", "was_broadcast"]
+__all__ = [
+    "Repeat",
+    "check_hides_no_id",
+    "exact_id",
+    "find_named",
+    "find_repeat",
+    "retry_of",
+    "was_broadcast",
+]
 
 _Load = Callable[..., PaymentState]
 
@@ -50,7 +58,7 @@ def find_repeat(
     if order.key is not None and (keyed := ledger.index.with_key(order.key)) is not None:
         return _by_key(load(keyed), keyed, order)
     if order.key is not None and order.origin is not Origin.TERMINAL:
-        _check_hides_no_id(ledger, order.key)
+        check_hides_no_id(ledger, order.key)
     # A new key asks for a new payment, and so does `replaces`, but nothing can pay an invoice twice.
     is_new = (order.key is not None or order.replaces is not None) and order.kind is not PaymentKind.INVOICE
     for state, payment in _loaded(load, () if is_new else ledger.index.equal(order.fingerprint)):
@@ -67,7 +75,7 @@ def find_repeat(
     return Repeat(load())
 
 
-def _check_hides_no_id(ledger: Ledger, key: str) -> None:
+def check_hides_no_id(ledger: Ledger, key: str) -> None:
     """Raise UsageError if a new key would make `assent cancel ID` mean another payment than the one with that id."""
     if _SHOWN_ID.fullmatch(key) and any(found.hex().startswith(key) for found in ledger.index.named(key)):
         raise UsageError(
@@ -110,7 +118,7 @@ def _retry(ledger: Ledger, load: _Load, order: Order, named_id: bytes) -> Repeat
         return Repeat(state, last, is_too_late=state.is_final(last))
     if (paid := next(filter(state.has_paid, state.line(last)), None)) is not None:
         return Repeat(state, paid, is_too_late=True)
-    if state.status(last) in OPEN:
+    if state.status(last) in OPEN or (last.channel is not None and last.channel.can_succeed):
         raise UsageError(
             f"payment {last.short_id} is still open, so nothing can replace it; wait for it, or stop it with "
             f"`assent cancel {last.short_id}`",

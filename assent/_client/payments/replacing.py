@@ -84,6 +84,8 @@ class ReplacementPlanner:
         """Return the plan. Raise UsageError if the payment has ended, and AlreadyPaid if a cancellation is too late."""
         revision, state = self.wallet.ledger.revision, self.wallet.ledger.state(self.payment_id)
         payment = state.payments[self.payment_id]
+        if payment.channel is not None:
+            return self._withdraw_from_channels(state, payment, revision)
         self._check_unfinished(state, payment)
         if payment.is_funding:
             raise UsageError(
@@ -112,6 +114,18 @@ class ReplacementPlanner:
         if pending is not None and self._means(payment, pending):
             return replace(plan, followed=pending.record, attempt=uninstructed(pending, self.fee.rate_kvb))
         return self._replace(plan, state, payment)
+
+    def _withdraw_from_channels(self, state: PaymentState, payment: Payment, revision: int) -> Plan:
+        if self.role is not Role.CANCEL or self.on_chain:
+            raise UsageError(
+                f"payment {payment.short_id} goes through a channel, so it has no transaction to replace",
+                code="no-transaction",
+            )
+        if state.has_paid(payment):
+            raise already_paid(state, payment, "it cannot be cancelled", lead="too late: ")
+        self._check_unfinished(state, payment)
+        stops = () if payment.stop else (StopRecord(state.now_ms, payment.id, b"", StopReason.WITHDRAW, ""),)
+        return Plan(Role.CANCEL, payment.record, revision, stops=stops)
 
     def _leave_batch(self, state: PaymentState, member: Payment, revision: int) -> Plan:
         """Plan a member's withdrawal. A caller that names one payment must never cancel the others by surprise."""

@@ -6,12 +6,21 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from assent._client.payment_state.invoices import preimage_of
+from assent._client.payment_state.by_channel import ByChannel
+from assent._client.payment_state.invoices import channel_stage, preimage_of
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Attempt, InvoiceStage, Payment, Status
 from assent._client.payments.repeats import retry_of
-from assent._client.payments.wording import describe, explain_queued, explain_stage, explain_stop, shown_txid
+from assent._client.payments.wording import (
+    describe,
+    explain_channel,
+    explain_queued,
+    explain_stage,
+    explain_stop,
+    node_text,
+    shown_txid,
+)
 from assent._client.state import SyncedWallet
 from assent._client.verdicts import NodeVerdict
 from cluster.records.payments import Origin, PaymentKind, Role, StopReason
@@ -155,6 +164,8 @@ class PaymentResult(Struct, frozen=True):
 def outcome_of(info: PaymentInfo, *, was_broadcast: bool) -> Outcome:
     """Return a call's outcome from the payment's facts now, and from whether it was broadcast before the call."""
     status = info.status
+    if status is Status.CANCELLING and info.channel is not None:
+        return Outcome.PENDING
     if status in (Status.CONFIRMED, Status.BROADCAST):
         if info.invoice is not None and info.invoice.stage is not InvoiceStage.PAID:
             return Outcome.PENDING
@@ -164,6 +175,8 @@ def outcome_of(info: PaymentInfo, *, was_broadcast: bool) -> Outcome:
 
 def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) -> PaymentInfo:
     """Return the facts of a payment."""
+    if payment.channel is not None:
+        return _channel_info(wallet, state, payment, payment.channel)
     record, status, txid = payment.record, state.status(payment), state.paying_txid(payment)
     stop, stage = None if state.confirmations(payment) else payment.stop, state.stage(payment)
     reason = None if stop is None else stop.reason
@@ -201,6 +214,42 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
         batch=payment.batch_id.hex() or None,
         members=len(payment.members),
         retried_by=None if retry is None else retry.hex(),
+    )
+
+
+def _channel_info(
+    wallet: SyncedWallet, state: PaymentState, payment: Payment, channel: ByChannel
+) -> PaymentInfo:
+    record, order, request_id = payment.record, channel.order, channel.open_request_id
+    stop, payee = None if channel.preimage else payment.stop, node_text(record.outputs[0].script)
+    retry = None if stop is None else retry_of(wallet.ledger, payment.id)
+    return PaymentInfo(
+        id=record.id.hex(),
+        key=record.key or None,
+        kind=record.kind,
+        status=state.status(payment),
+        reason=None if stop is None else stop.reason,
+        explanation=explain_channel(channel, stop),
+        final=state.is_final(payment),
+        confirmations=0,
+        txid=None,
+        summary=describe(payment, wallet.book.wallet.network),
+        outputs=(OutputInfo(payee, record.outputs[0].sats, ""),),
+        note=record.note,
+        origin=record.origin,
+        device=record.device,
+        created_ms=record.at_ms,
+        deadline_ms=record.deadline_ms,
+        replaces=record.replaces.hex() or None,
+        attempts=(),
+        approvals=channel.verdicts,
+        request_id=request_id.hex() or None,
+        number=request_number(request_id) if request_id else None,
+        invoice=_invoice_progress(payment, channel_stage(channel)),
+        retried_by=None if retry is None else retry.hex(),
+        channel=ChannelPayment(
+            order.invoice, payee, order.description, order.amount_msat, order.max_fee_msat, channel.fee_msat
+        ),
     )
 
 
@@ -249,6 +298,17 @@ def payment_result(
 ) -> PaymentResult:
     """Return a command's result. It describes the attempt that is in a block, or else the one that stands."""
     info = payment_info(wallet, state, payment)
+    if (channel := payment.channel) is not None:
+        return PaymentResult(
+            wallet=wallet.known.wallet.charter.name,
+            state=OnChain.CONFIRMED if channel.preimage else OnChain.UNKNOWN,
+            txid="",
+            sent_sats=payment.record.outputs[0].sats if channel.preimage else 0,
+            fee_sats=-(-(channel.fee_msat or 0) // 1000),
+            verdicts=tuple(v for v in channel.verdicts if not v.approver),
+            payment=info,
+            outcome=outcome_of(info, was_broadcast=was_broadcast),
+        )
     mined = next((a for a in payment.attempts if state.graph.confirmations(a.txid)), None)
     standing = state.standing(payment)
     attempt = mined or standing or next(reversed(payment.attempts), None)

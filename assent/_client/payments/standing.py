@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from assent._client.payment_state.by_channel import UNDECIDED
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Payment, Status
-from assent._client.payments.errors import already_paid, stop_error
-from assent._client.payments.wording import explain_queued
+from assent._client.payments.errors import already_paid, channel_failure, stop_error
+from assent._client.payments.wording import explain_channel, explain_queued
 from cluster.errors import ChainError, ClusterError, Waiting
 from cluster.records.payments import Role, StopReason
 
@@ -22,6 +23,9 @@ def is_sent(state: PaymentState, payment: Payment, role: Role) -> bool:
 
 def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: bytes) -> None:
     """Raise the error that ends the wait, if the payment or the instruction's own attempt, `txid`, has been stopped."""
+    if payment.channel is not None:
+        _check_channel(state, payment, role)
+        return
     if state.confirmations(payment):
         if role is Role.CANCEL:
             raise already_paid(state, payment, "the cancellation was not mined", lead="too late: ")
@@ -42,6 +46,13 @@ def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: by
         raise stop_error(own.stop, "the original payment is unchanged, and can still be mined")
 
 
+def _check_channel(state: PaymentState, payment: Payment, role: Role) -> None:
+    if role is Role.CANCEL and state.has_paid(payment):
+        raise already_paid(state, payment, "it cannot be cancelled", lead="too late: ")
+    if role is not Role.CANCEL and state.status(payment) in (Status.WITHDRAWN, Status.FAILED):
+        raise channel_failure(payment)
+
+
 def _consequence(state: PaymentState, payment: Payment) -> str:
     """Return what a stop means for the payees."""
     if state.is_final(payment):
@@ -57,6 +68,11 @@ def _consequence(state: PaymentState, payment: Payment) -> str:
 
 def still_open(state: PaymentState, payment: Payment) -> ClusterError:
     """Return the error for a wait that ends before the instruction's transaction is on the network."""
+    if (channel := payment.channel) is not None:
+        text = f"payment {payment.short_id} is pending: {explain_channel(channel, payment.stop)}"
+        if channel.progress == UNDECIDED and payment.stop is None:
+            return Waiting(text, code="awaiting-approval")
+        return Waiting(text, code="payment-pending")
     if (carrier := state.carrier(payment)).is_waiting:
         return Waiting(f"the payment is queued: {explain_queued(carrier)}", code="payment-queued")
     if state.to_request(payment) is not None:

@@ -220,6 +220,8 @@ def next_steps(wallet: SyncedWallet, payment_id: bytes, *, is_again: bool) -> st
     state = wallet.ledger.state(payment_id)
     payment = state.payments[payment_id]
     status, short_id = state.status(payment), payment.short_id
+    if payment.channel is not None:
+        return _next_through_channels(wallet, short_id, status)
     is_sent = any(a.has_evidence or a.stop is not None for a in state.carrier(payment).attempts[-1:])
     if status not in HOLDING or is_sent:
         return f"`assent payments {short_id}` shows its status"
@@ -239,6 +241,21 @@ def next_steps(wallet: SyncedWallet, payment_id: bytes, *, is_again: bool) -> st
     if state.standing(payment) is not None and state.to_request(payment) is not None:
         return f"{next_step}; its earlier transaction stands until the new one is signed"
     return f"{next_step}; `assent cancel {short_id}` stops it"
+
+
+def _next_through_channels(wallet: SyncedWallet, short_id: str, status: Status) -> str:
+    named = f"{short_id} --wallet {wallet.known.wallet.charter.name}"
+    if status not in HOLDING:
+        return f"`assent payments {named}` shows its status"
+    resume = (
+        "the wallet service follows it" if has_service(wallet) else "run the same command again to follow it"
+    )
+    cancel = (
+        f"; `assent cancel {named}` withdraws it"
+        if status in (Status.QUEUED, Status.AWAITING_APPROVAL)
+        else ""
+    )
+    return f"do not pay another way; {resume}{cancel}"
 
 
 def expects_change(wallet: SyncedWallet, *, is_patient: bool) -> bool:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
+from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.model import SWEEPING, InvoiceStage, Payment
 from cluster.errors import one_line
 from cluster.records.payments import PaymentKind, StopReason, StopRecord
@@ -13,9 +14,12 @@ from taproot import Network, script_to_address
 __all__ = [
     "date_of",
     "describe",
+    "explain_channel",
     "explain_queued",
     "explain_stage",
     "explain_stop",
+    "msats",
+    "node_text",
     "shown_txid",
     "summarise",
 ]
@@ -46,9 +50,14 @@ _STAGES = {
 }
 
 
+_PROGRESS = {UNDECIDED: "it waits for an approval or a delay", SENDING: "its HTLCs are on their way"}
+
+
 def describe(payment: Payment, network: Network) -> str:
     """Return what a payment does, such as "5_000sat to Acme (bc1q...) and 2 more"."""
     record = payment.record
+    if payment.channel is not None:
+        return f"{msats(payment.channel.order.amount_msat)} for a Lightning invoice"
     if record.kind is PaymentKind.INVOICE and record.outputs:
         return f"{sats(record.outputs[0].sats)} for a Lightning invoice"
     if record.kind in _NOUNS or not record.outputs:
@@ -82,6 +91,31 @@ def explain_queued(payment: Payment) -> str:
         if payment.queued.record.batch
         else "the wallet service drafts it once it reaches the chain backend and its token may request more"
     )
+
+
+def explain_channel(channel: ByChannel, stop: StopRecord | None) -> str:
+    """Return what a payment through channels waits for, or why it has failed; "" once it is paid."""
+    if channel.preimage:
+        return ""
+    if channel.is_unproven:
+        return "its HTLCs were lost in a closed channel without a receipt; ask the payee before you pay again"
+    if stop is not None and not channel.can_succeed:
+        return explain_stop(stop)
+    if stop is not None:
+        return f"{explain_stop(stop)}, but can still succeed until the members have certified its end"
+    if channel.request is None:
+        return channel.trouble or "it waits to be sent to the channels' host"
+    return channel.trouble or _PROGRESS.get(channel.progress, "the nodes have not approved it yet")
+
+
+def msats(amount_msat: int) -> str:
+    """Return an amount in sats, or in msat if it has a fraction of a sat."""
+    return f"{amount_msat:_}msat" if amount_msat % 1000 else sats(amount_msat // 1000)
+
+
+def node_text(payee: bytes) -> str:
+    """Return the pseudo-script of a Lightning node as `node:KEY`."""
+    return f"node:{payee[1:].hex()}"
 
 
 def explain_stage(payment: Payment, stage: InvoiceStage | None) -> str:

@@ -19,7 +19,7 @@ from cluster.wallets.channel_wallet import TRUSTED
 
 __all__ = ["LIMITS", "id_argument", "known_channel_wallet", "linked", "wallet_option"]
 
-LIMITS = f"This release cannot pay or be paid through channels. {TRUSTED.capitalize()}."
+LIMITS = f"Channels pay invoices and receive, but do not forward. {TRUSTED.capitalize()}."
 
 wallet_option = click.option(
     "--wallet", default="", metavar="NAME", help="Channel wallet to use, if there are several."

@@ -1,20 +1,48 @@
-"""`assent invoice show`: decode a Lightning invoice, without a wallet or a network."""
+"""`assent invoice`: create and follow our own Lightning invoices, and decode any."""
 
 from __future__ import annotations
 
-import click
+from collections.abc import Iterator
+from contextlib import contextmanager
 
+import click
+from msgspec.structs import asdict
+
+from assent._client.channel_money.invoices import (
+    InvoiceStatus,
+    InvoiceWish,
+    OwnInvoice,
+    create_invoice,
+    find_invoice,
+    list_invoices,
+    refresh_invoices,
+    wait_for_invoice,
+    watch_invoice,
+)
 from assent._client.lightning.invoices import InvoiceInfo, parse_invoice
-from assent.cli.call import Call, common
-from assent.cli.lightning.invoice_view import invoice_lines
+from assent._client.payment_state.channel_history import read_capacity
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.waiting import has_service
+from assent._client.payments.wording import msats
+from assent._client.values import duration_s
+from assent.cli.call import Call, common, passphrase_options
+from assent.cli.lightning.invoice_view import invoice_lines, own_invoice_text, own_invoices_text
+from assent.events import Level
+from cluster.errors import NoQuorum, PeerError, Waiting
+from cluster.inputs.amounts import amount_sats
+from cluster.wallets.backup import qr_text
 from taproot import Network
 
 __all__ = ["invoice"]
 
+_wallet_option = click.option(
+    "--wallet", default="", metavar="NAME", help="Channel wallet to use, if there are several."
+)
+
 
 @click.group()
 def invoice() -> None:
-    """Inspect Lightning invoices. To pay one, run `assent pay INVOICE`."""
+    """Create Lightning invoices, see whether they are paid, or decode any. To pay one, run `assent pay INVOICE`."""
 
 
 @invoice.command()
@@ -24,3 +52,130 @@ def show(call: Call, *, text: str) -> None:
     """Show an invoice's payee, amount and expiry."""
     info = InvoiceInfo.of(parse_invoice(text, None if call.network is None else Network(call.network)))
     call.output.give(info, "\n".join(invoice_lines(call.output, info)))
+
+
+@invoice.command()
+@common
+@passphrase_options
+@click.argument("amount", nargs=-1, required=True, metavar="AMOUNT")
+@_wallet_option
+@click.option("--note", default="", metavar="TEXT", help="What the invoice is for. The payer sees it.")
+@click.option(
+    "--expires", default="1h", show_default=True, metavar="DURATION", help="How long the invoice can be paid."
+)
+@click.option(
+    "--key",
+    metavar="KEY",
+    help="Your own name for the invoice, such as an order number. The same key always shows the same invoice.",
+)
+@click.option("--qr", is_flag=True, help="Also show the invoice as a QR code.")
+def create(
+    call: Call, *, amount: tuple[str, ...], wallet: str, note: str, expires: str, key: str | None, qr: bool
+) -> None:
+    """Create an invoice, to be paid through your channels.
+
+    AMOUNT needs its unit, BTC or sat. The money is accepted without asking anybody, as long as the host and enough
+    members run.
+
+    \b
+    Examples:
+      assent invoice create 5,000 sat --note "order 1042" --qr
+    """
+    amount_msat = 1000 * amount_sats(" ".join(amount), "AMOUNT")
+    wish = InvoiceWish(amount_msat, note, duration_s(expires, "--expires"), key)
+    with _opened(call, wallet) as command:
+        made, is_new = create_invoice(command.unlock(), command.wallet, wish)
+        capacity = read_capacity(command.wallet.ledger, made.wallet)
+    if made.status is not InvoiceStatus.OPEN:
+        call.output.talk(f"the invoice with this key is already {made.status}", Level.WARNING)
+    elif capacity is not None and capacity.receivable_msat < amount_msat:
+        most = call.output.amounts(msats(capacity.receivable_msat // 1000 * 1000))
+        call.output.talk(f"the channels can receive only {most} now, so paying it will fail", Level.WARNING)
+    if qr:
+        call.output.talk(qr_text(f"lightning:{made.invoice}".upper()))
+    call.output.talk(
+        f"`assent invoice status {made.payment_hash[:12]} --wait {expires}` waits for the payment"
+    )
+    call.output.give({**asdict(made), "is_new": is_new}, made.invoice)
+
+
+@invoice.command()
+@common
+@passphrase_options
+@click.argument("name", metavar="ID")
+@_wallet_option
+@click.option(
+    "--wait",
+    metavar="DURATION",
+    help="Wait this long for the payment, and exit with an error unless the invoice is paid.",
+)
+def status(call: Call, *, name: str, wallet: str, wait: str | None) -> None:
+    """Show whether one of your invoices is paid.
+
+    ID is the invoice, its key, or the first 12 or more digits of its payment hash. The passphrase is needed only if the
+    invoice is unpaid and the wallet service does not run.
+
+    \b
+    Examples:
+      assent invoice status order-1042 --wait 10m
+    """
+    wait_s = 0 if wait is None else duration_s(wait, "--wait", zero=True)
+    with _opened(call, wallet) as command:
+        shown = find_invoice(command.wallet, name)
+        if shown.status is not InvoiceStatus.PAID and has_service(command.wallet):
+            shown = watch_invoice(command.wallet, name, wait_s)
+        elif shown.status is not InvoiceStatus.PAID:
+            shown = wait_for_invoice(command.unlock(), command.wallet, name, wait_s)
+    if wait is not None:
+        _check_paid(shown)
+    call.output.give(shown, own_invoice_text(call.output, shown))
+
+
+@invoice.command("list")
+@common
+@passphrase_options
+@_wallet_option
+@click.option(
+    "--most",
+    type=click.IntRange(0),
+    default=20,
+    show_default=True,
+    metavar="N",
+    help="How many of the newest invoices to list.",
+)
+def listed(call: Call, *, wallet: str, most: int) -> None:
+    """List your invoices with their status, newest last.
+
+    The passphrase is needed only if one is unpaid and the wallet service does not run.
+    """
+    with _opened(call, wallet) as command:
+        if command.wallet.ledger.index.invoices.watched(0, 1) and not has_service(command.wallet):
+            try:
+                refresh_invoices(command.unlock(), command.wallet)
+            except PeerError as error:
+                call.output.talk(f"this may be out of date: {error}", Level.WARNING)
+        invoices = list_invoices(command.wallet, most)[::-1]
+    call.output.give({"invoices": invoices}, own_invoices_text(call.output, invoices))
+
+
+def _check_paid(shown: OwnInvoice) -> None:
+    if shown.status is InvoiceStatus.PAID:
+        return
+    error = (
+        Waiting("the invoice is not paid yet; run this command again to keep waiting", code="invoice-unpaid")
+        if shown.status is InvoiceStatus.OPEN
+        else NoQuorum(
+            "the invoice has expired, and no payment has been seen; create another", code="request-expired"
+        )
+    )
+    error.facts = {"invoice": shown}
+    raise error
+
+
+@contextmanager
+def _opened(call: Call, name: str) -> Iterator[PaymentCommand]:
+    from assent.cli.channel.options import known_channel_wallet
+    from assent.cli.money.paying import unlockable
+
+    with unlockable(call, known_channel_wallet(call, name), "make or see invoices") as command:
+        yield command

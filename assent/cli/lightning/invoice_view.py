@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import UTC, datetime
 
+from assent._client.channel_money.invoices import OwnInvoice
 from assent._client.lightning.invoices import InvoiceInfo
+from assent._client.payments.wording import date_of, msats
+from assent.cli.money.table import table
 from assent.cli.output import Output, foreign
 from policy.profile.wording import sats
 
-__all__ = ["invoice_lines"]
+__all__ = ["invoice_lines", "own_invoice_text", "own_invoices_text"]
 
 
 def invoice_lines(output: Output, invoice: InvoiceInfo) -> list[str]:
@@ -22,3 +26,33 @@ def invoice_lines(output: Output, invoice: InvoiceInfo) -> list[str]:
         f"{'expired' if invoice.expired else 'expires'}  {expiry}",
         f"hash     {invoice.payment_hash}",
     ]
+
+
+def own_invoice_text(output: Output, invoice: OwnInvoice) -> str:
+    """Return everything about one of our invoices, one fact on each line."""
+    is_overpaid = invoice.received_msat > invoice.amount_msat
+    facts = {
+        "status": f"paid on {date_of(invoice.paid_ms)}" if invoice.paid_ms else invoice.status,
+        "amount": output.amounts(msats(invoice.amount_msat)),
+        "received": f"{output.amounts(msats(invoice.received_msat))}, says the host" if is_overpaid else "",
+        "note": invoice.note and foreign(invoice.note),
+        "key": invoice.key and foreign(invoice.key),
+        "expires": "" if invoice.paid_ms else date_of(invoice.expires_ms),
+        "hash": invoice.payment_hash,
+        "receipt": invoice.preimage,
+        "invoice": invoice.invoice,
+    }
+    return "\n".join(f"{name + ':':<10}{text}" for name, text in facts.items() if text)
+
+
+def own_invoices_text(output: Output, invoices: Sequence[OwnInvoice]) -> str:
+    """Return a table with one row for each of our invoices."""
+    if not invoices:
+        return "no invoices yet"
+    return table(
+        ["TIME", *(date_of(invoice.created_ms) for invoice in invoices)],
+        ["ID", *(invoice.payment_hash[:12] for invoice in invoices)],
+        ["STATUS", *(invoice.status for invoice in invoices)],
+        ["AMOUNT", *(output.amounts(msats(invoice.amount_msat)) for invoice in invoices)],
+        ["", *(invoice.note and foreign(invoice.note) for invoice in invoices)],
+    )

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from typing import TYPE_CHECKING
 
@@ -13,7 +13,10 @@ from msgspec.structs import asdict
 
 from assent._client import holdings
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, Utxo
+from assent._client.payment_state.channel_history import Capacity, LightningEntry
+from assent._client.payments.wording import msats
 from assent.cli.call import Call, common
+from assent.cli.channel_wallets import capacities
 from assent.cli.money.options import is_relayed, wallet_option, watching
 from assent.cli.money.table import amount_column, fitted_table, table
 from assent.cli.output import Output
@@ -26,6 +29,8 @@ if TYPE_CHECKING:
 
 __all__ = ["balance", "coins", "history"]
 
+_CURRENT_S = 60
+
 
 @click.command()
 @common
@@ -33,17 +38,20 @@ __all__ = ["balance", "coins", "history"]
 def balance(call: Call, *, wallet: str) -> None:
     """Show the wallet's balance: what is available, reserved by payments, unconfirmed, frozen and in swaps.
 
+    It also shows what the channels can send and receive, as the wallet service or a command has last seen it.
+
     \b
     Examples:
       assent balance
       assent balance --wallet savings --json
     """
     if (report := _relayed_report(call, wallet)) is not None:
-        _print_balance(call.output, report.balance, report.freshness)
+        _print_balance(call.output, report.balance, report.freshness, {})
         return
     with watching(call, wallet) as synced:
         holdings.resend(synced)
-        _print_balance(call.output, holdings.balance(synced), holdings.freshness(synced))
+        funds, freshness = holdings.balance(synced), holdings.freshness(synced)
+    _print_balance(call.output, funds, freshness, capacities(call, wallet))
 
 
 def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:
@@ -54,11 +62,28 @@ def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> W
     return relayed_report(call, wallet, with_history=with_history)
 
 
-def _print_balance(output: Output, funds: Balance, freshness: Freshness) -> None:
+def _print_balance(
+    output: Output, funds: Balance, freshness: Freshness, channels: Mapping[str, Capacity | None]
+) -> None:
     sync_facts = _report_freshness(output, freshness)
     if not sys.stdout.isatty() and (funds.reserved_sats or funds.frozen_sats or funds.in_swaps_sats):
         output.talk(", ".join(f"{sats(amount)} {name}" for name, amount in _parts(funds).items()))
-    output.give({**asdict(funds), **sync_facts}, _balance_text(output, funds))
+    facts, lines = {**asdict(funds), **sync_facts}, [_balance_text(output, funds)]
+    for name, capacity in channels.items():
+        line = output.amounts(_capacity_text(name, capacity))
+        lines.append(line) if sys.stdout.isatty() else output.talk(line)
+    output.give(
+        {**facts, "channels": list(filter(None, channels.values()))} if channels else facts, "\n".join(lines)
+    )
+
+
+def _capacity_text(name: str, capacity: Capacity | None) -> str:
+    if capacity is None:
+        return f"channels of wallet {name}: `assent channel list` shows what they can send and receive"
+    is_old = time.time() - capacity.as_of_ms / 1000 > _CURRENT_S
+    age = f", as of {_age(capacity.as_of_ms // 1000)} ago" if is_old else ""
+    sendable, receivable = sats(capacity.sendable_msat // 1000), sats(capacity.receivable_msat // 1000)
+    return f"channels of wallet {name}: can send {sendable} and receive {receivable}{age}"
 
 
 @click.command()
@@ -108,7 +133,27 @@ def _print_history(output: Output, result: History, freshness: Freshness) -> Non
         )
         output.talk(f"{result.summaries[payment.txid]} {state}; see `assent payments`", Level.WARNING)
     facts = {"history": result.entries, "unfinished": result.unfinished, **sync_facts}
-    output.give(facts, _history_text(result) if result.entries else "nothing yet")
+    parts = [_history_text(result)] if result.entries else []
+    if result.lightning:
+        facts["lightning"] = result.lightning
+        parts.append(_lightning_text(result.lightning))
+    output.give(facts, "\n\n".join(parts) or "nothing yet")
+
+
+def _lightning_text(entries: Sequence[LightningEntry]) -> str:
+    def notes(entry: LightningEntry) -> str:
+        fee = f"(fee {msats(entry.fee_msat)})" if entry.fee_msat else ""
+        return _joined(fee, "" if entry.preimage else "(no receipt)", _quoted(entry.note))
+
+    return table(
+        ["TIME", *(f"{datetime.fromtimestamp(entry.time).astimezone():%Y-%m-%d %H:%M}" for entry in entries)],
+        [
+            "THROUGH CHANNELS",
+            *(("-" if entry.msat < 0 else "+") + msats(abs(entry.msat)) for entry in entries),
+        ],
+        ["ID", *((entry.payment or entry.payment_hash)[:12] for entry in entries)],
+        ["", *map(notes, entries)],
+    )
 
 
 def _report_freshness(output: Output, state: Freshness) -> dict[str, object]:

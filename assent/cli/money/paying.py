@@ -20,7 +20,7 @@ from cluster.errors import Refused, UsageError
 from cluster.keys.seed import ConnectionKeys
 from cluster.process.party import Party, opened
 
-__all__ = ["is_started_by_hand", "paying", "unpaid_on_usage_error"]
+__all__ = ["is_started_by_hand", "paying", "unlockable", "unpaid_on_usage_error"]
 
 
 @contextmanager
@@ -42,21 +42,45 @@ def paying(
         needs_passphrase: ask for it even in an unlocked terminal.
         key: the command's `--key`.
     """
+    with (
+        unlockable(
+            call,
+            wallet,
+            "make or change payments",
+            wait_s=wait_s,
+            confirms=confirms,
+            needs_passphrase=needs_passphrase,
+        ) as command,
+        command.reporting_outcome(needs_payment=replacing, key=key),
+        _advising(call, command),
+    ):
+        yield command
+
+
+@contextmanager
+def unlockable(
+    call: Call,
+    wallet: str | KnownWallet,
+    action: str,
+    *,
+    wait_s: int = 0,
+    confirms: bool = False,
+    needs_passphrase: bool = False,
+) -> Iterator[PaymentCommand]:
+    """Yield a command as `paying` does, whose errors get no facts. `action` is what a viewer is told it cannot do."""
     with opened(client_datadir(call), "client") as party:
         party.need_roster()
-        reject_viewer(party, "make or change payments")
+        reject_viewer(party, action)
         book = wallets_of_client(party)
         known = KnownWallet.of(wallet_of(book, wallet)) if isinstance(wallet, str) else wallet
         with open_wallet(call.output.report, party.datadir, known, party) as opened_wallet:
             owner = _Owner(call, party, may_ask=confirms, needs_passphrase=needs_passphrase)
-            command = PaymentCommand(
+            yield PaymentCommand(
                 opened_wallet,
                 lambda: ClientSession(call.output.report, party, owner.keys(), book),
                 owner.confirm if owner.is_present else None,
                 wait_s,
             )
-            with command.reporting_outcome(needs_payment=replacing, key=key), _advising(call, command):
-                yield command
 
 
 @contextmanager

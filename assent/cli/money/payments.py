@@ -10,10 +10,11 @@ from assent._client import holdings
 from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, Status
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
-from assent._client.payments.wording import date_of
+from assent._client.payments.wording import date_of, msats
 from assent._client.signing_events import with_codes
 from assent._client.verdicts import NodeVerdict, decided, wait_left
 from assent.cli.call import Call, common
+from assent.cli.channel_wallets import wallet_with_payment, wallets_with_payments
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import named_wallet
 from assent.cli.money.options import is_relayed, wallet_option
@@ -32,6 +33,12 @@ _UNPAID_STAGES = {
     InvoiceStage.LOCKED: "lockup confirmed, no receipt yet",
     InvoiceStage.CLAIMED: "claimed, no receipt",
     InvoiceStage.REFUND_DUE: "refund due",
+}
+
+_BY_CHANNEL = {
+    Status.CONFIRMED: "paid",
+    Status.BROADCAST: "sending",
+    Status.CANCELLING: "cancelling (can still be paid)",
 }
 
 _ORIGINS = {Origin.TERMINAL: "the client's own terminal", Origin.CHAIN: "elsewhere; it was found in a block"}
@@ -65,7 +72,11 @@ def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
 
         listed, trouble = fetch_payments(first_device(call, wallet), name, most)
     else:
-        listed, trouble = _read_payments(call, wallet, name, most)
+        listed, trouble = _read_payments(
+            call, wallet_with_payment(call, wallet, name) if name else wallet, name, most
+        )
+        for other in () if name or wallet else wallets_with_payments(call):
+            call.output.talk(f"`assent payments --wallet {other}` lists the payments through channels")
     facts = {"online": not trouble, "trouble": trouble}
     if trouble:
         call.output.talk(
@@ -115,7 +126,16 @@ def payment_text(output: Output, payment: PaymentInfo, *, is_relayed: bool = Fal
 def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
     yield "payment", payment.id
     yield "status", "; ".join(filter(None, (_status(payment), one_line(payment.explanation))))
-    for payee in payment.outputs:
+    if (channel := payment.channel) is not None:
+        yield (
+            "pays",
+            f"{output.amounts(msats(channel.amount_msat))} to {channel.payee}{_quoted(channel.description)}",
+        )
+        fee = (
+            f"at most {msats(channel.max_fee_msat)}" if channel.fee_msat is None else msats(channel.fee_msat)
+        )
+        yield "fee", output.amounts(f"{fee}, through a channel")
+    for payee in () if payment.channel else payment.outputs:
         yield (
             "pays",
             f"{output.amounts(sats(payee.sats))} to {payee.address or 'a script'}{_quoted(payee.name)}",
@@ -141,6 +161,8 @@ def _lines(output: Output, payment: PaymentInfo) -> Iterator[tuple[str, str]]:
 
 def _status(payment: PaymentInfo) -> str:
     stage = InvoiceStage.UNFUNDED if payment.invoice is None else payment.invoice.stage
+    if payment.channel is not None and (text := _BY_CHANNEL.get(payment.status)):
+        return text
     if stage in (InvoiceStage.PAID, InvoiceStage.REFUNDED):
         return stage if payment.final else f"{stage} (not final yet)"
     if stage in _UNPAID_STAGES:

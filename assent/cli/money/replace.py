@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import click
 
-from assent._client.paying import start_bump, start_cancel, start_payment
+from assent._client.paying import settle_cancel, start_bump, start_cancel, start_payment
 from assent._client.payments.order import Order
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.channel_wallets import wallet_with_payment
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment
@@ -66,6 +67,7 @@ def cancel(
 
     An unsigned payment is withdrawn at once, at no cost. A signed one is replaced by a transaction that sends its coins
     back to this wallet. A miner may still confirm the original first, and the command then exits with code 11.
+    A payment through a channel is withdrawn once the members have certified that none of its HTLCs was paid.
 
     \b
     Examples:
@@ -79,10 +81,12 @@ def cancel(
         wish = DraftCancel(txid, on_chain, wanted_fee.rate_kvb or 0, within)
         cancel_relayed(call, wallet, wish, wait_s=duration_s(wait, "--wait", zero=True), yes=yes)
         return
+    wallet = wallet_with_payment(call, wallet, txid)
     with paying(
         call, wallet, wait_s=duration_s(wait, "--wait", zero=True), confirms=not yes, replacing=True
     ) as command:
-        print_payment(call.output, command.settle(start_cancel(command, txid, wanted_fee, on_chain=on_chain)))
+        plan = start_cancel(command, txid, wanted_fee, on_chain=on_chain)
+        print_payment(call.output, settle_cancel(command, plan))
 
 
 @click.command()

@@ -21,6 +21,8 @@ def print_payment(output: Output, result: PaymentResult, *, is_relayed: bool = F
     """Print the result of `pay`, `bump`, `cancel` or `consolidate`. `is_relayed` means that this device cannot bump."""
     payment, short_id = result.payment, result.payment.id[:12]
     match payment.status:
+        case Status.WITHDRAWN | Status.FAILED if payment.channel is not None:
+            text = f"payment {short_id} is withdrawn, and nothing was paid"
         case Status.CONFIRMED:
             text = f"{result.txid} is confirmed"
         case Status.CANCELLED:

@@ -9,7 +9,6 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from assent._client.payment_state.event_log import EventPayment, EventType, WalletEvent
-from assent._client.payment_state.model import Attempt
 from assent._client.signing_events import APPROVER_CODES, needs_owner
 from assent._client.verdicts import NodeVerdict
 from assent.service.delivery.posting import event_body
@@ -17,7 +16,7 @@ from cluster.errors import one_line
 from cluster.messages.states import UNPROVEN
 from cluster.records.payments import Role
 
-__all__ = ["Notice", "asked_in", "event_notice", "request_notice", "still_asking"]
+__all__ = ["Asking", "Notice", "asked_in", "event_notice", "request_notice", "still_asking"]
 
 _SUBJECTS = {Role.PAY: "", Role.BUMP: "a higher fee for ", Role.CANCEL: "the cancellation of "}
 
@@ -43,38 +42,48 @@ class Notice(NamedTuple):
         return event_body(self.event, text=self.text)
 
 
+class Asking(NamedTuple):
+    """An open request with its latest verdicts: that of a transaction, or of a payment through channels."""
+
+    request_id: bytes
+    expires_ms: int
+    verdicts: tuple[NodeVerdict, ...]
+    role: Role = Role.PAY
+    leaf: str = ""
+
+
 def asked_in(event: WalletEvent) -> tuple[str, ...]:
     """Return the nodes that waited for a person's reply according to an event."""
     approval = None if event.payment is None else event.payment.approval
     return () if approval is None else approval.asked
 
 
-def still_asking(event: WalletEvent, attempt: Attempt) -> list[NodeVerdict]:
+def still_asking(event: WalletEvent, asking: Asking) -> list[NodeVerdict]:
     """Return the nodes that wait for a person now. After a restart, one that asked may have no verdict for a time."""
     return [
         verdict
-        for verdict in attempt.verdicts
+        for verdict in asking.verdicts
         if (verdict.decision == "ask" and UNPROVEN not in verdict.codes)
         or (verdict.decision is None and verdict.node in asked_in(event))
     ]
 
 
-def request_notice(event: WalletEvent, attempt: Attempt, *, amounts: bool) -> Notice:
+def request_notice(event: WalletEvent, asking: Asking, *, amounts: bool) -> Notice:
     """Say that a request needs a reply, from whom, and what to type."""
-    payment, verdicts = event.payment, still_asking(event, attempt)
+    payment, verdicts = event.payment, still_asking(event, asking)
     assert payment is not None
     assert payment.request_id is not None
     by_owner = [v.node for v in verdicts if needs_owner(v.codes)]
     by_approvers = [v.node for v in verdicts if APPROVER_CODES & set(v.codes)]
     groups = {"the owner of": by_owner, "the approvers in the policy of": by_approvers}
     asked = "; ".join(f"{who} {', '.join(nodes)}" for who, nodes in groups.items() if nodes)
-    subject = _SUBJECTS[attempt.record.role] + _named(payment, amounts=amounts)
+    subject = _SUBJECTS[asking.role] + _named(payment, amounts=amounts)
     text = f"{subject} needs a reply. Asked: {asked}. To review it, run: assent approve {payment.request_id[:16]}"
     return Notice(event, _in_wallet(event, text), needs_reply=True)
 
 
 def event_notice(event: WalletEvent, *, amounts: bool) -> Notice:
-    """Say what has happened to a payment or a deposit."""
+    """Say what has happened to a payment, a deposit or an invoice."""
     happened = _HAPPENED.get(event.type, f"is {event.type.partition('.')[2]}")
     if (payment := event.payment) is not None:
         reason = "" if payment.reason is None else f" ({payment.reason})"
@@ -82,6 +91,9 @@ def event_notice(event: WalletEvent, *, amounts: bool) -> Notice:
             "" if payment.batch in (None, payment.id) else " The same may be true of the rest of its batch."
         )
         text = f"{_named(payment, amounts=amounts)} {happened}{reason}.{others} See: assent payments {payment.id[:12]}"
+    elif event.invoice is not None:
+        amount = _amount(event.invoice.amount_msat // 1000, amounts)
+        text = f"an invoice{amount} {happened}. See: assent invoice status {event.invoice.payment_hash[:12]}"
     else:
         assert event.deposit is not None
         text = f"a deposit{_amount(event.deposit.sats, amounts)} {happened}. See: assent history"

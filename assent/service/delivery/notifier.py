@@ -9,11 +9,19 @@ from collections.abc import Callable
 from assent._client.deliveries.store import DeliveryStore
 from assent._client.payment_state.event_log import WalletEvent
 from assent._client.payment_state.ledger import Ledger
-from assent._client.payment_state.model import Attempt
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Payment
 from assent._client.service_config import NotifyConfig
 from assent.events import ignore
 from assent.service.delivery.backlog import Backlog, Warn, now_ms
-from assent.service.delivery.notices import Notice, asked_in, event_notice, request_notice, still_asking
+from assent.service.delivery.notices import (
+    Asking,
+    Notice,
+    asked_in,
+    event_notice,
+    request_notice,
+    still_asking,
+)
 from assent.service.delivery.posting import NotDelivered
 from cluster.wallets.wallet import Wallet
 
@@ -104,10 +112,10 @@ class Notifier:
         due_ms = self._started_ms + _CATCH_UP_MS if is_early else event.time_ms + _GRACE_MS
         if asked_in(event) and now_ms() < due_ms:
             return False
-        if (attempt := self._unannounced(event)) is not None:
-            if self._may_sign_by_itself(attempt) and now_ms() < due_ms + _AUTOMATIC_MS:
+        if (asking := self._unannounced(event)) is not None:
+            if self._may_sign_by_itself(asking) and now_ms() < due_ms + _AUTOMATIC_MS:
                 return False
-            self._announce(event, attempt)
+            self._announce(event, asking)
             return True
         if self._is_news(event):
             self._deliver(event_notice(event, amounts=self._config.amounts))
@@ -115,30 +123,29 @@ class Notifier:
         self._done.add(event.cursor)
         return False
 
-    def _unannounced(self, event: WalletEvent) -> Attempt | None:
-        """Return the attempt of an event's request, if that still waits for a person and nobody has been told."""
+    def _unannounced(self, event: WalletEvent) -> Asking | None:
+        """Return an event's request, if that still waits for a person and nobody has been told."""
         reported = event.payment
         if not asked_in(event) or reported is None or self._store.was_notified(reported.request_id or ""):
             return None
         payment_id = bytes.fromhex(reported.id)
         state = self._ledger.state_of(payment_id)
         payment = state.payments.get(payment_id)
-        attempt = None if payment is None else state.to_request(payment)
-        if attempt is None or attempt.request is None or not still_asking(event, attempt):
+        asking = None if payment is None else _asking(state, payment)
+        if asking is None or not still_asking(event, asking):
             return None
-        is_open = attempt.request.id.hex() == reported.request_id and attempt.request.expires_ms > now_ms()
-        return attempt if is_open else None
+        is_open = asking.request_id.hex() == reported.request_id and asking.expires_ms > now_ms()
+        return asking if is_open else None
 
-    def _announce(self, event: WalletEvent, attempt: Attempt) -> None:
-        assert attempt.request is not None
-        self._deliver(request_notice(event, attempt, amounts=self._config.amounts))
-        self._store.store_notified(attempt.request.id.hex(), attempt.request.expires_ms, now_ms())
+    def _announce(self, event: WalletEvent, asking: Asking) -> None:
+        self._deliver(request_notice(event, asking, amounts=self._config.amounts))
+        self._store.store_notified(asking.request_id.hex(), asking.expires_ms, now_ms())
 
-    def _may_sign_by_itself(self, attempt: Attempt) -> bool:
+    def _may_sign_by_itself(self, asking: Asking) -> bool:
         """Return True if the nodes that approve, and the connected ones that have yet to answer, are enough."""
-        nodes = (verdict for verdict in attempt.verdicts if not verdict.approver)
+        nodes = (verdict for verdict in asking.verdicts if not verdict.approver)
         willing = sum(v.decision == "approve" or (v.decision is None and v.reach == "online") for v in nodes)
-        return willing >= self._wallet.routes[attempt.record.leaf].approvals
+        return willing >= self._wallet.routes[asking.leaf].approvals
 
     def _deliver(self, notice: Notice) -> None:
         cursor = notice.event.cursor
@@ -148,3 +155,15 @@ class Notifier:
         self._send(notice)
         self._done.add(cursor)
         self._failures = 0
+
+
+def _asking(state: PaymentState, payment: Payment) -> Asking | None:
+    if (channel := payment.channel) is not None:
+        is_open = channel.open_request_id and payment.stop is None
+        return (
+            Asking(channel.open_request_id, payment.record.deadline_ms, channel.verdicts) if is_open else None
+        )
+    attempt = state.to_request(payment)
+    if attempt is None or (request := attempt.request) is None:
+        return None
+    return Asking(request.id, request.expires_ms, attempt.verdicts, attempt.record.role, attempt.record.leaf)

@@ -1,0 +1,41 @@
+"""The progress of a payment through channels."""
+
+from __future__ import annotations
+
+from typing import ClassVar
+
+from assent._client.payments.wording import msats
+from assent.events import Event, Level
+from cluster.errors import one_line
+
+__all__ = ["ChannelPaymentPlanned", "SwapOffered"]
+
+
+class ChannelPaymentPlanned(Event, frozen=True):
+    """An invoice is about to be paid through the channels of `wallet`. `fee_msat` is the host's estimate."""
+
+    wallet: str
+    payee: str
+    description: str
+    amount_msat: int
+    fee_msat: int
+    max_fee_msat: int
+
+    def describe(self) -> str:
+        """Return the payee, the amount and the fee."""
+        words = f" for “{one_line(self.description)}”" if self.description else ""
+        return (
+            f"pay {msats(self.amount_msat)} to {self.payee}{words} through the channels of wallet {self.wallet}; "
+            f"fee about {msats(self.fee_msat)}, at most {msats(self.max_fee_msat)}"
+        )
+
+
+class SwapOffered(Event, frozen=True):
+    """Channels cannot pay an invoice, so the command goes on with a swap."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        """Return the reason."""
+        return f"{self.reason}; a swap can pay it with on-chain coins instead"

@@ -1,0 +1,62 @@
+"""Keeps what a channel wallet can send and receive in its database, for commands that have no keys."""
+
+from __future__ import annotations
+
+import os
+import time
+from contextlib import suppress
+
+from assent._client.channels.host_link import HostLink
+from assent._client.channels.listing import capacity_msat, read_status
+from assent._client.channels.news_line import NewsLine
+from assent._client.payment_state.channel_history import store_capacity
+from assent._client.state import SyncedWallet
+from cluster.channels.requests import Query, Request, Status
+from cluster.devices.host_call import HostCall
+from cluster.errors import ClusterError
+from cluster.machine.turn import Topic
+from cluster.messages.kinds import NO_ID
+from cluster.process.device_connection import now
+from lightning.values import encode
+
+__all__ = ["CapacityWatch", "refresh_capacity"]
+
+_ANSWER_S = 2.0
+_BUSY_EVERY_S, _IDLE_EVERY_S = 1.0, 20.0
+
+
+def refresh_capacity(wallet: SyncedWallet, line: NewsLine) -> None:
+    """Ask the host for the certified state, and store its figures. If that fails, the older ones stay."""
+    with suppress(ClusterError):
+        _store(wallet, HostLink(line.connection, line.wallet, _ANSWER_S).ask())
+
+
+class CapacityWatch:
+    """Does the same from time to time, without waiting for the answer."""
+
+    def __init__(self, wallet: SyncedWallet, line: NewsLine) -> None:
+        self._wallet, self._line = wallet, line
+        self._call: HostCall | None = None
+        self._ask_at = 0.0
+
+    def step(self, *, has_changed: bool) -> None:
+        """Store an answer, and ask again if that is due. `has_changed` means that a payment has just moved on."""
+        line, now_s = self._line, time.monotonic()
+        if self._call is not None and self._call.replies:
+            with suppress(ClusterError):
+                _store(self._wallet, read_status(line.wallet, self._call.replies[line.host.identity]))
+            self._call = None
+        if has_changed:
+            self._ask_at = min(self._ask_at, now_s + _BUSY_EVERY_S)
+        if now_s >= self._ask_at:
+            if self._call is not None:
+                self._call.end()
+            topic, query = Topic(line.wallet.wallet_id, NO_ID), encode(Request(Query()))
+            self._call = HostCall(topic, os.urandom(32), (line.host.identity,), query)
+            line.connection.send(line.connection.client.call_host(self._call, now(), os.urandom(32)))
+            self._ask_at = now_s + _IDLE_EVERY_S
+
+
+def _store(wallet: SyncedWallet, status: Status) -> None:
+    if status.refused is None:
+        store_capacity(wallet.ledger, *capacity_msat(status))

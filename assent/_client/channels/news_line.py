@@ -1,0 +1,120 @@
+"""A client's exchange with a host about payments and invoices. It parses the news, and verifies none of it."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from assent._client.channels.host_link import ANSWER_S, host_of, run_call
+from assent._client.session import ClientSession
+from cluster.channels.payments import AddInvoices, AskInvoices, AskQuote, News, PayInvoices, PaymentRequest
+from cluster.devices.host_call import HostCall
+from cluster.devices.host_news import HostNews
+from cluster.errors import Misbehaviour, PeerError, one_line
+from cluster.machine.turn import Topic
+from cluster.messages.kinds import NO_ID, Kind
+from cluster.process.device_connection import ClientConnection, now
+from cluster.wallets.wallet import Wallet
+from lightning.values import decode, encode
+
+__all__ = ["NewsLine", "news_line"]
+
+Asks = AskQuote | PayInvoices | AddInvoices | AskInvoices
+
+_FRESH_S = 5.0
+"""How long the log's height and the tip in a message are good for new requests."""
+
+_HIGHEST = 400_000_000
+"""No honest log or chain is that long, and a request or a record could not hold much more."""
+
+
+class NewsLine:
+    """The connection to the host of one channel wallet. `latest` is its newest message."""
+
+    def __init__(self, connection: ClientConnection, wallet: Wallet) -> None:
+        self.connection, self.wallet = connection, wallet
+        self.host = host_of(wallet, connection.client.roster)
+        self.inbox = connection.client.host_news = HostNews(wallet.wallet_id, self.host.identity)
+        self.latest: News | None = None
+        self._heard_at = 0.0
+
+    @property
+    def fresh(self) -> News | None:
+        """The newest message, unless it is too old to tell the log's height."""
+        return self.latest if time.monotonic() - self._heard_at < _FRESH_S else None
+
+    def send(self, asks: Asks) -> HostCall:
+        """Send a request, and repeat it until it is answered or the returned call is ended."""
+        call = self._call(asks)
+        self.connection.send(self.connection.client.call_host(call, now(), os.urandom(32)))
+        return call
+
+    def ask(self, asks: Asks) -> News:
+        """Send a request and return the answer, which `take` returns too.
+
+        Raises:
+            PeerError: the host does not answer, or runs an older release.
+            Misbehaviour: its answer is invalid.
+        """
+        run_call(self.connection, call := self._call(asks), ANSWER_S)
+        if (news := self.answer(call)) is None:
+            raise self.silence()
+        return news
+
+    def answer(self, call: HostCall) -> News | None:
+        """Return the answer to a call, or None if it has not come. Raise as `ask` does if none can be used."""
+        if call.older:
+            raise PeerError(
+                f"coordinator {self.host.name} runs a release that cannot pay or be paid through channels; "
+                "upgrade it, restart it, and try again",
+                code="coordinator-too-old",
+            )
+        return self._read(call.replies[self.host.identity]) if call.replies else None
+
+    def silence(self) -> PeerError:
+        """Return the error for a host that does not answer."""
+        return PeerError(
+            f"coordinator {self.host.name}, which hosts the channels, does not answer; check that it runs "
+            "(`assent run`)",
+            code="channel-host-unreachable",
+        )
+
+    def take(self) -> list[News]:
+        """Return the messages that have arrived since the last call. An invalid one is the same as none."""
+        taken = []
+        while self.inbox.payloads:
+            try:
+                taken.append(self._read(self.inbox.payloads.popleft()))
+            except Misbehaviour:
+                continue
+        return taken
+
+    def wait(self, timeout_s: float) -> None:
+        """Return when a message has arrived or the time is up. Raise PeerError if no coordinator is connected."""
+        self.connection.wait(lambda: bool(self.inbox.payloads) or self.inbox.has_verdicts, timeout_s)
+
+    def _call(self, asks: Asks) -> HostCall:
+        topic, payload = Topic(self.wallet.wallet_id, NO_ID), encode(PaymentRequest(asks))
+        return HostCall(topic, os.urandom(32), (self.host.identity,), payload, kind=Kind.CHANNEL_PAYMENTS)
+
+    def _read(self, payload: bytes) -> News:
+        try:
+            news = decode(payload, News)
+            if max(news.height, news.tip) > _HIGHEST:
+                raise ValueError("its heights are impossible")
+        except ValueError as fault:
+            raise Misbehaviour(
+                f"the host's account of the payments is invalid ({one_line(str(fault))}); check that machine",
+                code="channel-host-invalid",
+            ) from None
+        self.latest, self._heard_at = news, time.monotonic()
+        return news
+
+
+@contextmanager
+def news_line(client: ClientSession, wallet: Wallet) -> Iterator[NewsLine]:
+    """Connect to the coordinators for a `with` block."""
+    with client.line() as connection:
+        yield NewsLine(connection, wallet)

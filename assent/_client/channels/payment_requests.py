@@ -1,0 +1,88 @@
+"""Chooses the payments through channels that get a request next, and makes those requests."""
+
+from __future__ import annotations
+
+import os
+from collections import Counter
+from collections.abc import Sequence
+from itertools import zip_longest
+
+from assent._client.channels.news_line import NewsLine
+from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
+from assent._client.payment_state.channel_index import Requested
+from assent._client.payment_state.index import PaymentIndex
+from assent._client.payment_state.model import Payment
+from assent._client.payments.authority import Authority
+from cluster.channels.payments import News
+from cluster.channels.subjects import payment_of
+from cluster.messages.kinds import NO_ID, Request
+from cluster.process.device_connection import now
+from cluster.records.payments import ChannelRequestRecord, StopReason, StopRecord
+from cluster.requests.bad_request import BadRequest
+from cluster.requests.payment_orders import PaymentOrder, write_order
+from cluster.requests.subject import read_once
+
+__all__ = ["expiry", "next_to_request", "request_or_stop"]
+
+_MOST_ACTIVE, _MOST_OPEN = 120, 240
+"""The most requests that the host works on, and with those that wait for people. The log holds 256 payments."""
+
+_HEIGHTS_AHEAD = 128
+_BLOCKS_AHEAD = 2_000
+"""The longest that a payment's HTLCs may lock its money. Policies and lnd allow 2,016 blocks by default."""
+
+_MOST_REQUESTS = 10
+"""A host that understates the log's height could otherwise have requests lapse until the disk is full."""
+
+_EXPIRED = "it was not sent before its deadline, or before the invoice expired"
+
+
+def next_to_request(index: PaymentIndex, requested: Sequence[Requested]) -> list[bytes]:
+    """Return the ids of the waiting payments for which there is room. Tokens take turns, each within its limit."""
+    active = sum(row.progress != UNDECIDED for row in requested)
+    room = max(0, min(_MOST_ACTIVE - active, _MOST_OPEN - len(requested)))
+    unapproved = Counter(row.token for row in requested if row.progress != SENDING and not row.is_paid)
+    having = Counter(row.token for row in requested)
+    queues = [
+        index.channels.waiting(token, min(room, index.queue.max_unsigned(token) - unapproved[token]))
+        for token in sorted(index.channels.waiting_tokens(), key=having.__getitem__)
+    ]
+    return [payment_id for turn in zip_longest(*queues) for payment_id in turn if payment_id][:room]
+
+
+def expiry(payment_id: bytes, now_ms: int) -> StopRecord:
+    """Return the stop of a payment that has no request at its deadline."""
+    return StopRecord(now_ms, payment_id, b"", StopReason.EXPIRED, _EXPIRED)
+
+
+def request_or_stop(
+    line: NewsLine, authority: Authority, payment: Payment, channel: ByChannel, latest: News
+) -> ChannelRequestRecord | StopRecord:
+    """Return the record of a new request for a payment that has none, or its stop if it cannot have one."""
+    moment, record, order = now(), payment.record, channel.order
+
+    def stop(detail: str) -> StopRecord:
+        return StopRecord(moment.wall_ms, payment.id, b"", StopReason.REJECTED, detail)
+
+    if moment.wall_ms >= record.deadline_ms:
+        return expiry(payment.id, moment.wall_ms)
+    if not authority.has_signed(record, order):
+        return stop("it has no valid instruction from this client")
+    if channel.requests >= _MOST_REQUESTS:
+        return stop(f"{_MOST_REQUESTS} requests came too late for the channels' log; check the host")
+    last_block, last_height = latest.tip + _BLOCKS_AHEAD, latest.height + _HEIGHTS_AHEAD
+    ordered = write_order(PaymentOrder(order.invoice, order.max_fee_msat, last_block, last_height))
+    try:
+        subject = read_once(
+            line.wallet, Request(ordered, record.note, NO_ID, None, ""), authority.identity.public
+        )
+    except BadRequest as bad:
+        return stop(f"the nodes could not read its request ({bad.code})")
+    # A proof names the payment as the members read it, and is recognised by these records.
+    logged = payment_of(subject)
+    if (logged.payment_hash, logged.msat) != (record.reference, order.amount_msat):
+        return stop("its records do not match its invoice")
+    request_id, request = line.connection.client.write_order(
+        subject, line.host.identity, record.deadline_ms - moment.wall_ms, moment, os.urandom(32)
+    )
+    return ChannelRequestRecord(moment.wall_ms, payment.id, request_id, last_block, last_height, request)

@@ -1,0 +1,44 @@
+"""An invoice as a user or a program asks for it."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from cluster.errors import UsageError
+from cluster.records.payments import MAX_KEY_CHARS
+from taproot.spend import MAX_MONEY_SATS
+
+__all__ = ["InvoiceWish"]
+
+MAX_NOTE_BYTES = 639
+"""The longest description that BOLT 11 can encode."""
+
+_SHORTEST_S, _LONGEST_S = 60, 365 * 86_400
+
+
+@dataclass(frozen=True, slots=True)
+class InvoiceWish:
+    """An invoice to create; raises UsageError if it is invalid. The payer sees `note`.
+
+    The same `key` always means the same invoice.
+    """
+
+    amount_msat: int
+    note: str = ""
+    life_s: int = 3600
+    key: str | None = None
+
+    def __post_init__(self) -> None:
+        if not 0 < self.amount_msat <= 1000 * MAX_MONEY_SATS:
+            raise UsageError(
+                "an invoice needs an amount above 0, and at most all bitcoin", code="invalid-amount"
+            )
+        note = self.note.encode(errors="replace")
+        if len(note) > MAX_NOTE_BYTES or note.decode() != self.note:
+            raise UsageError(
+                f"an invoice's note must be text of at most {MAX_NOTE_BYTES} bytes", code="invalid-note"
+            )
+        if not _SHORTEST_S <= self.life_s <= _LONGEST_S:
+            raise UsageError("an invoice must be valid for 1 minute to 365 days", code="invalid-duration")
+        if self.key is not None and not (0 < len(self.key) <= MAX_KEY_CHARS and self.key.isprintable()):
+            raise UsageError(f"a key must have 1 to {MAX_KEY_CHARS} printable characters", code="invalid-key")

@@ -1,0 +1,113 @@
+"""Reads what the wallet databases hold about channels. This needs neither keys nor the network."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from msgspec import Struct
+
+from assent._client.payment_state.ledger import Ledger
+from assent._client.payment_state.model import Payment
+from cluster.messages.codec import decode
+from cluster.records.payments import InvoicePaidRecord, InvoiceRecord
+
+__all__ = [
+    "Capacity",
+    "LightningEntry",
+    "Movement",
+    "lightning_history",
+    "movements",
+    "read_capacity",
+    "store_capacity",
+]
+
+_MOVED = """
+SELECT moved_ms, payment, NULL, NULL FROM channel_payment WHERE moved_ms IS NOT NULL
+UNION ALL SELECT moved_ms, NULL, body, paid FROM own_invoice WHERE moved_ms IS NOT NULL ORDER BY 1
+"""
+
+
+class Capacity(Struct, frozen=True):
+    """What the channels of a wallet could send, before fees, and receive, at the Unix time `as_of_ms`."""
+
+    wallet: str
+    sendable_msat: int
+    receivable_msat: int
+    as_of_ms: int
+
+
+class LightningEntry(Struct, frozen=True):
+    """Money that came or went through channels. The channels' balance changed by `msat` minus `fee_msat`.
+
+    Attributes:
+        fee_msat: None for money that came, and until the members have certified what was sent.
+        payment: the id of an outgoing payment.
+        preimage: the receipt; None only for HTLCs that were lost in a closed channel.
+    """
+
+    time: int
+    msat: int
+    fee_msat: int | None
+    payment_hash: str
+    payment: str | None
+    key: str | None
+    note: str
+    preimage: str | None
+
+
+class Movement(NamedTuple):
+    """An entry of the history, with its payment if the money went out."""
+
+    entry: LightningEntry
+    payment: Payment | None
+
+
+def store_capacity(ledger: Ledger, sendable_msat: int, receivable_msat: int) -> None:
+    """Store the figures of a certified state that the host has just shown."""
+    with ledger.book.writing() as db:
+        db.execute(
+            "REPLACE INTO channel_capacity VALUES (1, ?, ?, ?)",
+            (sendable_msat, receivable_msat, ledger.now_ms()),
+        )
+
+
+def read_capacity(ledger: Ledger, name: str) -> Capacity | None:
+    """Return the stored figures of the wallet `name`, or None if its host was never asked."""
+    rows = ledger.book.rows("SELECT sendable_msat, receivable_msat, at_ms FROM channel_capacity")
+    return Capacity(name, *rows[0]) if rows else None
+
+
+def lightning_history(ledger: Ledger) -> tuple[LightningEntry, ...]:
+    """Return all money that came or went through the wallet's channels, oldest first."""
+    return tuple(movement.entry for movement in movements(ledger))
+
+
+def movements(ledger: Ledger) -> Iterator[Movement]:
+    """Yield the payments and the paid invoices, oldest first."""
+    for moved_ms, payment_id, invoice, paid in ledger.book.rows(_MOVED):
+        if payment_id is None:
+            yield Movement(_received(decode(invoice, InvoiceRecord), decode(paid, InvoicePaidRecord)), None)
+        elif (payment := ledger.index.load(payment_id)) is not None:
+            yield Movement(_sent(payment, moved_ms), payment)
+
+
+def _received(invoice: InvoiceRecord, paid: InvoicePaidRecord) -> LightningEntry:
+    facts = invoice.payment_hash.hex(), None, invoice.key or None, invoice.note, paid.preimage.hex()
+    return LightningEntry(paid.at_ms // 1000, invoice.amount_msat, None, *facts)
+
+
+def _sent(payment: Payment, moved_ms: int) -> LightningEntry:
+    record, channel = payment.record, payment.channel
+    assert channel is not None
+    sent_msat = channel.order.amount_msat if channel.sent_msat is None else channel.sent_msat
+    return LightningEntry(
+        time=moved_ms // 1000,
+        msat=(channel.fee_msat or 0) - sent_msat,
+        fee_msat=channel.fee_msat,
+        payment_hash=record.reference.hex(),
+        payment=record.id.hex(),
+        key=record.key or None,
+        note=record.note or channel.order.description,
+        preimage=channel.preimage.hex() or None,
+    )

@@ -1,0 +1,130 @@
+"""Indexes the records of payments through channels, and of our own invoices, in the wallet database.
+
+Such a payment is marked as closed from the start, so the driver of transactions never loads it.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from sqlite3 import Connection
+
+from cluster.messages.codec import decode
+from cluster.records.log import Body
+from cluster.records.payments import (
+    ChannelOrderRecord,
+    ChannelRequestRecord,
+    ChannelResultRecord,
+    InvoicePaidRecord,
+    InvoiceRecord,
+    PaymentRecord,
+)
+
+__all__ = ["CHANNEL_TABLES", "ChannelStage", "index_channel_record", "note_stopped", "open_of_token"]
+
+CHANNEL_TABLES = """
+CREATE TABLE IF NOT EXISTS channel_payment (number INTEGER PRIMARY KEY, payment BLOB UNIQUE, token BLOB,
+    stage INTEGER, deadline_ms INTEGER, body BLOB, requests INTEGER DEFAULT 0, request_id BLOB, request BLOB,
+    result BLOB, moved_ms INTEGER, progress TEXT DEFAULT '', trouble TEXT DEFAULT '', verdicts BLOB,
+    is_reported INTEGER DEFAULT 0) STRICT;
+CREATE INDEX IF NOT EXISTS channel_payment_open ON channel_payment (stage, token, number) WHERE stage > 0;
+CREATE INDEX IF NOT EXISTS channel_payment_due ON channel_payment (deadline_ms) WHERE stage = 2;
+CREATE INDEX IF NOT EXISTS channel_payment_unreported ON channel_payment (number) WHERE NOT is_reported;
+CREATE TABLE IF NOT EXISTS own_invoice (number INTEGER PRIMARY KEY, hash BLOB UNIQUE, key TEXT, expires_ms INTEGER,
+    body BLOB, paid BLOB, moved_ms INTEGER, is_watched INTEGER DEFAULT 1, is_reported INTEGER DEFAULT 1) STRICT;
+CREATE INDEX IF NOT EXISTS invoice_by_key ON own_invoice (key) WHERE key <> '';
+CREATE INDEX IF NOT EXISTS invoice_watched ON own_invoice (number) WHERE is_watched;
+CREATE INDEX IF NOT EXISTS invoice_unreported ON own_invoice (number) WHERE NOT is_reported;
+CREATE TABLE IF NOT EXISTS channel_capacity (only INTEGER PRIMARY KEY CHECK (only = 1), sendable_msat INTEGER,
+    receivable_msat INTEGER, at_ms INTEGER) STRICT;
+"""
+"""`moved_ms` is when money was seen to leave or arrive. The host's account is not rebuilt from the record log."""
+
+
+class ChannelStage(IntEnum):
+    """What the driver has to do for a payment. The SQL uses the numbers."""
+
+    ENDED = 0
+    REQUESTED = 1
+    WAITING = 2
+
+
+def index_channel_record(db: Connection, entry: Body, body: bytes, *, is_restored: bool) -> None:
+    """Apply a record, and ignore one of another kind. With `is_restored`, an old result makes no event."""
+    match entry:
+        case ChannelOrderRecord():
+            _index_order(db, entry, body)
+        case ChannelRequestRecord():
+            db.execute(
+                "UPDATE channel_payment SET stage = 1, requests = requests + 1, request_id = ?, request = ?,"
+                " progress = '', trouble = '', verdicts = NULL, is_reported = 0"
+                " WHERE payment = ? AND request IS NULL",
+                (entry.request_id, body, entry.payment),
+            )
+        case ChannelResultRecord() if entry.is_lapsed:
+            db.execute(
+                "UPDATE channel_payment SET request_id = NULL, request = NULL, progress = '', is_reported = 0,"
+                " stage = (SELECT 2 * (stop IS NULL) FROM payment_record WHERE id = ?1)"
+                " WHERE payment = ?1 AND request_id = ?2 AND result IS NULL",
+                (entry.payment, entry.request_id),
+            )
+        case ChannelResultRecord():
+            _index_result(db, entry, body, is_restored=is_restored)
+        case InvoiceRecord():
+            db.execute(
+                "INSERT OR IGNORE INTO own_invoice (hash, key, expires_ms, body) VALUES (?, ?, ?, ?)",
+                (entry.payment_hash, entry.key, entry.expires_ms, body),
+            )
+        case InvoicePaidRecord():
+            db.execute(
+                "UPDATE own_invoice SET paid = ?, moved_ms = ?, is_watched = 0, is_reported = ?"
+                " WHERE hash = ? AND paid IS NULL",
+                (body, entry.at_ms, is_restored, entry.payment_hash),
+            )
+        case _:
+            pass
+
+
+def note_stopped(db: Connection, payment_id: bytes, *, is_restored: bool) -> None:
+    """Store that a payment was stopped. If it has a request, it stays open until that has provably ended."""
+    db.execute(
+        "UPDATE channel_payment SET stage = stage = 1, is_reported = ? AND stage <> 1 WHERE payment = ?",
+        (is_restored, payment_id),
+    )
+
+
+def open_of_token(db: Connection, token: bytes) -> list[bytes]:
+    """Return the ids of a token's payments that have not ended and are not paid."""
+    query = "SELECT payment FROM channel_payment WHERE stage > 0 AND stage IN (1, 2) AND token = ? AND result IS NULL"
+    return [payment_id for (payment_id,) in db.execute(query, (token,))]
+
+
+def _index_order(db: Connection, entry: ChannelOrderRecord, body: bytes) -> None:
+    row = db.execute(
+        "SELECT number, body FROM payment_record p WHERE id = ? AND stop IS NULL"
+        " AND NOT EXISTS (SELECT 1 FROM payment_attempt WHERE payment = p.id)",
+        (entry.payment,),
+    ).fetchone()
+    if row is None:
+        return
+    db.execute(
+        "INSERT OR IGNORE INTO channel_payment (number, payment, token, stage, deadline_ms, body)"
+        " VALUES (?, ?, ?, 2, ?, ?)",
+        (row[0], entry.payment, entry.token, decode(row[1], PaymentRecord).deadline_ms, body),
+    )
+    db.execute("UPDATE payment_record SET is_closed = 1, is_restored = 0 WHERE id = ?", (entry.payment,))
+
+
+def _index_result(db: Connection, entry: ChannelResultRecord, body: bytes, *, is_restored: bool) -> None:
+    has_ended, moved_ms = (
+        entry.sent_msat is not None,
+        entry.at_ms if entry.preimage or entry.sent_msat else None,
+    )
+    changed = db.execute(
+        "UPDATE channel_payment SET result = ?, stage = ?, moved_ms = coalesce(moved_ms, ?), trouble = '',"
+        " is_reported = ? WHERE payment = ? AND request_id = ?",
+        (body, not has_ended, moved_ms, is_restored and has_ended, entry.payment, entry.request_id),
+    )
+    if changed.rowcount and moved_ms is not None:
+        db.execute(
+            "UPDATE payment_record SET is_paid = ? WHERE id = ?", (bool(entry.preimage), entry.payment)
+        )

@@ -1,0 +1,132 @@
+"""`assent pay INVOICE`: chooses between a channel and a swap, pays, and prints the receipt."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from msgspec.structs import asdict
+
+from assent._client.channel_money.choosing import Via, has_channel_wallet, on_wallet, paying_wallet, quote
+from assent._client.channel_money.orders import channel_order
+from assent._client.channel_money.paying import pay_by_channel
+from assent._client.dry_run import preview_plan
+from assent._client.lightning.invoices import parse_invoice
+from assent._client.lightning.payment import InvoicePayment, pay_invoice
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.order import Order
+from assent._client.payments.results import PaymentResult
+from assent._client.payments.wording import msats
+from assent.cli.call import Call
+from assent.cli.channel_wallets import only_payer
+from assent.cli.lightning.swap_view import swap_facts
+from assent.cli.money.results import print_preview
+from assent.cli.output import Output
+from cluster.errors import UsageError
+from cluster.inputs.amounts import amount_sats
+from cluster.inputs.destinations import names_invoice
+from cluster.records.payments import PaymentKind
+
+__all__ = ["InvoiceOptions", "pay_an_invoice"]
+
+_ZERO = ("0", "0sat", "0 sat")
+
+
+@dataclass(frozen=True, slots=True)
+class InvoiceOptions:
+    """The options of `assent pay` that say how an invoice is paid. `via` is None if the command may choose."""
+
+    wallet: str
+    via: Via | None
+    provider: str
+    max_fee_msat: int | None
+
+    @classmethod
+    def of(
+        cls, order: Order, wallet: str, via: str | None, provider: str, max_fee: str | None
+    ) -> InvoiceOptions:
+        """Read the options. Raise UsageError if some are for a channel, and others for a swap."""
+        by_channel = via == Via.CHANNEL or max_fee is not None
+        by_swap = bool(via == Via.SWAP or provider or order.coins or order.fee.rate_kvb or order.replaces)
+        if by_channel and by_swap:
+            raise UsageError(
+                "--via channel and --max-fee are for a channel, and --via swap, --provider, --fee, --coins and "
+                "--replaces for a swap; give only one kind",
+                code="invalid-payment",
+            )
+        cap_sats = (
+            None if max_fee is None else 0 if max_fee.strip() in _ZERO else amount_sats(max_fee, "--max-fee")
+        )
+        way = Via.CHANNEL if by_channel else Via.SWAP if by_swap else None
+        return cls(wallet, way, provider, cap_sats and 1000 * cap_sats)
+
+    def with_wallet(self, call: Call, payees: Sequence[str]) -> InvoiceOptions:
+        """Name the channel wallet if an invoice is to be paid, and there is no default wallet for a swap."""
+        is_open = not self.wallet and self.via is not Via.SWAP and any(map(names_invoice, payees))
+        name = only_payer(call) if is_open else ""
+        return replace(self, wallet=name, via=Via.CHANNEL) if name else self
+
+
+def pay_an_invoice(
+    call: Call, command: PaymentCommand, order: Order, text: str, options: InvoiceOptions, *, dry_run: bool
+) -> None:
+    """Pay an invoice through channels if they can, and otherwise by a swap."""
+    network, order = command.wallet.book.wallet.network, replace(order, kind=PaymentKind.INVOICE)
+    if options.via is Via.CHANNEL or (options.via is None and has_channel_wallet(command.wallet)):
+        ordered = channel_order(order, text, network, options.max_fee_msat)
+        if name := paying_wallet(command, ordered, is_named=bool(options.wallet), via=options.via):
+            with on_wallet(command, name, key=order.key) as moved:
+                _by_channel(call, moved, ordered, dry_run=dry_run)
+            return
+    _by_swap(
+        call, command, InvoicePayment(parse_invoice(text, network), order, options.provider), dry_run=dry_run
+    )
+
+
+def _by_channel(call: Call, command: PaymentCommand, order: Order, *, dry_run: bool) -> None:
+    if dry_run:
+        quoted = quote(command, order)
+        text = (
+            f"{msats(quoted.amount_msat)} through the channels of wallet {quoted.wallet}, fee about "
+            f"{msats(quoted.fee_msat)} and at most {msats(quoted.max_fee_msat)}; the nodes were not asked, and "
+            "nothing was paid"
+        )
+        call.output.give({"via": Via.CHANNEL, **asdict(quoted)}, call.output.amounts(text))
+        return
+    try:
+        _print_receipt(call.output, pay_by_channel(command, order))
+    except KeyboardInterrupt:
+        if command.is_stored and not call.output.given:
+            call.output.interruption_advice = f"nothing was undone; {command.advice()}"
+        raise
+
+
+def _print_receipt(output: Output, result: PaymentResult) -> None:
+    payment = result.payment
+    assert payment.invoice is not None
+    assert payment.channel is not None
+    fee_msat, preimage = payment.channel.fee_msat, payment.invoice.preimage
+    fee = "not certified yet" if fee_msat is None else output.amounts(msats(fee_msat))
+    output.talk(f"payment {payment.id[:12]} of wallet {result.wallet}; fee {fee}")
+    facts = {
+        "via": Via.CHANNEL,
+        "wallet": result.wallet,
+        "payment_hash": payment.invoice.payment_hash,
+        "preimage": preimage,
+        "amount_msat": payment.channel.amount_msat,
+        "fee_msat": fee_msat,
+        "payment": payment,
+        "outcome": result.outcome,
+    }
+    output.give(facts, f"paid; the receipt (preimage): {preimage}")
+
+
+def _by_swap(call: Call, command: PaymentCommand, payment: InvoicePayment, *, dry_run: bool) -> None:
+    if dry_run:
+        planner = payment.planner(command.wallet)
+        command.prepare(planner, is_dry_run=True)
+        print_preview(call.output, preview_plan(command.unlock(), command.wallet, planner()))
+        return
+    paid = pay_invoice(command, payment)
+    facts = {**swap_facts(paid.swap), "payment": paid.payment, "outcome": paid.outcome}
+    call.output.give(facts, f"paid; the receipt (preimage): {paid.swap.details.preimage}")

@@ -1,0 +1,99 @@
+"""Drives the payments and follows the invoices of one channel wallet.
+
+This has a thread of its own, so that neither waits for the chain backend, and no transaction waits for the host.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+
+from assent._client.channels.capacity import CapacityWatch
+from assent._client.channels.news_line import NewsLine, news_line
+from assent._client.channels.payment_driver import PaymentDriver
+from assent._client.channels.receiving import InvoiceWatch
+from assent._client.payment_state.reporting import Reporter
+from assent._client.payments.authority import Authority
+from assent._client.records import wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.stamps import file_id, file_stamp, log_stamp
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet
+from assent.events import Progress
+from assent.service.suspended import SuspendedDevices
+from cluster.keys.seed import ConnectionKeys
+from cluster.process.party import opened
+from cluster.roster.roster import Roster
+from cluster.storage.datadir import DataDir
+
+__all__ = ["ChannelWorker", "drive_channels"]
+
+_BUSY_PAUSE_S, _IDLE_PAUSE_S = 0.03, 0.1
+"""The pause between rounds. What arrives meanwhile shares the next round's commits."""
+
+_LOOK_EVERY_S = 1.0
+_MOST_EXAMINED = 128
+
+
+class ChannelWorker:
+    """Takes, in each round, all steps that are due for all payments and invoices."""
+
+    def __init__(self, client: ClientSession, wallet: SyncedWallet, line: NewsLine) -> None:
+        self._datadir, self._ledger, self._line = client.party.datadir, wallet.ledger, line
+        self._suspended = SuspendedDevices(client, wallet)
+        authority = Authority.of(client, wallet.ledger.wallet_id)
+        self._payments = PaymentDriver(wallet, line, authority, holds_back=self._suspended.bars)
+        self._invoices, self._capacity = InvoiceWatch(wallet.ledger, line), CapacityWatch(wallet, line)
+        self._indexed, self._look_at = b"", 0.0
+        self._version: object = None
+
+    def step(self) -> bool:
+        """Take a round without waiting for the network. Return True while a payment or an answer is awaited."""
+        self._line.connection.poll()
+        arrived, stamp = self._line.take(), log_stamp(self._datadir)
+        is_due, has_changed = time.monotonic() >= self._look_at, False
+        if is_due and stamp != self._indexed:
+            self._indexed = stamp
+            with (
+                self._ledger.locked()
+            ):  # this indexes what a killed process, or a token's revocation, has stored
+                Reporter(self._ledger).report_channels()
+        if is_due:
+            self._look_at = time.monotonic() + _LOOK_EVERY_S
+            self._withdraw_suspended()
+        version = self._ledger.book.version()
+        if arrived or is_due or version != self._version or self._line.inbox.has_verdicts:
+            has_changed = self._payments.step(arrived)
+            has_changed |= self._invoices.step(arrived)
+        self._version = version
+        self._capacity.step(has_changed=has_changed)
+        return self._payments.is_busy
+
+    def _withdraw_suspended(self) -> None:
+        channels = self._ledger.index.channels
+        ids = [row.payment for row in channels.requested() if not row.token and not row.is_stopped]
+        if ids := [*ids, *channels.waiting(b"", _MOST_EXAMINED)]:
+            self._suspended.withdraw(self._ledger.state_of(*ids))
+
+
+def drive_channels(
+    progress: Progress,
+    datadir: DataDir,
+    keys: ConnectionKeys,
+    wallet_id: bytes,
+    roster: Callable[[], Roster | None],
+) -> None:
+    """Run a wallet's worker until config.yaml, the wallet database or `roster()` is replaced."""
+    with opened(datadir, "client") as party:
+        client = ClientSession(progress, party, keys, wallets_of_client(party))
+
+        def files() -> tuple[object, ...]:
+            return file_stamp(datadir.config_file), file_id(datadir.coins_file(wallet_id)), id(roster())
+
+        with open_wallet(
+            progress, datadir, KnownWallet.of(client.book.of_wallet(wallet_id)), party
+        ) as wallet:
+            before = files()
+            with news_line(client, wallet.known.wallet) as line:
+                worker = ChannelWorker(client, wallet, line)
+                while files() == before:
+                    time.sleep(_BUSY_PAUSE_S if worker.step() else _IDLE_PAUSE_S)
