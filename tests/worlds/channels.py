@@ -124,10 +124,12 @@ class Chain:
             self.unspent |= {(txid, n): output for n, output in enumerate(tx.outputs)}
         self.mempool, self.tip = {}, self.tip + blocks
 
-    def trace(self, watch):
+    def trace(self, watch, second_scripts=None):
         trace = Trace(watch)
         for height, mined in self.mined:
             trace = advance(trace, height, mined)
+            if second_scripts and mined.txid in second_scripts:
+                trace = replace(trace, second_script=second_scripts[mined.txid]) if trace.closing else trace
         return trace
 
 
@@ -339,7 +341,7 @@ class Cluster(Nodes):
         """Do what a node's chain threads do."""
         claiming, coins, chain = self.member(name).claiming, self.coins(), self.blocks
         work = self._work[name] = claiming.chain_work()
-        traces = {watch.channel: chain.trace(watch) for watch in work.watches}
+        traces = {watch.channel: chain.trace(watch, work.second_scripts) for watch in work.watches}
         for channel_id, held in work.held.items():
             for tx in unconfirmed(held, traces.get(channel_id)):
                 chain.offer(tx)

@@ -67,5 +67,6 @@ class KnownPreimages:
 
 
 def _in_log(state: State) -> Iterator[tuple[bytes, bytes | None]]:
-    yield from ((paying.payment.payment_hash, paying.preimage) for paying in state.payments)
+    approved = (paying for paying in state.payments if paying.is_approved)
+    yield from ((paying.payment.payment_hash, paying.preimage) for paying in approved)
     yield from ((accepted.invoice.payment_hash, accepted.preimage) for accepted in state.accepted)

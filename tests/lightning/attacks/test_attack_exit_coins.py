@@ -4,10 +4,13 @@ The members are real nodes. The hostile one signs anything, and every owner appr
 """
 
 import pytest
+from msgspec.structs import replace
 from worlds.channel_gate import EXIT_SATS, FEE_SATS, SATS, GateWorld
 
 from cluster.judge.judgement import Gated
 from cluster.node.channels.funding_gate import FundingGate
+from cluster.node.channels.membership import Membership
+from policy.judging.exit_coins import htlcs_cost_sats
 
 pytestmark = pytest.mark.slow
 
@@ -54,3 +57,15 @@ def test_all_members_together_can_spend_beside_an_unconfirmed_spend(monkeypatch)
 def test_if_w_signers_always_sufficed_three_quorums_would_spend_every_exit_coin(monkeypatch):
     monkeypatch.setattr(FundingGate, "_signers", lambda *_: 3)
     assert spend_all(monkeypatch, *THREE) == [True, True, True]
+
+
+def test_a_wallet_that_can_be_paid_also_keeps_the_coins_for_claiming_htlcs(monkeypatch):
+    world = GateWorld(2, 3, coins=(SATS + FEE_SATS + 1_000, EXIT_SATS, 50_000))
+    funding, (*_, spare) = world.pending(), world.coins
+    assert world.sign(funding)
+    world.mine(funding)
+    newest = Membership.newest.fget
+    monkeypatch.setattr(Membership, "newest", property(lambda self: replace(newest(self), rules=2)))
+    assert not world.sign(world.psbt([spare]), world.node_names, owner=True)
+    world.give(htlcs_cost_sats(30, 0, 25_000))
+    assert world.sign(world.psbt([spare], fee_sats=501), world.node_names, owner=True)

@@ -11,8 +11,9 @@ from cluster.judge.chain_report import Spent
 from lightning import claims
 from lightning.bolt3.tx import Output
 from lightning.claims import ClaimTag
-from lightning.log.state import Stage
-from lightning.log.steps import FactKind
+from lightning.log.events import LockOpened
+from lightning.log.state import Settle, Stage
+from lightning.log.steps import Entry, FactKind, Offered, Take
 from lightning.terms import Balances
 from lightning.values import MAX_HTLCS
 from lightning.views import ClaimKind
@@ -271,6 +272,15 @@ def test_an_htlc_that_a_commitment_outside_the_log_lacks_is_not_gone(world):
     world.mine(empty=OUR_DELAY)
     world.claim()
     assert [world.fates(member) for member in range(3)] == [{}] * 3
+
+
+def test_a_preimage_in_an_entry_that_was_only_opened_is_reported(world):
+    channel, membership = world.open(htlc(True, 0, FAR)), world.members[0].membership
+    offered = Offered(channel.id, (Settle(0, preimage(0)),), None, bytes(32), bytes(66), bytes(66))
+    opened = LockOpened(channel, membership.state, Entry(2, None, (Take(offered, bytes(32), None),)))
+    membership.promises = membership.promises.after(opened)
+    world.mine(empty=1)
+    assert world.members[0].claiming.preimages_for_log() == (preimage(0),)
 
 
 def test_an_htlc_that_the_mined_commitment_never_had_is_gone_at_6_blocks(world):
