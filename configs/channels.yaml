@@ -57,5 +57,10 @@ tests:
   - {name: and is funded once approved, pay: {stranger: 0.16btc}, channel: true, owner: true, expect: approve}
   - {name: a high fee asks, pay: {stranger: 0.01btc}, channel: true, fee: 50_001sat, expect: ask}
   - {name: many channels ask, pay: {stranger: 0.01btc}, channel: true, spent: [{ago: 2d, amount: 0.095btc}], expect: ask}
+  - {name: a small invoice, pay: {stranger: 50_000sat}, by_channel: true, fee: 500sat, expect: approve}
+  - {name: also after a funding, pay: {stranger: 50_000sat}, by_channel: true, spent: [{ago: 1h, amount: 0.02btc}], expect: approve}
+  - {name: a larger invoice asks, pay: {stranger: 50_001sat}, by_channel: true, expect: ask, tag: policy-ask}
+  - {name: so do many, pay: {stranger: 1sat}, by_channel: true, spent: [{ago: 23h, amount: 200_000sat, by_channel: true}], expect: ask}
+  - {name: a costly route, pay: {stranger: 1_000sat}, by_channel: true, fee: 41sat, expect: refuse, tag: policy-payment-fee}
   - {name: any other payment asks, pay: {stranger: 10_000sat}, expect: ask, tag: policy-ask}
   - {name: and is paid once approved, pay: {stranger: 1btc}, owner: true, expect: approve}

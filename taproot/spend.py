@@ -226,6 +226,12 @@ class Spend(Struct, frozen=True, dict=True):
         return tuple((output, output.swap) for output in self.outputs if output.swap is not None)
 
     @property
+    def invoices(self) -> tuple[Invoice, ...]:
+        """The invoices that it pays, by swaps or through channels."""
+        paid = () if self.channel_payment is None else (self.channel_payment.invoice,)
+        return (*(swap.invoice for _, swap in self.swaps), *paid)
+
+    @property
     def is_refund(self) -> bool:
         """True if every input refunds a swap."""
         return bool(self.inputs) and all(coin.refund is not None for coin in self.inputs)

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from cluster.judge.judgement import NO_REPLIES
 from cluster.judge.policy_judge import PolicyJudge
@@ -16,6 +16,7 @@ from cluster.machine.restoring import replaying
 from cluster.machine.step import Now
 from cluster.messages.codec import Message, open_inner
 from cluster.messages.kinds import Kind
+from cluster.records.channel_payments import PaymentBooked, PaymentsEnded
 from cluster.records.journal import (
     FrozenRecord,
     JudgedRecord,
@@ -55,7 +56,7 @@ def history_of(
     requests: deque[_Request] = deque(maxlen=newest)
     outcomes: dict[bytes, Outcome] = {}
     waiting: dict[bytes, Outcome] = {}
-    signed: set[bytes] = set()
+    signed, failed = set[bytes](), set[bytes]()
     for height, record in enumerate(records):
         with replaying(record, height):
             entry = read(record)
@@ -69,8 +70,10 @@ def history_of(
                 case JudgedRecord(request_id=request_id, decision=decision, codes=codes):
                     # With oracles, the first verdict often only waits for their answers.
                     (waiting if awaits_chain(codes) else outcomes).setdefault(request_id, Outcome(decision))
-                case SignedRecord(request_id=request_id):
+                case SignedRecord(request_id=request_id) | PaymentBooked(request_id=request_id):
                     signed.add(request_id)
+                case PaymentsEnded(ends=ends):
+                    failed.update(request_id for request_id, _, sats in ends if sats is None)
                 case _:
                     pass
     outcomes = waiting | outcomes
@@ -79,7 +82,8 @@ def history_of(
         if (request_id := past.message.header.request_id) in outcomes:
             # accepted by an earlier release, but now rejected before any policy sees it
             with suppress(BadRequest):
-                events.append(_event(past, wallet, judge, outcomes[request_id], signed=request_id in signed))
+                event = _event(past, wallet, judge, outcomes[request_id], signed=request_id in signed)
+                events.append(replace(event, has_failed=request_id in failed))
     return tuple(events)
 
 

@@ -50,15 +50,13 @@ class NodeSwaps:
 
     def lockups_for(self, spend: Spend) -> dict[bytes, tuple[frozenset[OutPoint], ...]]:
         """Find earlier payments of the invoices in `spend`. Map each payment hash to those payments' input sets."""
-        invoices = [swap.invoice for _, swap in spend.swaps]
-        invoices += [] if spend.channel_payment is None else [spend.channel_payment.invoice]
         return {
             payment_hash: tuple(
                 frozenset(OutPoint(*coin) for coin in record.outpoints)
                 for _, record in self._find(invoice_mark(payment_hash))
                 if isinstance(record, SwapLocked)
             )
-            for payment_hash in {invoice.payment_hash for invoice in invoices}
+            for payment_hash in {invoice.payment_hash for invoice in spend.invoices}
         }
 
     def terms_of(self, wallet_id: bytes) -> Iterator[bytes]:

@@ -347,8 +347,13 @@ ADVICE: dict[str, Advise] = {
     "policy-invoice-expired": lambda look: (
         look.blind or "ask the payee for an invoice that is valid for hours"
     ),
-    "policy-invoice-twice": _fixed(
-        "bump the earlier lockup (`assent bump`), or ask the payee for a new invoice"
+    "policy-invoice-twice": lambda look: (
+        (
+            "wait until the earlier payment has failed"
+            if look.facts.spend.channel_payment
+            else "bump the earlier lockup (`assent bump`)"
+        )
+        + ", or ask the payee for a new invoice"
     ),
     "policy-swap-claim": _fixed(_OFFER),
     "policy-swap-refund": _fixed(f"{_OFFER}; a refund may pay only this wallet"),

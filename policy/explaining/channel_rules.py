@@ -97,6 +97,21 @@ AT_THE_VERDICT = {
         "The closer can pay the fee of a mutual close, and ours is at most `close_fee`.",
         "offer a lower fee, or raise `channels.close_fee`",
     ),
+    "policy-payment-request": Rule("A client of the roster signed this order, for this wallet.", _HOST),
+    "policy-payment-fee": Rule(
+        "A payment's fee cap is at most `payments.fee` plus `payments.fee_share` of its amount.",
+        "ask for a lower fee cap, or raise `channels.payments`",
+    ),
+    "policy-payment-expiry": Rule(
+        "A payment's last block lies ahead, by at most `payments.blocks`.",
+        "compare the members' chain backends with `assent status`, or raise `channels.payments.blocks`",
+    ),
+    "policy-payment-height": Rule(
+        "A member approves a payment only while the log holds it or can still take it.", "pay the invoice again"
+    ),
+    "policy-payment-lapsed": Rule(
+        "A member states that a payment has lapsed only if it never approved it, or has seen it fail.", _HOST
+    ),
 }  # fmt: skip
 """The rules that a member applies by its own profile and its own view of the chain."""
 

@@ -16,6 +16,7 @@ _SENTENCES = (
     "A peer may demand a reserve of at most {reserve}, and a commitment pays at most {commitment_rate}.",
     "The wallet keeps coins to close every channel by force at {exit_rate}. A mutual close costs it at most "
     "{close_fee}.",
+    "A payment through channels may ask for {payments}.",
     "Channels are opened by {opened_by}, and closed by {closed_by}. No freeze or budget stops a forced close.",
 )
 
@@ -34,6 +35,8 @@ _KEYS = (
     ("close_fee", "the most that we pay for a mutual close", ""),
     ("opened_by", "the clients that may open channels", ""),
     ("closed_by", "the clients that may close channels, also by force", ""),
+    ("payments", "`{fee: 10sat, fee_share: 3%, blocks: 2016}`: a payment's fee cap is at most `fee` plus `fee_share` "
+     "of its amount, and its HTLCs expire within `blocks`", ""),
 )  # fmt: skip
 
 _HEAD = """\
@@ -56,6 +59,27 @@ A funding transaction is also an ordinary spend, with deny rules, tiers, budgets
 A tier can tell it by `funds_channel: true`, and a test case by `channel: true`.
 While a channel needs an exit coin, w members sign each spend, and all n if another spend is still unconfirmed.
 Freezes, suspensions and `receive_only` stop our openings, but no forced close.
+
+### Payments through channels
+
+A payment is an ordinary request to `node:KEY`, with deny rules, tiers, people, grants, budgets, intents and freezes.
+A tier can tell it by `by_channel: true`. Its fee is its fee cap, and fractions of a sat are rounded up.
+
+- It has no coins: `coins_only` and `coins_any` fail, and its number of coins, their age and its fee rate are 0.
+  An intent's coin is ignored.
+  The rules about transactions, `limits.fee.min` and the limits on fee rates do not apply.
+- A balance is the wallet's on chain, without its channels.
+- A member books the amount and the fee cap with its verdict, until the log shows what was sent.
+  A failure costs nothing.
+- Budgets count payments and transactions together, by the minute. One with `per: kind` counts each apart, and a member
+  allows (w-f)/(n-f) of it for payments: all in a 2-of-3, two thirds in a 3-of-4.
+- Fees do not count against a grant, and it replaces an owner's approval only for a cap of at most 10sat plus 3%.
+  It can be used up exactly while every member approves.
+  In a 3-of-4, a payment without one member uses 1.5 times its amount.
+- A rejection covers every order for the same payment hash, and an approval only the order that was shown.
+
+In a test case, `by_channel: true` makes `pay` such a payment and `fee` its cap, also in `spent`; `swap` gives its
+`timeout`, `expired` and `twice`.
 
 """
 

@@ -112,7 +112,7 @@ PLACES = """\
 - `{descriptor: "wpkh(xpub.../0/*)#checksum", first: 0, last: 99}`: a range of addresses of another wallet;
 - `own`: this wallet, verified by deriving the script; the change of a payment does not need it;
 - `node:02ab…`: the invoices of this Lightning node; `invoices`: those of any node, unless a list has that name;
-- `anyone`: any output that has an address, this wallet, and invoices if `limits.swaps` is set;
+- `anyone`: any output that has an address, this wallet, and invoices if `limits.swaps` or `channels` is set;
 - `memo`: a zero-value data output (OP_RETURN) next to a payment, which some payees require: `[friends, own, memo]`.
   For a tier with `listed_for`, `memo` must be in a list like any other destination.
 
@@ -161,7 +161,8 @@ A single payment above a node's part is always refused, and the reason says that
 A `window` is a rolling duration (`24h`), a calendar `day`, `week`, `month` or `year` in the profile's time zone (or
 in the window's own `zone`), or `lifetime`.
 It limits one or more of `sum`, `count`, `fees` and `recipients`.
-They are counted for the whole wallet, or `per: recipient`, or `per: initiator` (the requesting client).
+They are counted for the whole wallet, or `per: recipient`, or `per: initiator` (the requesting client),
+or `per: kind` (transactions apart from [payments through channels](#payments-through-channels)).
 
 Windows use the policy clock.
 It never runs backwards, and never gets more than two minutes in total ahead of the machine's monotonic clock.

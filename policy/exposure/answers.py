@@ -19,6 +19,8 @@ from policy.judging.facts import AgeFacts, ChainFacts, CoinFacts, Facts, OwnerSa
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from policy.judging.judge import judge
+from policy.profile.cases import CaseSwap
+from policy.profile.made_up_swaps import made_up_payment
 from policy.profile.profile import Clause, Profile, Tier, Written
 from policy.profile.setting import FEE_MIN, FEE_MIN_RATE
 from policy.profile.values import People
@@ -126,6 +128,8 @@ def feeless(profile: Profile) -> Profile:
 
 def made_spend(place: Place, sats: int, now: Circumstance, profile: Profile) -> Spend:
     """Build a synthetic spend of one coin worth `sats`, paid in full to the destination `place`, with no fee."""
+    if place.by_channel:
+        return made_up_payment(profile.network, sats, place.script, CaseSwap())
     each, rest = divmod(sats, now.outputs)
     amounts = [each + (number < rest) for number in range(now.outputs)]
     sequence = 0xFFFFFFFD if now.replaceable else 0xFFFFFFFE
@@ -148,7 +152,9 @@ def facts_for(
     return Facts(
         spend,
         _SPEND_ID,
-        structs.replace(wallet, network=member.profile.network, me=member.role),
+        structs.replace(
+            wallet, network=member.profile.network, me=member.role, w=wallet.n * place.by_channel
+        ),
         initiator=now.client,
         initiator_person="requester" if now.roles or not now.by_token else "",
         initiator_roles=now.roles,
@@ -156,7 +162,8 @@ def facts_for(
         book=_book(place, now) if book is None else book,
         intent=None if now.by_token else intent,
         listed_since_ms=dict.fromkeys(member.profile.listed_scripts, _LONG_AGO),
-        funds_channel=now.as_channel and not (place.own or place.listed),
+        funds_channel=now.as_channel and not (place.own or place.listed or place.by_channel),
+        assumed_tip=0,
     )
 
 

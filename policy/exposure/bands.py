@@ -13,7 +13,7 @@ from policy.judging.facts import WalletFacts
 from policy.judging.velocity import node_part
 from policy.profile.profile import Profile
 from policy.profile.setting import AMOUNT_OUTPUT, AMOUNT_SENT, AMOUNT_TOTAL, MIN_OUTPUT
-from policy.profile.windows import Velocity
+from policy.profile.windows import Per, Velocity
 from policy.quorum import Conditions, Seat
 from taproot.spend import MAX_MONEY_SATS
 
@@ -55,6 +55,8 @@ def thresholds(profile: Profile, wallet: WalletFacts, outputs: int = 1) -> Itera
                 yield clause.value * outputs
         for rule in rules:
             if rule.sum_sats is not None:
+                if rule.per is Per.KIND:
+                    yield rule.sum_sats
                 # A base's rule uses the base's own `evil_nodes`.
                 for each in layers(layer):
                     yield node_part(rule.sum_sats, each, wallet)

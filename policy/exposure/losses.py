@@ -21,6 +21,8 @@ from dataclasses import dataclass, replace
 from enum import Enum, auto
 from itertools import product
 
+from msgspec import structs
+
 from policy.exposure.answers import ALONE, Answer, Member, Need, facts_for, fitting_tier
 from policy.exposure.bands import Cell, Quorum, cells, satisfied, smallest, subsets
 from policy.exposure.circumstances import Circumstance
@@ -158,6 +160,8 @@ def _budgets(
             rule = _for_fees(written) if counted is _Counted.FEES else written
             scope = f"{member.role}/{cell.place.name}" if rule.per is Per.RECIPIENT else member.role
             name = f"{member.role}/{depth}/{where}/{number}"
+            if rule.per is Per.KIND:
+                scope, name = (f"{text}/{cell.place.by_channel}" for text in (scope, name))
             for budget in _of_rule(name, rule, layer, cell.place, wallet, horizon):
                 yield replace(budget, scope=scope, of_tier=bool(where))
 
@@ -178,6 +182,10 @@ def _of_rule(
             return
         times, name = times * place.scripts, f"{name}/{place.name}"
     total, count = rule.sum_sats, rule.count
+    if rule.per is Per.KIND and place.by_channel:
+        wallet = structs.replace(
+            wallet, t=wallet.n
+        )  # a member may allow all of a budget that only payments use
     yield Budget(
         name,
         None if total is None else node_part(total, layer, wallet) * times,
@@ -221,7 +229,7 @@ class Thefts:
         """Return the most that a thief with the `stolen` nodes can take in `window`. `place` restricts the
         destination.
         """
-        taken, ways, waits = self._take(stolen, window, lambda payee: place in {"", payee.name})
+        taken, ways, waits = self._take(stolen, window, lambda payee: payee.is_meant_by(place))
         names, fees_sats = tuple(sorted(stolen)), self.most_fees(stolen, window)
         if taken is None:
             return Loss(
@@ -269,7 +277,7 @@ class Thefts:
         budgets: dict[str, Budget] = {}
         highest: dict[frozenset[str], int] = {}
         for cell in self._cells:
-            sent_sats = cell.up_to if not cell.place.own and place in {"", cell.place.name} else 0
+            sent_sats = cell.up_to if not cell.place.own and cell.place.is_meant_by(place) else 0
             for way, signers, _ in self._ways(cell, stolen, window, budgets, _Counted.BOTH):
                 highest[way.budgets] = max(
                     highest.get(way.budgets, 0), sent_sats + self._highest_fee(signers)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from policy.judging.rules import dust_limit
 from policy.profile.cases import CaseSwap
@@ -16,6 +16,7 @@ from taproot.spend import node_of
 MAX_PLACES = 24
 """The maximum number of destination classes examined. The survey reports when there are more."""
 
+_THROUGH_CHANNELS = " through channels"
 _NOBODY = bytes.fromhex("5b1f0c0e") * 8
 _STRANGERS = {
     "p2tr": b"\x51\x20" + _NOBODY,
@@ -33,7 +34,7 @@ class Place:
     it.
 
     `scripts` is its size (None if unlimited). `own` marks the wallet itself, and `listed` a group that a policy
-    names.
+    names. With `by_channel`, it is a Lightning node that is paid through channels.
     """
 
     name: str
@@ -41,6 +42,11 @@ class Place:
     scripts: int | None = 1
     own: bool = False
     listed: bool = False
+    by_channel: bool = False
+
+    def is_meant_by(self, name: str) -> bool:
+        """Return True if `name` is empty or this class's. A payee's name also covers paying it through channels."""
+        return name in {"", self.name, self.name.removesuffix(_THROUGH_CHANNELS)}
 
     def output(self, index: int, amount_sats: int) -> SpendOutput:
         """Return an output that pays this class's sample script."""
@@ -54,7 +60,7 @@ class Place:
     @property
     def least_sats(self) -> int:
         """The smallest payment to this class that is not dust."""
-        return max(1, dust_limit(self.output(0, 0)))
+        return 1 if self.by_channel else max(1, dust_limit(self.output(0, 0)))
 
 
 def script_type(script: bytes) -> str:
@@ -125,6 +131,10 @@ def places_of(profiles: Iterable[Profile]) -> tuple[tuple[Place, ...], int]:
         if by_kind or kind == "p2tr"
     ]
     listed = _named(groups, sets)
+    if any(profile.channel_rules for profile in every):
+        strangers.append(Place("a stranger" + _THROUGH_CHANNELS, SOME_NODE, None, by_channel=True))
+        nodes = [place for place in listed if node_of(place.script) and place.script != SOME_NODE]
+        listed += [replace(place, name=place.name + _THROUGH_CHANNELS, by_channel=True) for place in nodes]
     kept = listed[: MAX_PLACES - len(strangers) - 1]
     own = Place("the wallet itself", _OWN_SCRIPT, None, own=True)
     return (*strangers, *kept, own), len(listed) - len(kept)

@@ -53,6 +53,8 @@ class Rehearsal:
         """Simulate the theft, retrying refused payments. Return True if it takes exactly `sats` within `length_ms`."""
         if len(self._planned) > MAX_PAYMENTS or sum(payment.sats for payment in self._planned) != sats:
             return False
+        if any(payment.place.by_channel for payment in self._planned):
+            return False  # the samples assume quorums of t, and payments need w
         # Try each planned time for all payments, since some need a particular hour and the others do not care.
         moments = dict.fromkeys(payment.now.now_ms for payment in self._planned)
         return any(self._from(moment, length_ms) for moment in moments)

@@ -115,7 +115,8 @@ ORACLES_ASSUMED = (
 
 CHANNELS_ASSUMED = (
     "funding a channel counts as paying a stranger; losses leave out what is already in channels, which their "
-    "dealer can take up to its cap if it was hostile while it dealt, and the fees of closing them"
+    "dealer can take up to its cap if it was hostile while it dealt, and the fees of closing them; a payment through "
+    "channels needs as many members as the channel log does, which may be more than shown"
 )
 
 
@@ -140,7 +141,9 @@ def survey(
     nows, cut = circumstances_of(every, now_ms)
     digests = {member.role: member.digest for member in members}
     bands = _bands(list(cells(members, wallet, places, nows)), wallet, digests)
-    kept = tuple(_kept(lost, bands, roles) for lost in combinations(roles, len(roles) - threshold))
+    by_channel = {place.name for place in places if place.by_channel}
+    on_chain = tuple(band for band in bands if band.place not in by_channel)
+    kept = tuple(_kept(lost, on_chain, roles) for lost in combinations(roles, len(roles) - threshold))
     thefts = Thefts(members, wallet, places, nows)
     taken = _stolen(stolen, every, wallet)
     losses = tuple(
@@ -156,7 +159,9 @@ def survey(
     )
     notes += [ORACLES_ASSUMED] if any(profile.oracles for profile in every) else []
     notes += [CHANNELS_ASSUMED] if any(profile.channel_rules for profile in every) else []
-    return Survey(threshold, roles, bands, kept, _rescue(bands, kept), losses, tuple(notes), unchecked(every))
+    return Survey(
+        threshold, roles, bands, kept, _rescue(on_chain, kept), losses, tuple(notes), unchecked(every)
+    )
 
 
 def daily_losses(profiles: Mapping[Role, Profile], *, threshold: int, now_ms: int) -> tuple[Loss, ...]:

@@ -59,9 +59,10 @@ def _expiry(profile: Profile, facts: Facts, payment: ChannelPayment) -> Findings
     if (rule := profile.channels) is None:
         return
     until = f"the money may stay locked until block {payment.last_block:_}"
-    if facts.chain is None:
+    tip = facts.assumed_tip if facts.chain is None else facts.chain.tip_height
+    if tip is None:
         yield Finding(rule.line, f"{until}, and {facts.no_chain}", lacks_chain=True)
-    elif (blocks := payment.last_block - facts.chain.tip_height) <= 0:
+    elif (blocks := payment.last_block - tip) <= 0:
         yield Finding(0, f"{until}, which has passed")
     elif blocks > rule.payments.blocks:
         yield Finding(

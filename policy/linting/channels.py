@@ -14,6 +14,8 @@ from taproot import Network
 _LND_RATE = 10_000
 """The highest fee rate that lnd gives a commitment by default."""
 
+_CLIENT_BLOCKS, _CLIENT_FEE_SATS, _CLIENT_FEE_SHARE = 2_000, 5, 100
+
 
 def channels(profile: Profile, known: Known) -> Iterator[Remark]:
     """Yield remarks on the profile's limits for Lightning channels."""
@@ -23,7 +25,7 @@ def channels(profile: Profile, known: Known) -> Iterator[Remark]:
         yield from _clients(rule, known)
     if not profile.channel_rules:
         for clause in clauses_of(profile, below=False):
-            if clause.key == "funds_channel" and clause.value:
+            if clause.key in {"funds_channel", "by_channel"} and clause.value:
                 text = "never holds, because the profile allows no channels"
                 yield Remark.warning(clause.line, clause.key, text, "write a `channels` section")
 
@@ -50,6 +52,12 @@ def _section(profile: Profile, rule: ChannelRule) -> Iterator[Remark]:
     if rule.commitment_rate < _LND_RATE:
         text = "is below what lnd may propose, and a refused fee update closes the channel"
         yield warning(".commitment_rate", text, f"write {rate(_LND_RATE)}")
+    if rule.payments.blocks < _CLIENT_BLOCKS:
+        text = f"is below the {_CLIENT_BLOCKS:_} blocks that clients ask for, so it refuses their payments"
+        yield warning(".payments.blocks", text, "leave it out")
+    if rule.payments.fee_sats < _CLIENT_FEE_SATS or rule.payments.fee_share < _CLIENT_FEE_SHARE:
+        text = f"refuses the default fee cap of clients: 1% of the amount, at least {sats(_CLIENT_FEE_SATS)}"
+        yield warning(".payments", text, "raise it, or name a lower cap with each payment")
     if rule.exit_rate <= rule.commitment_rate:
         yield warning(
             ".exit_rate", "is not above `commitment_rate`, so it prepares for no fee spike", "raise it"

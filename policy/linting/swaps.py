@@ -25,7 +25,7 @@ def swaps(profile: Profile, known: Known) -> Iterator[Remark]:
         if isinstance(clause.value, Destinations) and not (tier.then.refuse or tier.then.freeze)
     ]
     for line, path, payees in paid:
-        if root.swaps is None and any(map(is_lightning, payees)):
+        if root.swaps is None and not profile.channel_rules and any(map(is_lightning, payees)):
             yield Remark.warning(
                 line,
                 path,

@@ -70,6 +70,7 @@ class CaseSpent:
     client: str = ""
     grant: int = 0
     replaced: bool = False
+    by_channel: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -169,4 +170,5 @@ class Case:
     swap: CaseSwap = CaseSwap()
     refund: bool = False
     funds_channel: bool = False
+    by_channel: bool = False
     rejected_by: frozenset[str] = frozenset()

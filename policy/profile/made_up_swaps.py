@@ -1,11 +1,21 @@
-"""Synthetic Lightning swap outputs, for a profile's test cases and for the analysis of who can sign what."""
+"""Synthetic swaps and payments through channels, for test cases and for the analysis of who can sign what."""
 
 from __future__ import annotations
 
 from curve import tagged_hash
 from policy.profile.cases import CaseSwap
 from policy.profile.swap_limits import BLOCK_MS
-from taproot.spend import NODE, Invoice, Network, SpendOutput, Swap, node_of
+from taproot.spend import (
+    NODE,
+    ChannelPayment,
+    Invoice,
+    Network,
+    Spend,
+    SpendOutput,
+    Swap,
+    node_of,
+    spend_of_payment,
+)
 
 SOME_NODE = NODE + b"\x02" + tagged_hash("assent/policy/stranger", b"node")
 """A Lightning node that no profile names."""
@@ -23,3 +33,14 @@ def made_up_lockup(index: int, amount_sats: int, payee: bytes, how: CaseSwap, he
     return SpendOutput(
         index, amount_sats, b"\x51\x20" + hashed, "a swap", "p2tr", None, swap=swap, said_height=height
     )
+
+
+def made_up_payment(
+    network: Network, amount_sats: int, payee: bytes, how: CaseSwap, height: int = 0
+) -> Spend:
+    """Build a fake payment through channels, to `payee` if that is a node. `how.fee_sats` is its fee cap."""
+    hashed, expires_s = tagged_hash("assent/policy/invoice", b"channel"), 0 if how.expired else _NEVER_S
+    node = node_of(payee) or node_of(SOME_NODE)
+    invoice = Invoice("", network, node, amount_sats, hashed, _NEVER_S, expires_s, "", 1_000 * amount_sats)
+    last_block = height + -(-how.timeout_ms // BLOCK_MS)
+    return spend_of_payment(ChannelPayment(invoice, 1_000 * how.fee_sats, last_block, 0))

@@ -47,6 +47,7 @@ from policy.profile.values import INVOICES, MEMO, CoinSet
 from policy.profile.wording import shown
 from policy.reading.swaps import read_case_swap
 from policy.verdict import Outcome
+from taproot import node_of
 
 T = TypeVar("T")
 
@@ -61,7 +62,7 @@ _SPENT_FEE_SATS = 300
 KEYS = (
     "name", "expect", "tag", "pay", "at", "wallet", "client", "fee", "rate", "inputs", "change", "data", "locktime",
     "replaceable", "owner", "people", "against", "waited", "spent", "chain", "listed", "in_doubt", "recovered",
-    "frozen", "intent", "grants", "quorum", "leaf", "swap", "refund", "rejected_by", "channel",
+    "frozen", "intent", "grants", "quorum", "leaf", "swap", "refund", "rejected_by", "channel", "by_channel",
 )  # fmt: skip
 """The keys that a test case may have."""
 
@@ -93,12 +94,13 @@ def _case(node: Node, shared: Fields | None, context: Context, known_tags: froze
     if fee is not None and rate is not None:
         raise ProfileError(rate.line, rate.path, "write `fee` or `rate`, not both")
     count, coins = _inputs(inputs, context)
+    pays = _pays(fields.need("pay", "write the payments, such as `pay: {friends: 50_000sat}`"), context)
     return Case(
         name=shown(name, 80),
         line=node.line,
         expect=_outcome(fields.need("expect", f"write one of {', '.join(_OUTCOMES)}")),
         tags=_tags(fields.get("tag"), known_tags),
-        pays=_pays(fields.need("pay", "write the payments, such as `pay: {friends: 50_000sat}`"), context),
+        pays=pays,
         at_ms=_time_ms(at, context),
         wallet=CaseWallet() if wallet is None else _wallet(wallet),
         client=CaseClient() if client is None else _client(client),
@@ -126,11 +128,21 @@ def _case(node: Node, shared: Fields | None, context: Context, known_tags: froze
         swap=read_case_swap(fields.get("swap")),
         refund=_flag(fields, "refund"),
         funds_channel=_flag(fields, "channel"),
+        by_channel=_by_channel(fields, pays),
         rejected_by=frozenset(_each(fields.get("rejected_by"), read_who)),
     )
 
 
 # Helpers.
+
+
+def _by_channel(fields: Fields, pays: tuple[CasePayment, ...]) -> bool:
+    node = fields.get("by_channel")
+    if node is None or not read_bool(node):
+        return False
+    if len(pays) != 1 or not (node_of(pays[0].script) or _STRANGER.fullmatch(pays[0].word)):
+        raise ProfileError(node.line, node.path, "needs one payment, to `stranger` or to a Lightning node")
+    return True
 
 
 def _maybe(node: Node | None, read: Callable[[Node], T]) -> T | None:
@@ -331,7 +343,7 @@ def _people(node: Node | None, *, yes: bool) -> tuple[CaseWord, ...]:
 
 def _spent(node: Node, context: Context) -> CaseSpent:
     """Parse an earlier spend: `{ago: 2h, amount: 1btc, to: friends}` or `{ago: 1h, fee: 300sat, replaced: true}`."""
-    fields = Fields(node, ("ago", "amount", "to", "fee", "client", "grant", "replaced"))
+    fields = Fields(node, ("ago", "amount", "to", "fee", "client", "grant", "replaced", "by_channel"))
     to, amount, fee, client = (fields.get(key) for key in ("to", "amount", "fee", "client"))
     replaced = _flag(fields, "replaced")
     if replaced and (to is not None or amount is not None):
@@ -352,6 +364,7 @@ def _spent(node: Node, context: Context) -> CaseSpent:
         "" if client is None else read_who(client),
         _unit(fields.get("grant"), COUNT) or 0,
         replaced,
+        _by_channel(fields, pays),
     )
 
 

@@ -42,6 +42,11 @@ if TYPE_CHECKING:
     from policy.profile.channels import ChannelRule
     from policy.profile.oracles import OracleRule
 
+_CASE_TAGS = frozenset(
+    {*(tag.name for tag in TAGS), "policy-channel", "policy-payment-fee", "policy-payment-expiry"}
+)
+"""The tags that a test case can expect. Those of payments through channels are not in the registry."""
+
 _TOP = (
     "schema", "name", "network", "extends", "zone", "evil_nodes", "receive_only", "leaves", "lists", "coins",
     "baseline", "limits", "intents", "deny", "tiers", "rescue", "freeze", "drills", "change", "chain", "channels",
@@ -95,7 +100,7 @@ def read_profile(tree: Node, readers: Readers, base: Profile | None = None) -> P
         swaps=read_swap_limits(limits.get("swaps")),
         chain=_oracles(top.get("chain"), base),
         channels=_channels(top.get("channels"), base),
-        tests=read_cases(top.get("tests"), context, frozenset(tag.name for tag in TAGS)),
+        tests=read_cases(top.get("tests"), context, _CASE_TAGS),
     )
 
 

@@ -5,12 +5,13 @@ No wallet is needed. Coins and addresses are synthetic, and sizes are those of a
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from curve import tagged_hash
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from policy.budget.clock import ClockReading
+from policy.budget.tally import Paid, Tally
 from policy.judging.facts import (
     AgeFacts,
     ChainFacts,
@@ -26,7 +27,7 @@ from policy.judging.intents import Intent
 from policy.judging.judge import judge
 from policy.judging.tags import CHAIN_QUORUM
 from policy.profile.cases import Case, CaseGrant, CasePayment, CaseSpent
-from policy.profile.made_up_swaps import SOME_NODE, made_up_lockup
+from policy.profile.made_up_swaps import SOME_NODE, made_up_lockup, made_up_payment
 from policy.profile.profile import Profile
 from policy.profile.setting import FEE_MIN, FEE_MIN_RATE
 from policy.quorum import Seat
@@ -119,7 +120,16 @@ def facts_of(profile: Profile, case: Case) -> Facts:
         spend=spend,
         spend_id=_SPEND_ID,
         wallet=WalletFacts(
-            True, "case", profile.network, wallet.n, wallet.t, _GAP_LIMIT, (1, 1), wallet.roles, wallet.me
+            True,
+            "case",
+            profile.network,
+            wallet.n,
+            wallet.t,
+            _GAP_LIMIT,
+            (1, 1),
+            wallet.roles,
+            wallet.me,
+            w=max(wallet.t, wallet.n + 2 - wallet.t) if case.by_channel and wallet.t > 1 else 0,
         ),
         initiator=case.client.name,
         initiator_person=case.client.person,
@@ -140,9 +150,10 @@ def facts_of(profile: Profile, case: Case) -> Facts:
         funds_channel=case.funds_channel,
         grants=grants,
         intent=_intent(case, spend),
+        assumed_tip=0,
         lockups={
-            swap.invoice.payment_hash: (frozenset({_coin(b"locked", 0)}),)
-            for _, swap in spend.swaps
+            invoice.payment_hash: (frozenset({_coin(b"locked", 0)}),)
+            for invoice in spend.invoices
             if case.swap.twice
         },
         open_swaps={_coin(b"open", index).txid: 2**32 for index in range(case.swap.open)},
@@ -154,6 +165,10 @@ def facts_of(profile: Profile, case: Case) -> Facts:
 
 def spend_of(profile: Profile, case: Case) -> Spend:
     """Build a test case's transaction: its payments, its fee and, unless it is a self-transfer, change."""
+    if case.by_channel:
+        [paid], height = case.pays, 0 if case.chain is None or case.chain.fault else case.chain.tip_height
+        how = replace(case.swap, fee_sats=case.fee_sats or 0)
+        return made_up_payment(profile.network, paid.amount_sats, paid.script, how, height)
     paths = tuple(sorted(case.coins.paths)) if case.coins is not None else ()
     outpoints = tuple(sorted(case.coins.outpoints)) if case.coins is not None else ()
     count = len(paths) + len(outpoints) if case.coins is not None else case.inputs
@@ -231,7 +246,9 @@ def _fee(profile: Profile, case: Case, vsize: int) -> int:
 
 def _book(case: Case, spend: Spend) -> Book:
     earlier = sorted(enumerate(case.spent), key=lambda entry: -entry[1].ago_ms)
-    book = Book.of(_booking(case, spend, index, spent) for index, spent in earlier)
+    book = Book.of(_booking(case, spend, index, spent) for index, spent in earlier if not spent.by_channel)
+    if paid := [_paid(case, spent) for _, spent in earlier if spent.by_channel]:
+        book = replace(book, payments=Tally(paid))
     if case.intent is not None and case.intent.spent:
         used = Booking(
             tagged_hash("assent/policy/case", b"used"), case.at_ms, 0, (_coin(b"used", 0),), intent=_INTENT_ID
@@ -240,8 +257,16 @@ def _book(case: Case, spend: Spend) -> Book:
     return book if case.recovered_ms is None else book.exhausted(case.at_ms - case.recovered_ms)
 
 
+def _paid(case: Case, spent: CaseSpent) -> Paid:
+    [payment], client = spent.pays, spent.client or case.client.name
+    payee = payment.script if node_of(payment.script) else SOME_NODE
+    grant = _grant_id(spent.grant) if 0 < spent.grant <= len(case.grants) else b""
+    return Paid(case.at_ms - spent.ago_ms, payee, client, grant, True, payment.amount_sats, spent.fee_sats)
+
+
 def _booking(case: Case, spend: Spend, index: int, spent: CaseSpent) -> Booking:
-    outpoints = tuple(coin.outpoint for coin in spend.inputs) if spent.replaced else (_coin(b"spent", index),)
+    outpoints = tuple(coin.outpoint for coin in spend.inputs) if spent.replaced else ()
+    outpoints = outpoints or (_coin(b"spent", index),)
     pays = case.pays if spent.replaced else spent.pays
     payments = tuple((payment.script, payment.amount_sats) for payment in pays if payment.script)
     return Booking(
@@ -309,8 +334,12 @@ def _intent(case: Case, spend: Spend) -> Intent | None:
     return Intent(
         _INTENT_ID,
         described.device,
-        spend.inputs[0].outpoint,
-        tuple((payment.script, payment.amount_sats) for payment in pays if payment.script),
+        spend.inputs[0].outpoint if spend.inputs else _coin(b"coin", 0),
+        tuple(
+            (SOME_NODE if case.by_channel and not node_of(paid.script) else paid.script, paid.amount_sats)
+            for paid in pays
+            if paid.script
+        ),
         spend.fee_sats if described.max_fee_sats is None else described.max_fee_sats,
         case.at_ms + (-1 if described.expired else 3_600_000),
         case.at_ms,

@@ -8,6 +8,7 @@ manual approval, so it also shows how often the draft would have asked.
 
 from __future__ import annotations
 
+import dataclasses
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -16,7 +17,9 @@ from msgspec.structs import replace
 
 from curve import tagged_hash
 from policy.budget.book import Book
+from policy.budget.bookings import Booking
 from policy.budget.clock import ClockReading
+from policy.budget.tally import Paid, Tally
 from policy.judging.facts import AgeFacts, ChainUnknown, Facts
 from policy.judging.judge import judge
 from policy.judging.swapping import ended_swaps
@@ -25,7 +28,7 @@ from policy.profile.cases import Case
 from policy.profile.profile import Profile
 from policy.profile.spend_words import describe
 from policy.trying.golden import facts_of
-from policy.verdict import Outcome
+from policy.verdict import Judgement, Outcome
 from taproot import OutPoint
 
 MAX_REASONS = 3
@@ -48,6 +51,8 @@ class Event:
     facts: Facts
     said: Outcome
     signed: bool
+    has_failed: bool = False
+    """True for a payment through channels that was approved and failed, which uses no budget."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,12 +84,14 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
     books: dict[tuple[str, str], Book] = {}
     lockups: dict[bytes, tuple[frozenset[OutPoint], ...]] = {}
     open_swaps: dict[tuple[str, str], dict[bytes, int]] = {}
+    paid: dict[tuple[str, str], set[bytes]] = {}
     said: Counter[Outcome] = Counter()
     would: Counter[Outcome] = Counter()
     surprises: list[Surprise] = []
     listed = dict.fromkeys(profile.listed_scripts, 0)
     for event in sorted(history, key=lambda event: event.at_ms):
         wallet = (event.facts.wallet.name, event.facts.wallet.network.value)
+        spend = event.facts.spend
         facts = replace(
             event.facts,
             book=books.get(wallet, Book()),
@@ -96,31 +103,43 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
             chain_unknown=_NOT_REPLAYED if profile.oracles and event.facts.chain is None else None,
             listed_since_ms=listed,
             lockups=lockups,
+            paid_by_channel=frozenset(paid.setdefault(wallet, set()) & {out.payee for out in spend.outputs}),
+            intent_paid_by=None,
+            # The height of the time is not stored, so the limit on a payment's last block is not tried.
+            assumed_tip=None if spend.channel_payment is None else spend.channel_payment.last_block - 1,
             open_swaps=open_swaps.setdefault(wallet, {}),
         )
         judgement = judge(profile, facts)
         said[event.said] += 1
         would[judgement.outcome] += 1
         if judgement.outcome is not event.said:
-            reasons = [r.text for r in judgement.reasons if r.outcome is judgement.outcome]
-            surprises.append(
-                Surprise(
-                    event.id,
-                    event.at_ms,
-                    describe(event.facts.spend),
-                    event.said,
-                    judgement.outcome,
-                    event.signed,
-                    judgement.codes,
-                    tuple(reasons[:MAX_REASONS]),
-                )
-            )
+            surprises.append(_surprise(event, judgement))
         if judgement.outcome is Outcome.APPROVE or (event.signed and judgement.outcome is not Outcome.REFUSE):
             grant = b"" if judgement.booking is None else judgement.booking.grant
-            books[wallet] = books.get(wallet, Book()).with_booking(facts.booking(event.at_ms, grant))
-            _lock(facts, lockups, open_swaps[wallet])
+            book, booking = books.get(wallet, Book()), facts.booking(event.at_ms, grant)
+            if spend.channel_payment is None:
+                books[wallet] = book.with_booking(booking)
+                _lock(facts, lockups, open_swaps[wallet])
+            elif not event.has_failed:
+                books[wallet] = _with_payment(book, booking)
+                paid[wallet].add(spend.outputs[0].payee)
     surprises.sort(key=lambda surprise: (-surprise.would, surprise.said, surprise.at_ms))
     return Report(len(history), dict(said), dict(would), tuple(surprises))
+
+
+def _surprise(event: Event, judgement: Judgement) -> Surprise:
+    reasons = tuple(r.text for r in judgement.reasons if r.outcome is judgement.outcome)[:MAX_REASONS]
+    lines = describe(event.facts.spend)
+    return Surprise(
+        event.id, event.at_ms, lines, event.said, judgement.outcome, event.signed, judgement.codes, reasons
+    )
+
+
+def _with_payment(book: Book, booking: Booking) -> Book:
+    """Count a payment through channels with its whole fee cap."""
+    tally, [(payee, sats)] = book.payments or Tally(), booking.payments
+    tally.add(Paid(booking.at_ms, payee, booking.initiator, booking.grant, True, sats, booking.fee_sats))
+    return dataclasses.replace(book, payments=tally)
 
 
 def _lock(

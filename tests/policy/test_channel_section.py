@@ -51,6 +51,9 @@ TIGHTER = [
     ("reserve: 200_000sat", "reserve: 199_999sat"),
     ("commitment_rate: 10sat/vB", "commitment_rate: 9sat/vB"),
     ("close_fee: 20_000sat", "close_fee: 19_999sat"),
+    ("{fee: 10sat,", "{fee: 9sat,"),
+    ("fee_share: 3%", "fee_share: 2%"),
+    ("blocks: 2016", "blocks: 2015"),
     ("  close_fee:", "  opened_by: laptop\n  close_fee:"),
     ("  close_fee:", "  closed_by: [laptop, desk]\n  close_fee:"),
 ]
@@ -113,6 +116,8 @@ def test_a_profile_without_the_section_has_the_digest_of_release_9():
         ("our_delay: 2016", "our_delay: 2017", "our_delay"),
         ("commitment_rate: 10sat/vB", "commitment_rate: 1sat/vB", "commitment_rate"),
         ("commitment_rate: 10sat/vB", "commitment_rate: 101sat/vB", "commitment_rate"),
+        ("blocks: 2016", "blocks: 2017", "payments.blocks"),
+        ("fee_share: 3%", "share: 3%", "payments.share"),
         ("  close_fee:", "  warn: [policy-channel-dealer]\n  close_fee:", "warn"),
     ],
 )
@@ -129,11 +134,20 @@ def test_a_bad_section_is_refused_with_its_key(old, new, path):
         ("reserve: 200_000sat", "reserve: 159_999sat", "channels.reserve"),
         ("commitment_rate: 10sat/vB", "commitment_rate: 9sat/vB", "channels.commitment_rate"),
         ("exit_rate: 25sat/vB", "exit_rate: 10sat/vB", "channels.exit_rate"),
-        (TEXT[TEXT.index("channels:\n") : TEXT.index("limits:")], "", "funds_channel"),
+        ("blocks: 2016", "blocks: 1999", "channels.payments.blocks"),
+        ("{fee: 10sat,", "{fee: 4sat,", "channels.payments"),
     ],
 )
 def test_the_linter_warns_of_limits_that_cannot_work(old, new, path):
     assert [remark.path for remark in lint(edited(old, new)) if remark.severity > Severity.NOTE] == [path]
+
+
+def test_the_linter_warns_of_conditions_on_channels_without_the_section():
+    remarks = lint(edited(TEXT[TEXT.index("channels:\n") : TEXT.index("limits:")], ""))
+    assert {remark.path for remark in remarks if remark.severity > Severity.NOTE} >= {
+        "funds_channel",
+        "by_channel",
+    }
 
 
 def test_the_loss_analysis_counts_a_funding_as_paid_to_a_stranger():

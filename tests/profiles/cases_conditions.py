@@ -26,6 +26,9 @@ from worlds.values import replace
 from policy.budget.clock import ClockReading
 from policy.judging.conditions import CONDITIONS
 from policy.judging.facts import Facts, WayFacts
+from policy.profile.cases import CaseSwap
+from policy.profile.made_up_swaps import made_up_payment
+from taproot import Network
 
 ZONED = PROFILE.replace("limits:", "zone: Europe/Berlin\nlimits:")
 
@@ -82,6 +85,7 @@ TOLD: dict[str, Told] = {
     "carries_data": Told("true", facts(spend(outputs=data(0))), facts()),
     "round_trip": Told("true", BACK, facts()),
     "funds_channel": Told("true", facts(funds_channel=True), facts()),
+    "by_channel": Told("false", facts(), facts(made_up_payment(Network.REGTEST, 1_000, b"", CaseSwap()))),
     "recipients_up_to": Told("1", facts(), TO_TWO),
     "recipients_above": Told("1", TO_TWO, facts()),
     "sent_up_to": Told("500_000sat", facts(), paying(500_001)),

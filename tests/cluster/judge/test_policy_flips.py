@@ -151,6 +151,7 @@ CONDITION_FLIPS: dict[str, tuple[str, str]] = {
     "listed_for": ("1h", "90d"),
     "script_types": ("[p2tr, p2wpkh]", "p2tr"),
     "carries_data": ("false", "true"),
+    "by_channel": ("false", "true"),
     "funds_channel": ("false", "true"),
     "round_trip": ("false", "true"),
     "recipients_up_to": ("2", "1"),
