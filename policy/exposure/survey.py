@@ -141,8 +141,7 @@ def survey(
     nows, cut = circumstances_of(every, now_ms)
     digests = {member.role: member.digest for member in members}
     bands = _bands(list(cells(members, wallet, places, nows)), wallet, digests)
-    by_channel = {place.name for place in places if place.by_channel}
-    on_chain = tuple(band for band in bands if band.place not in by_channel)
+    on_chain = tuple(band for band in bands if not band.place.by_channel)
     kept = tuple(_kept(lost, on_chain, roles) for lost in combinations(roles, len(roles) - threshold))
     thefts = Thefts(members, wallet, places, nows)
     taken = _stolen(stolen, every, wallet)

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
+
 from msgspec import Struct
 from msgspec.structs import replace
 
@@ -91,11 +93,14 @@ class Hit(Struct, frozen=True):
     surely: bool
 
 
-def _all(results: tuple[Said, ...]) -> bool | None:
-    """Return the three-valued AND of `results`, with None for undecidable."""
-    if any(result.holds is False for result in results):
-        return False
-    return None if any(result.holds is None for result in results) else True
+def _all(results: Iterable[Said]) -> bool | None:
+    """Return the three-valued AND of `results`, with None for undecidable. Stop at the first that is false."""
+    holds: bool | None = True
+    for result in results:
+        if result.holds is False:
+            return False
+        holds = holds and result.holds
+    return holds
 
 
 def deny_hit(rule: Deny, profile: Profile, facts: Facts) -> Hit | None:
@@ -131,21 +136,27 @@ def matching_tiers(profile: Profile, facts: Facts) -> Tiers:
     if not profile.tiers:
         text = "the profile has no tiers, so it approves nothing"
         return Tiers(None, (Reason(tags.NO_TIER, profile.tiers_line, text, Outcome.REFUSE),))
-    missed: list[Reason] = []
     undecided: list[Tier] = []
     for tier in profile.tiers:
-        fits = _all(tuple(said_of(clause, profile, facts) for clause in tier.clauses))
-        exceptions = tuple(said_of(clause, profile, facts) for clause in tier.unless)
-        exempt = _all(exceptions) if exceptions else False
+        fits = _all(said_of(clause, profile, facts) for clause in tier.clauses)
+        if fits is False:
+            continue
+        exempt = _all(said_of(clause, profile, facts) for clause in tier.unless) if tier.unless else False
         if fits is True and exempt is False:
             return Tiers(tier, (), tuple(undecided))
-        if fits is not False and exempt is not True:
+        if exempt is not True:
             undecided.append(tier)
-        missed += _misses(tier, tier.clauses, "does not match", profile, facts)
-        if fits is True:
-            text = f"tier `{tier.name}` does not match: {' and '.join(result.text for result in exceptions)}"
-            missed.append(Reason(tags.UNLESS, tier.unless[0].line, text, Outcome.REFUSE))
+    missed = (reason for tier in profile.tiers for reason in _why_not(tier, profile, facts))
     return Tiers(None, tuple(missed), tuple(undecided))
+
+
+def _why_not(tier: Tier, profile: Profile, facts: Facts) -> list[Reason]:
+    """Return why a tier does not certainly match: its conditions, or else its `unless`."""
+    if missed := _misses(tier, tier.clauses, "does not match", profile, facts):
+        return missed
+    exceptions = " and ".join(said_of(clause, profile, facts).text for clause in tier.unless)
+    text = f"tier `{tier.name}` does not match: {exceptions}"
+    return [Reason(tags.UNLESS, tier.unless[0].line, text, Outcome.REFUSE)]
 
 
 def _misses(
