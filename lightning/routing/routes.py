@@ -1,15 +1,45 @@
-"""A route for one part of a payment: its amounts, its expiries and its onion."""
+"""What a payment asks of routes, and a route for one part of it: its amounts, its expiries and its onion."""
 
 from __future__ import annotations
+
+from typing import NamedTuple
 
 from curve import SecretScalar
 from lightning.gossip.graph import Edge
 from lightning.invoices import Payable
 from lightning.onion.packet import ROOM_BYTES, Wrapped, framed_size, wrap
 from lightning.onion.payloads import final_payload, forward_payload
-from lightning.values import U32, Bytes32, Bytes33, Msat, Value
+from lightning.values import MAX_HTLCS, U32, Bytes32, Bytes33, Msat, Value
 
 MAX_EDGES = 19
+SPARE_BLOCKS = 3
+"""Added to the payee's delta, for blocks that are found while the HTLC is on its way."""
+
+
+class FirstHop(NamedTuple):
+    """One of our channels that can carry an HTLC now. `slots` is the number of HTLCs that it can still take."""
+
+    channel_id: bytes
+    peer: bytes
+    spendable_msat: int
+    min_msat: int = 1
+    slots: int = MAX_HTLCS
+
+
+class Wish(NamedTuple):
+    """What is left to deliver and to spend on fees. No HTLC may expire after `last_block`."""
+
+    payable: Payable
+    msat: int
+    max_fee_msat: int
+    tip: int
+    last_block: int
+    our_id: bytes
+
+    @property
+    def final_expiry(self) -> int:
+        """The expiry of the payee's HTLC."""
+        return self.tip + self.payable.final_delta + SPARE_BLOCKS
 
 
 class Route(Value, frozen=True):

@@ -1,24 +1,32 @@
-"""Finds the cheapest path for one amount, by Dijkstra's algorithm from both ends.
+"""Finds a path for one amount, from both ends: that sees little of the graph, and stops if either end is cut off.
 
-From both ends it sees a small part of the graph, and it stops at once if either end is cut off. It prices every edge
-at the payee's amount, so the caller must check a path with the fees that later hops add.
+Dijkstra's algorithm looks for the cheapest path. If the ends have not met after a while, a breadth-first search,
+which is several times as fast, finds the shortest path or shows that there is none. Both take every edge at the
+payee's amount, so the caller must check a path with the fees that later hops add.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable
 from heapq import heappop, heappush
-from itertools import chain
 from typing import NamedTuple
 
-from lightning.gossip.graph import NO_LIMIT_MSAT, Edge, Graph
-from lightning.invoices import Payable
-from lightning.routing.learning import EdgeId, Failed
+from lightning.gossip.graph import Edge
+from lightning.routing.payment_graph import PaymentGraph, Room
 
-MAX_LOOKS = 400_000
-"""The most edges that all searches for one set of routes look at. It bounds what a hostile graph can cost."""
+MAX_WORK = 200_000
+"""Bounds all searches for one set of routes, whatever the graph. A breadth-first look at an edge counts 1."""
+
+_PRICED_LOOK = 4
+_LEAST_PRICED, _MOST_PRICED = 1_000, 10_000
+"""The edges that one run of Dijkstra's algorithm may look at. It gets fewer as the work runs out."""
+
+_WIDE = 500
+"""If both ends have reached this many nodes and not met, few edges join them, and exhausting one end is cheaper."""
 
 _NEVER = float("inf")
+
+Path = tuple[Edge, ...]
 
 
 class Weights(NamedTuple):
@@ -31,104 +39,138 @@ class Weights(NamedTuple):
 
 
 class _Side:
-    """The search from one end. `via` has the edge by which each node was reached."""
+    """The search from one end. `via` has the edge by which each node was reached, or None for a start."""
 
     def __init__(self, starts: Iterable[bytes], *, is_forward: bool) -> None:
-        self.is_forward = is_forward
-        self.costs = dict.fromkeys(starts, 0.0)
-        self.heap = sorted((0.0, node) for node in self.costs)
-        self.via: dict[bytes, Edge] = {}
-        self.looks = 0
+        self.is_forward, self.frontier, self.looks = is_forward, sorted(starts), 0
+        self.via: dict[bytes, Edge | None] = dict.fromkeys(self.frontier)
+        self.costs = dict.fromkeys(self.frontier, 0.0)
+        self.heap = [(0.0, node) for node in self.frontier]
 
     def edges_from(self, node: bytes) -> list[Edge]:
         edges = []
-        while (edge := self.via.get(node)) is not None:
+        while (edge := self.via[node]) is not None:
             edges.append(edge)
             node = edge.source if self.is_forward else edge.target
         return edges
 
 
 class Search:
-    """The graph as one payment sees it: with the invoice's hints, and without us and what has failed."""
+    """Runs the searches for one set of routes. Once `work_left` is used up, it finds only direct payments."""
 
-    def __init__(self, graph: Graph, payable: Payable, failed: Failed, our_id: bytes) -> None:
-        self._graph, self._payee, self._corrected = graph, payable.payee, failed.corrected
-        self._avoided = (failed.nodes | {our_id}) - {payable.payee}
-        self._hints_out_of: dict[bytes, list[Edge]] = {}
-        self._hints_into: dict[bytes, list[Edge]] = {}
-        for edge in _hinted_edges(payable):
-            self._hints_out_of.setdefault(edge.source, []).append(edge)
-            self._hints_into.setdefault(edge.target, []).append(edge)
-        self.looks_left = MAX_LOOKS
-        self._best, self._meeting = _NEVER, b""
+    def __init__(self, graph: PaymentGraph) -> None:
+        self._graph, self.work_left = graph, MAX_WORK
+        self._most_priced = _MOST_PRICED
 
     def path(
-        self, peers: Collection[bytes], msat: int, room: Mapping[EdgeId, int], weights: Weights
-    ) -> tuple[Edge, ...] | None:
-        """Return the cheapest edges from one of `peers` to the payee. `room` has the msat that some edges can take."""
-        if self._payee in peers:
+        self, peers: Collection[bytes], msat: int, room: Room, weights: Weights, *, is_thorough: bool
+    ) -> Path | None:
+        """Return the edges from one of `peers` to the payee, or None. Only a thorough search goes on breadth first."""
+        if self._graph.payee in peers:
             return ()
-        forward = _Side((peer for peer in peers if peer not in self._avoided), is_forward=True)
-        backward = _Side([self._payee], is_forward=False)
-        special = {scid for _, scid in chain(room, self._corrected)} | self._graph.doubts.keys()
-        self._best = _NEVER
-        while forward.heap and backward.heap and forward.heap[0][0] + backward.heap[0][0] < self._best:
-            if forward.looks + backward.looks > self.looks_left:
-                break
-            side, other = (forward, backward) if forward.looks < backward.looks else (backward, forward)
-            self._advance(side, other, _Terms(msat, room, weights, special))
-        self.looks_left -= forward.looks + backward.looks
-        if self._best == _NEVER:
+        if self.work_left <= 0:
             return None
-        return (*reversed(forward.edges_from(self._meeting)), *backward.edges_from(self._meeting))
+        starts = [peer for peer in peers if peer not in self._graph.avoided]
+        run = _Run(self._graph, starts, msat, room)
+        allowed = max(_LEAST_PRICED, min(self._most_priced, self.work_left // (6 * _PRICED_LOOK)))
+        is_decided = run.cheapest(weights, allowed)
+        self.work_left -= _PRICED_LOOK * run.looks
+        if not is_decided:
+            self._most_priced //= 2
+        if not is_decided and is_thorough:
+            run = _Run(self._graph, starts, msat, room)
+            run.shortest(self.work_left)
+            self.work_left -= run.looks
+        return run.path()
 
-    def _advance(self, side: _Side, other: _Side, terms: _Terms) -> None:
-        """Follow the edges of the side's cheapest node. This loop is nearly all the cost of finding routes."""
-        cost, node = heappop(side.heap)
-        costs, is_forward, avoided = side.costs, side.is_forward, self._avoided
-        if cost > costs[node]:
-            return
-        msat, _, (per_fee, per_block, per_edge, _), special = terms
-        per_ppm, least = per_fee * msat / 1e6, cost + per_edge
-        edges = self._edges(node, is_forward=is_forward)
+
+class _Run:
+    def __init__(self, graph: PaymentGraph, starts: Iterable[bytes], msat: int, room: Room) -> None:
+        self._graph, self._msat, self._room, self._special = graph, msat, room, graph.special(room)
+        self._forward, self._backward = _Side(starts, is_forward=True), _Side([graph.payee], is_forward=False)
+        self._best = _NEVER
+        self._meeting: bytes | None = None
+
+    @property
+    def looks(self) -> int:
+        return self._forward.looks + self._backward.looks
+
+    def path(self) -> Path | None:
+        if self._meeting is None:
+            return None
+        edges = *reversed(self._forward.edges_from(self._meeting)), *self._backward.edges_from(self._meeting)
+        return tuple(self._graph.current(edge, self._msat, self._room) or edge for edge in edges)
+
+    def cheapest(self, weights: Weights, most_looks: int) -> bool:
+        """Return False if the looks ran out before any path was found."""
+        forward, backward = self._forward, self._backward
+        while forward.heap and backward.heap and forward.heap[0][0] + backward.heap[0][0] < self._best:
+            if forward.looks + backward.looks > most_looks:
+                return self._meeting is not None
+            side, other = (forward, backward) if forward.looks < backward.looks else (backward, forward)
+            cost, node = heappop(side.heap)
+            if cost == side.costs[node]:
+                self._relax(side, other, node, weights)
+        return True
+
+    def shortest(self, most_looks: int) -> None:
+        forward, backward = self._forward, self._backward
+        while forward.frontier and backward.frontier and self._meeting is None and self.looks < most_looks:
+            side, other = sorted((forward, backward), key=lambda side: len(side.via))
+            if len(side.via) > _WIDE:
+                side, other = other, side
+            self._widen(side)
+            self._meeting = min(other.via.keys() & side.frontier, default=None)
+
+    def _relax(self, side: _Side, other: _Side, node: bytes, weights: Weights) -> None:
+        """Price the edges of a node. This loop is most of the cost of a payment's routes, so it calls little."""
+        graph, msat, special, costs, is_forward = (
+            self._graph,
+            self._msat,
+            self._special,
+            side.costs,
+            side.is_forward,
+        )
+        per_fee, per_block, per_edge, per_doubt = weights
+        per_ppm, least = per_fee * msat / 1e6, costs[node] + per_edge
+        edges = graph.out_of(node) if is_forward else graph.into(node)
         side.looks += len(edges) + 4
         for listed in edges:
             far = listed.target if is_forward else listed.source
             if (known := costs.get(far, _NEVER)) <= least:
                 continue
-            edge, penalty = self._adjusted(listed, terms) if listed.scid in special else (listed, 0.0)
-            total = least + penalty + edge.base_msat * per_fee + edge.ppm * per_ppm + edge.delta * per_block
-            if total < known and edge.min_msat <= msat <= edge.max_msat and far not in avoided:
+            if listed.scid not in special:
+                edge, total = listed, least
+            elif (current := graph.current(listed, msat, self._room)) is not None:
+                edge, total = current, least + per_doubt * graph.is_doubted(current, msat)
+            else:
+                continue
+            total += edge.base_msat * per_fee + edge.ppm * per_ppm + edge.delta * per_block
+            if total < known and edge.min_msat <= msat <= edge.max_msat and far not in graph.avoided:
                 costs[far], side.via[far] = total, edge
                 heappush(side.heap, (total, far))
                 if far in other.costs and total + other.costs[far] < self._best:
                     self._best, self._meeting = total + other.costs[far], far
 
-    def _edges(self, node: bytes, *, is_forward: bool) -> Collection[Edge]:
-        public = (self._graph.out_of if is_forward else self._graph.into).get(node, {}).values()
-        hinted = (self._hints_out_of if is_forward else self._hints_into).get(node)
-        return public if hinted is None else [*public, *hinted]
-
-    def _adjusted(self, listed: Edge, terms: _Terms) -> tuple[Edge, float]:
-        """Return the edge with its newest terms, and what it costs beyond them."""
-        key = listed.source, listed.scid
-        edge = self._corrected.get(key, listed)
-        if edge.target != listed.target or terms.room.get(key, NO_LIMIT_MSAT) < terms.msat:
-            return listed, _NEVER
-        doubt = self._graph.doubts.get(edge.scid)
-        is_doubted = doubt is not None and doubt.source == edge.source and 2 * terms.msat > doubt.msat
-        return edge, terms.weights.doubt if is_doubted else 0.0
-
-
-class _Terms(NamedTuple):
-    msat: int
-    room: Mapping[EdgeId, int]
-    weights: Weights
-    special: set[int]
-
-
-def _hinted_edges(payable: Payable) -> Iterable[Edge]:
-    for path in payable.hints:
-        targets = [*(hint.source for hint in path[1:]), payable.payee]
-        for hint, target in zip(path, targets, strict=True):
-            yield Edge(hint.source, target, hint.scid, hint.base_msat, hint.ppm, hint.delta)
+    def _widen(self, side: _Side) -> None:
+        """Reach the nodes that are one edge beyond the frontier."""
+        graph, msat, special, via = self._graph, self._msat, self._special, side.via
+        lists = list(map(graph.out_of if side.is_forward else graph.into, side.frontier))
+        side.looks += sum(map(len, lists)) + 4 * len(lists)
+        if side.is_forward:
+            new = [edge for edges in lists for edge in edges if edge.target not in via]
+        else:
+            new = [edge for edges in lists for edge in edges if edge.source not in via]
+        reached = {
+            edge.target if side.is_forward else edge.source: edge
+            for edge in new
+            if (
+                graph.current(edge, msat, self._room)
+                if edge.scid in special
+                else edge.min_msat <= msat <= edge.max_msat
+            )
+        }
+        for node in graph.avoided:
+            reached.pop(node, None)
+        via.update(reached)
+        side.frontier = list(reached)

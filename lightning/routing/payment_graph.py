@@ -1,0 +1,63 @@
+"""The graph as one payment sees it: with the invoice's hints, and without us and what has failed."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+
+from lightning.gossip.graph import NO_LIMIT_MSAT, Edge, Graph
+from lightning.invoices import Payable
+from lightning.routing.learning import EdgeId, Failed
+
+Room = Mapping[EdgeId, int]
+"""The msat that some edges can still take."""
+
+
+class PaymentGraph:
+    """Copies nothing of the graph, so it costs the same in a graph of any size."""
+
+    def __init__(self, graph: Graph, payable: Payable, failed: Failed, our_id: bytes) -> None:
+        self._graph, self._corrected = graph, failed.corrected
+        self.payee = payable.payee
+        self.avoided = (failed.nodes | {our_id}) - {payable.payee}
+        self._hints_out_of: dict[bytes, list[Edge]] = {}
+        self._hints_into: dict[bytes, list[Edge]] = {}
+        for edge in _hinted_edges(payable):
+            self._hints_out_of.setdefault(edge.source, []).append(edge)
+            self._hints_into.setdefault(edge.target, []).append(edge)
+
+    def out_of(self, node: bytes) -> Collection[Edge]:
+        """Return the edges that start at a node, as they are listed."""
+        return _joined(self._graph.out_of.get(node), self._hints_out_of.get(node))
+
+    def into(self, node: bytes) -> Collection[Edge]:
+        """Return the edges that end at a node, as they are listed."""
+        return _joined(self._graph.into.get(node), self._hints_into.get(node))
+
+    def special(self, room: Room) -> set[int]:
+        """Return the short channel ids for which `current` and `is_doubted` must be asked."""
+        return {scid for _, scid in (*room, *self._corrected)} | self._graph.doubts.keys()
+
+    def current(self, listed: Edge, msat: int, room: Room) -> Edge | None:
+        """Return an edge with its newest terms, or None if it cannot carry `msat`."""
+        key = listed.source, listed.scid
+        edge = self._corrected.get(key, listed)
+        fits = edge.min_msat <= msat <= min(edge.max_msat, room.get(key, NO_LIMIT_MSAT))
+        return edge if fits and edge.target == listed.target else None
+
+    def is_doubted(self, edge: Edge, msat: int) -> bool:
+        """Return True if the edge has lately failed any payment with less than twice this amount."""
+        doubt = self._graph.doubts.get(edge.scid)
+        return doubt is not None and doubt.source == edge.source and 2 * msat > doubt.msat
+
+
+def _joined(public: dict[int, Edge] | None, hinted: list[Edge] | None) -> Collection[Edge]:
+    if public is None:
+        return hinted or ()
+    return public.values() if hinted is None else [*public.values(), *hinted]
+
+
+def _hinted_edges(payable: Payable) -> Iterator[Edge]:
+    for path in payable.hints:
+        targets = [*(hint.source for hint in path[1:]), payable.payee]
+        for hint, target in zip(path, targets, strict=True):
+            yield Edge(hint.source, target, hint.scid, hint.base_msat, hint.ppm, hint.delta)
