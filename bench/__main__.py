@@ -27,6 +27,7 @@ PARTS = (
     "service",
     "wallet",
     "swaps",
+    "routes",
     "oracles",
     "joining",
     "phone",

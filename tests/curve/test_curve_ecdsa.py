@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from curve import N, SecretScalar, ecdsa_sign
+from curve import N, Point, SecretScalar, ecdsa_recover, ecdsa_sign, ecdsa_verify
 
 SECRET = bytes(31) + b"\x07"
 
@@ -42,3 +42,14 @@ def test_caller_slips_are_refused() -> None:
     secret.wipe()
     with pytest.raises(ValueError, match="wiped"):
         ecdsa_sign(secret, bytes(32))
+
+
+def test_a_signature_verifies_and_names_its_key_only_for_its_digest():
+    secret, digest = SecretScalar.from_bytes(b"k" * 32), b"d" * 32
+    key, compact = secret.point(), ecdsa_sign(secret, digest)
+    high = compact[:32] + (N - int.from_bytes(compact[32:])).to_bytes(32)
+    assert ecdsa_verify(key, digest, compact)
+    assert not any(ecdsa_verify(key, digest, bad) for bad in (high, compact[:63], bytes(64), b"\xff" * 64))
+    assert not any((ecdsa_verify(key, bytes(32), compact), ecdsa_verify(Point.INFINITY, digest, compact)))
+    assert [ecdsa_recover(digest, compact, number) for number in range(-1, 5)].count(key) == 1
+    assert ecdsa_recover(digest, bytes(64), 0) is ecdsa_recover(digest[:31], compact, 0) is None

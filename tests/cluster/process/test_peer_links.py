@@ -219,6 +219,13 @@ def test_a_flood_is_slowed_down_and_loses_nothing(net):
     net.until(lambda: len(net.host.of(Received)) == 2001)
 
 
+def test_a_peer_with_a_channel_may_send_more(net):
+    partner, _ = net.caller(), net.caller("stranger")
+    assert net.host.links.favour({partner.id}) == net.host.of(Connected)[:1]
+    partner.send(*[FEE] * 2500)
+    net.until(lambda: len(net.host.of(Received)) == 2500)
+
+
 def test_an_address_in_use_cannot_be_listened_at_until_it_is_closed(net):
     with closing(net.side("peer").links) as links:
         with pytest.raises(OSError, match="in use"):
