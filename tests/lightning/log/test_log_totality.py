@@ -5,6 +5,7 @@ from random import Random
 import msgspec
 import pytest
 from msgspec.structs import replace
+from worlds import paying_log
 from worlds.channel_log import World, tag_of
 
 from lightning.log import exchange, sizes, validator
@@ -85,9 +86,27 @@ def test_a_hostile_entry_raises_nothing_but_a_refusal(we_fund):
         world.peer.set_fee(300)
         world.settle()
     world.commit(Rename(world.channel.id, world.named()), world.seen(FactKind.CLOSED))
+    assert len(refusals_of_mutations(world, random, 150)) >= 8
+
+
+@pytest.mark.slow
+def test_a_hostile_entry_about_payments_raises_nothing_but_a_refusal():
+    world = paying_log.World(2, 3).open()
+    payment, accept = world.pay(), world.be_offered(world.invoice(), 4_000_000, 1_000_000)
+    world.peer_fails()
+    world.update(Settle(0), Settle(1), world.add(payment, 1), before=(accept,))
+    world.exchange()
+    world.peer_settles(payment, 1)
+    world.exchange()
+    world.end(payment)
+    assert len(refusals_of_mutations(world, Random(35), 60)) >= 10
+
+
+def refusals_of_mutations(world, random, count):
+    """Return the tags with which mutations of each entry are refused."""
     pool, state, outcomes = [step for entry in world.entries for step in entry.steps], State(), set()
     for entry in world.entries:
-        for _ in range(150):
+        for _ in range(count):
             try:
                 hostile = mutated(world, entry, pool, random)
             except ValueError:
@@ -99,7 +118,7 @@ def test_a_hostile_entry_raises_nothing_but_a_refusal(we_fund):
             else:
                 assert decode(encode(after), State) == after
         state = validator.apply(world.group, state, entry)
-    assert len(outcomes) >= 8
+    return outcomes
 
 
 def test_the_largest_state_stays_within_its_limit():

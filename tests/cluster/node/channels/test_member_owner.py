@@ -21,7 +21,7 @@ from cluster.node.owner_commands import QuarantineEnded
 from cluster.records.channels import ChannelStateRecord
 from cluster.records.journal import note
 from lightning.log import promises
-from lightning.log.steps import FactKind
+from lightning.log.steps import FactKind, Upgrade
 
 
 def status(world, name="node0"):
@@ -93,9 +93,10 @@ def findings(world):
     return [finding.text for _, finding in audit_of(world.nodes).findings]
 
 
-@pytest.mark.parametrize("members_lie", [False, True])
-def test_the_audit_finds_a_commitment_that_was_both_exited_with_and_revoked(members_lie, monkeypatch):
+@pytest.mark.parametrize(("members_lie", "steps"), [(False, ()), (True, ()), (True, (Upgrade(2),))])
+def test_the_audit_finds_a_commitment_that_was_both_exited_with_and_revoked(members_lie, steps, monkeypatch):
     world = World().open()
+    world.commit(*steps)
     old = world.channel.ours[0]
     assert world.exit_tx(old, world.exit_openings(old, [0, 1]))
     if members_lie:
