@@ -63,7 +63,8 @@ Freezes, suspensions and `receive_only` stop our openings, but no forced close.
 ### Payments through channels
 
 A payment is an ordinary request to `node:KEY`, with deny rules, tiers, people, grants, budgets, intents and freezes.
-A tier can tell it by `by_channel: true`. Its fee is its fee cap, and fractions of a sat are rounded up.
+A tier can tell it by `by_channel: true`.
+Its fee is its fee cap, and fractions of a sat are rounded up.
 
 - It has no coins: `coins_only` and `coins_any` fail, and its number of coins, their age and its fee rate are 0.
   An intent's coin is ignored.
@@ -71,8 +72,9 @@ A tier can tell it by `by_channel: true`. Its fee is its fee cap, and fractions 
 - A balance is the wallet's on chain, without its channels.
 - A member books the amount and the fee cap with its verdict, until the log shows what was sent.
   A failure costs nothing.
-- Budgets count payments and transactions together, by the minute. One with `per: kind` counts each apart, and a member
-  allows (w-f)/(n-f) of it for payments: all in a 2-of-3, two thirds in a 3-of-4.
+- Budgets count payments and transactions together, by the minute.
+  One with `per: kind` counts each apart, and a member allows (w-f)/(n-f) of it for payments:
+  all in a 2-of-3, two thirds in a 3-of-4.
 - Fees do not count against a grant, and it replaces an owner's approval only for a cap of at most 10sat plus 3%.
   It can be used up exactly while every member approves.
   In a 3-of-4, a payment without one member uses 1.5 times its amount.

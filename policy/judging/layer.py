@@ -12,11 +12,12 @@ from policy.judging.condition import Said
 from policy.judging.conditions import CONDITIONS, said_of
 from policy.judging.deciding import Decided, decide
 from policy.judging.facts import Facts
-from policy.judging.registry import RULES
+from policy.judging.registry import RULES, Check
 from policy.judging.role_waits import with_role_wait
 from policy.judging.rules import Finding
 from policy.profile.profile import Clause, Deny, Profile, Tier
 from policy.verdict import Outcome, Reason
+from taproot import Spend
 
 MAX_FINDINGS = 16
 """The maximum number of violations kept per rule. Reasons are stored, and each of 1,000 outputs could add one."""
@@ -63,12 +64,7 @@ def judge_layer(profile: Profile, facts: Facts) -> Layer:
 def rule_reasons(profile: Profile, facts: Facts) -> list[Reason]:
     """Run the rules that apply to every spend, and return their findings."""
     reasons: list[Reason] = []
-    checks = _CHECKS
-    if facts.spend.channel_payment is not None:
-        from policy.judging.payments import CHECKS  # imported late: most wallets have no channels
-
-        checks = CHECKS
-    for tag, check in checks:
+    for tag, check in _checks_for(facts.spend):
         before = len(reasons)
         try:
             for finding in check(profile, facts):
@@ -78,6 +74,14 @@ def rule_reasons(profile: Profile, facts: Facts) -> list[Reason]:
         except Exception as error:
             reasons[before:] = [error_reason(tag, error)]
     return reasons
+
+
+def _checks_for(spend: object) -> tuple[tuple[str, Check], ...]:
+    if isinstance(spend, Spend) and spend.channel_payment is not None:
+        from policy.judging.payments import CHECKS  # imported late: most wallets have no channels
+
+        return CHECKS
+    return _CHECKS
 
 
 def _reason(tag: str, finding: Finding, facts: Facts) -> Reason:

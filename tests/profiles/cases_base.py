@@ -63,8 +63,14 @@ def head(line: str) -> str:
     return PROFILE.replace("limits:", f"{line}\nlimits:")
 
 
+def with_channels(text: str) -> str:
+    """Add the section without which a profile refuses payments through channels, if it has a rule about them."""
+    section = "channels: {dealers: {desk: 1btc}, max: 1btc, funding: {window: 7d, sum: 1btc}}\n"
+    return text.replace("limits:\n", section + "limits:\n", 1) if "by_channel" in text else text
+
+
 def deny(line: str, name: str = "never") -> str:
-    return PROFILE + f"deny:\n  - name: {name}\n    {line}\n"
+    return with_channels(PROFILE + f"deny:\n  - name: {name}\n    {line}\n")
 
 
 def data(sats: int) -> tuple[SpendOutput, ...]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from profiles.cases_base import BY_LEAF, LEAF, TWO_COINS, Case, data, paying
+from profiles.cases_base import BY_LEAF, LEAF, TWO_COINS, Case, data, paying, with_channels
 from profiles.harness import (
     FRIEND,
     HOUR_MS,
@@ -35,6 +35,9 @@ ZONED = PROFILE.replace("limits:", "zone: Europe/Berlin\nlimits:")
 
 WITH_HEIR = facts(wallet=replace(facts().wallet, way=WayFacts("", 2, 2, outsiders=("heir",))))
 
+_PAYMENT = made_up_payment(Network.REGTEST, 500_000, b"", CaseSwap()).channel_payment
+BY_CHANNEL = facts(replace(spend(), channel_payment=_PAYMENT), assumed_tip=0)
+
 
 @dataclass(frozen=True)
 class Told:
@@ -48,7 +51,7 @@ class Told:
 
 def tier(line: str) -> str:
     """Return the default profile with another tier."""
-    return ZONED.replace("when: {pays_only: [friends, own]}\n    then: approve", line)
+    return with_channels(ZONED.replace("when: {pays_only: [friends, own]}\n    then: approve", line))
 
 
 def at(hours: int = 0, *, in_doubt: bool = False) -> Facts:
@@ -85,7 +88,7 @@ TOLD: dict[str, Told] = {
     "carries_data": Told("true", facts(spend(outputs=data(0))), facts()),
     "round_trip": Told("true", BACK, facts()),
     "funds_channel": Told("true", facts(funds_channel=True), facts()),
-    "by_channel": Told("false", facts(), facts(made_up_payment(Network.REGTEST, 1_000, b"", CaseSwap()))),
+    "by_channel": Told("true", BY_CHANNEL, facts()),
     "recipients_up_to": Told("1", facts(), TO_TWO),
     "recipients_above": Told("1", TO_TWO, facts()),
     "sent_up_to": Told("500_000sat", facts(), paying(500_001)),

@@ -9,6 +9,7 @@ from typing import Any
 import pytest
 from profiles.cases_actions import then
 from profiles.cases_base import deny, head
+from profiles.cases_conditions import BY_CHANNEL, tier
 from profiles.cases_grants import GRANT, INTENT, used
 from profiles.cases_swaps import GOOD, LIMITS, SWAPS
 from profiles.harness import (
@@ -393,6 +394,12 @@ def test_a_fact_that_breaks_is_a_refusal_and_never_an_error(name: str) -> None:
     change_: dict[str, Any] = {name: Broken()}
     if name in {"lockups", "open_swaps"}:  # only swap rules use these facts
         assert judge(profile(SWAPS), replace(GOOD, **change_)).outcome is Outcome.REFUSE
+        return
+    if name in {"paid_by_channel", "assumed_tip"}:  # only `paid_before` and payments' rules use these facts
+        text = tier("when: {by_channel: true, paid_before: true}\n    then: approve")
+        known = replace(BY_CHANNEL, paid_by_channel=frozenset({output().script_pubkey}))
+        assert judge(profile(text), known).outcome is Outcome.APPROVE
+        assert judge(profile(text), replace(known, **change_)).outcome is Outcome.REFUSE
         return
     broken = replace(ALL_KNOWN, **change_)
     for made in (USES_ALL, profile(deny("when: {bump: true}").replace("own]", "anyone]"))):
