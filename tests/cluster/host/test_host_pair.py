@@ -6,6 +6,7 @@ import pytest
 from worlds.channels import COINS_SATS, Cluster
 from worlds.nested import number, scalar
 
+from cluster.channels.payments import PayInvoices
 from cluster.channels.requests import Phase
 from lightning.node_key import NodeKey
 from lightning.views import Ending
@@ -58,3 +59,19 @@ def test_two_clusters_open_reconnect_and_close(force):
     assert pair.finish().view.ending is (Ending.OURS if force else Ending.MUTUAL)
     assert pair.other.wait_for(Phase.CLOSED).view.ending is (Ending.THEIRS if force else Ending.MUTUAL)
     assert sum(COINS_SATS) - 10_000 < pair.balance_sats() < pair.other.balance_sats() == sum(COINS_SATS)
+
+
+def test_two_clusters_pay_each_other():
+    pair = Pair().open()
+    other = pair.other
+    other.wait_for(Phase.OPEN)
+    for payer, payee, msat in ((pair, other, 20_000_001), (other, pair, 4_000_002)):
+        invoice = payee.invoice(msat)
+        payment_id, request = payer.order(invoice.invoice)
+        payer.ask_news(PayInvoices((request,)))
+        pair.run(ms=5_000)
+        end = payer.ends[payment_id]
+        assert (end.preimage, end.sent_msat) == (payee.invoices[invoice.payment_hash].preimage, msat)
+    assert (
+        pair.channel.ours[-1].balances.theirs_msat == other.channel.ours[-1].balances.ours_msat == 15_999_999
+    )

@@ -1,0 +1,182 @@
+"""Payments in both directions survive cuts, restarts and crossing, and the channel stays open."""
+
+import os
+from hashlib import sha256
+from random import Random
+
+import pytest
+from worlds.channel_members import HOST
+from worlds.channels import Cluster
+from worlds.wire import rough
+
+from cluster.channels.payments import AddInvoices, AskInvoices, PayInvoices
+from cluster.channels.requests import Phase
+from lightning.views import Ending
+from lightning.wire import messages as wire
+
+pytestmark = pytest.mark.slow
+
+MSAT = 5_000_321
+MESSAGES = {HOST: 130, "node0": 42, "peer": 12}
+"""A little more than the messages that each party sends and gets for one payment."""
+
+POINTS = [
+    (way, who, at) for way in ("in", "out", "failed") for who in MESSAGES for at in range(MESSAGES[who])
+]
+if os.environ.get("ASSENT_STORIES") != "all":
+    cuts = [point for point in POINTS if point[1] == "peer" and point[0] != "failed" and point[2] < 10]
+    POINTS = cuts + Random(35).sample([point for point in POINTS if point[1] != "peer"], 10)
+
+_shared = []
+
+
+@pytest.fixture
+def cluster():
+    """A quiet channel that has been upgraded. It serves the next test too, unless its book or balance runs low."""
+    cluster = _shared.pop() if _shared else Cluster().accept()
+    if state(cluster).rules == 1:
+        cluster.invoice(1)
+    cluster.run(ms=1_500)
+    yield cluster
+    cluster.on_message = lambda sender, addressee: None
+    cluster.wait(
+        lambda: cluster.peer.is_quiet and not state(cluster).payments and not state(cluster).accepted
+    )
+    assert not cluster.channel.must_close and not cluster.blocks.mempool
+    assert cluster.channel.ours[-1].balances.ours_msat == ours_msat(cluster)
+    if cluster.channel.next_signers.exit_lock.number < 200 and len(cluster.ends) < 12:
+        _shared.append(cluster)
+
+
+def state(cluster):
+    return cluster.hosted().parts.records.state
+
+
+def ours_msat(cluster):
+    return cluster.peer.balances.theirs_msat
+
+
+def receive(cluster, invoice):
+    [preimage] = cluster.be_paid(invoice)
+    assert sha256(preimage).digest() == invoice.payment_hash
+    assert cluster.ask_news(AskInvoices((invoice.payment_hash,))).invoices[0].preimage == preimage
+
+
+def hold(cluster):
+    """Begin a payment that the peer holds, and return its order and preimage."""
+    invoice, preimage = cluster.peer_invoice(MSAT)
+    cluster.peer.network.is_holding, order = True, cluster.order(invoice)
+    cluster.ask_news(PayInvoices((order[1],)))
+    cluster.wait(lambda: cluster.peer.network.held)
+    return order, preimage
+
+
+@pytest.mark.parametrize(("way", "victim", "at"), POINTS)
+def test_a_cut_or_restart_at_any_message_of_a_payment_loses_nothing(cluster, way, victim, at):
+    before_msat, seen = ours_msat(cluster), []
+    ours, (theirs, preimage) = cluster.invoice(MSAT), cluster.peer_invoice(MSAT)
+
+    def strike_once(*parties):
+        seen.extend(party for party in parties if party == victim)
+        if victim in parties and len(seen) == at + 1:
+            cluster.cut() if victim == "peer" else cluster.restart(victim)
+
+    cluster.on_message = strike_once
+    if way == "in":
+        receive(cluster, ours)
+    elif way == "out":
+        end = cluster.pay_invoice(theirs)
+        assert (end.preimage, end.sent_msat) == (preimage, MSAT)
+    else:
+        cluster.peer.network.invoices.clear()
+        end = cluster.pay_invoice(theirs)
+        assert (end.preimage, end.sent_msat) == (None, 0)
+    assert ours_msat(cluster) - before_msat == {"in": MSAT, "out": -MSAT, "failed": 0}[way]
+    assert at < MESSAGES[victim] - 1 or len(seen) <= at
+
+
+def test_a_single_payment_takes_four_entries(cluster):
+    before = state(cluster).height
+    assert cluster.pay_invoice(cluster.peer_invoice(MSAT)[0]).preimage
+    cluster.wait(lambda: len(cluster.channel.theirs) == 1)
+    assert state(cluster).height == before + 4
+
+
+def test_payments_that_cross_on_a_rough_network_are_right_to_the_millisatoshi(cluster):
+    before_msat, honest, random = ours_msat(cluster), cluster.hook, Random(35)
+    invoices = list(
+        cluster.ask_news(AddInvoices(tuple(cluster.new_invoice(4_000_001) for _ in range(6)))).invoices
+    )
+    orders = [cluster.order(cluster.peer_invoice(msat)[0]) for msat in (3_500_000, 2_007, 3_500_001)]
+
+    def interfere(sender, addressee):
+        if "peer" in (sender, addressee) and invoices and random.random() < 0.5:
+            cluster.peer.pay(invoices.pop().invoice, cluster.blocks.tip + 147)
+        elif sender == "peer" and random.random() < 0.1:
+            cluster.cut()
+
+    cluster.on_message, cluster.hook = interfere, rough(random, lose=0.03, repeat=0.1, alter=0, late_ms=40)
+    assert all(end.preimage for end in cluster.settle_orders(*orders, ms=600_000))
+    cluster.wait(lambda: cluster.peer.is_quiet, ms=600_000)
+    cluster.hook = honest
+    assert len(invoices) < 3
+    assert ours_msat(cluster) - before_msat == (6 - len(invoices)) * 4_000_001 - 7_002_008
+
+
+def test_a_preimage_counts_although_the_peer_never_signs_its_fulfil(cluster):
+    order, preimage = hold(cluster)
+    cluster.peer.release()
+    del cluster.peer.outbox[1:]
+    cluster.wait(lambda: not cluster.peer.outbox)
+    cluster.is_peer_up = False
+    cluster.restart(HOST)
+    cluster.wait(lambda: state(cluster).paying(order[0]).preimage == preimage)
+    cluster.is_peer_up = True
+    assert cluster.settle_orders(order)[0].sent_msat == MSAT
+
+
+def test_lost_onions_fail_payments_and_close_no_channel(cluster):
+    invoice, disk = cluster.invoice(MSAT), cluster.seats[HOST].disk
+    cluster.peer.pay(invoice.invoice, cluster.blocks.tip + 147)
+    order = cluster.order(cluster.peer_invoice(MSAT)[0])
+    cluster.wait(lambda: cluster.channel.taken or cluster.channel.returned)
+    cluster.ask_news(PayInvoices((order[1],)))
+    cluster.wait(lambda: state(cluster).payments and cluster.channel.signed)
+    cluster.stop(HOST)
+    disk[:] = [record for record in disk if record.kind != "channel-item"]
+    cluster.restart(HOST)
+    cluster.settle_orders(order)
+    assert wire.UpdateFailMalformedHtlc in map(type, cluster.peer.sent)
+
+
+@pytest.mark.parametrize("who", ["we", "peer"])
+def test_a_close_waits_for_open_htlcs_and_takes_no_new_ones(who):
+    cluster = Cluster().accept()
+    invoice, (order, preimage) = cluster.invoice(MSAT), hold(cluster)
+    cluster.close() if who == "we" else cluster.peer.shut_down()
+    cluster.run(ms=2_000)
+    assert cluster.settle_orders(cluster.order(cluster.peer_invoice(MSAT)[0]))[0].preimage is None
+    [late] = cluster.peer.pay(invoice.invoice, cluster.blocks.tip + 147)
+    cluster.wait(lambda: late in cluster.peer.results)
+    assert not isinstance(cluster.peer.results[late], bytes) and not cluster.peer.closes
+    cluster.peer.release()
+    assert cluster.settle_orders(order)[0].preimage == preimage
+    cluster.wait(lambda: cluster.peer.closes)
+    assert cluster.finish().view.ending is Ending.MUTUAL and cluster.shown().phase is Phase.CLOSED
+
+
+@pytest.mark.parametrize("fault", ["preimage", "id", "twice", "code"])
+def test_a_peer_that_removes_an_htlc_wrongly_is_warned_and_gains_nothing(cluster, fault):
+    order, preimage = hold(cluster)
+    peer, add = cluster.peer, cluster.peer.received[-1]
+    peer.outbox += {
+        "preimage": [wire.UpdateFulfillHtlc(peer.id, add.id, bytes(32))],
+        "id": [wire.UpdateFailHtlc(peer.id, add.id + 1, b"")],
+        "twice": [wire.UpdateFailHtlc(peer.id, add.id, b"")] * 2,
+        "code": [wire.UpdateFailMalformedHtlc(peer.id, add.id, bytes(32), 0)],
+    }[fault]
+    cluster.wait(lambda: isinstance(peer.heard[-1], wire.Warn))
+    assert state(cluster).paying(order[0]).parts and cluster.shown().trouble
+    cluster.cut()
+    peer.release()
+    assert cluster.settle_orders(order)[0].preimage == preimage
