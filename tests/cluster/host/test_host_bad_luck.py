@@ -11,6 +11,7 @@ from worlds.wire import rough
 
 from cluster.channels.payments import AddInvoices, AskInvoices, PayInvoices
 from cluster.channels.requests import Phase
+from lightning.log.state import Add
 from lightning.views import Ending
 from lightning.wire import messages as wire
 
@@ -141,7 +142,7 @@ def test_lost_onions_fail_payments_and_close_no_channel(cluster):
     order = cluster.order(cluster.peer_invoice(MSAT)[0])
     cluster.wait(lambda: cluster.channel.taken or cluster.channel.returned)
     cluster.ask_news(PayInvoices((order[1],)))
-    cluster.wait(lambda: state(cluster).payments and cluster.channel.signed)
+    cluster.wait(lambda: Add in map(type, cluster.channel.signed))
     cluster.stop(HOST)
     disk[:] = [record for record in disk if record.kind != "channel-item"]
     cluster.restart(HOST)

@@ -70,6 +70,7 @@ def test_two_clusters_pay_each_other():
         payment_id, request = payer.order(invoice.invoice)
         payer.ask_news(PayInvoices((request,)))
         pair.run(ms=5_000)
+        assert payment_id in payer.ends, payer.payments
         end = payer.ends[payment_id]
         assert (end.preimage, end.sent_msat) == (payee.invoices[invoice.payment_hash].preimage, msat)
     assert (
