@@ -48,6 +48,27 @@ def _end(cluster, connected):
     )
 
 
+def pay(pair, payer, payee, msat):
+    invoice = payee.invoice(msat)
+    payment_id, request = payer.order(invoice.invoice)
+    payer.ask_news(PayInvoices((request,)))
+    pair.wait(lambda: payment_id in payer.ends)
+    end = payer.ends[payment_id]
+    assert (end.preimage, end.sent_msat) == (payee.invoices[invoice.payment_hash].preimage, msat)
+
+
+def test_two_clusters_pay_each_other():
+    pair = Pair().open()
+    other = pair.other
+    other.wait_for(Phase.OPEN)
+    pay(pair, pair, other, 20_000_001)
+    pay(pair, other, pair, 4_000_002)
+    pair.run(ms=500)
+    assert (
+        pair.channel.ours[-1].balances.theirs_msat == other.channel.ours[-1].balances.ours_msat == 15_999_999
+    )
+
+
 @pytest.mark.parametrize("force", [False, True])
 def test_two_clusters_open_reconnect_and_close(force):
     pair = Pair().open()
@@ -59,20 +80,3 @@ def test_two_clusters_open_reconnect_and_close(force):
     assert pair.finish().view.ending is (Ending.OURS if force else Ending.MUTUAL)
     assert pair.other.wait_for(Phase.CLOSED).view.ending is (Ending.THEIRS if force else Ending.MUTUAL)
     assert sum(COINS_SATS) - 10_000 < pair.balance_sats() < pair.other.balance_sats() == sum(COINS_SATS)
-
-
-def test_two_clusters_pay_each_other():
-    pair = Pair().open()
-    other = pair.other
-    other.wait_for(Phase.OPEN)
-    for payer, payee, msat in ((pair, other, 20_000_001), (other, pair, 4_000_002)):
-        invoice = payee.invoice(msat)
-        payment_id, request = payer.order(invoice.invoice)
-        payer.ask_news(PayInvoices((request,)))
-        pair.run(ms=5_000)
-        assert payment_id in payer.ends, payer.payments
-        end = payer.ends[payment_id]
-        assert (end.preimage, end.sent_msat) == (payee.invoices[invoice.payment_hash].preimage, msat)
-    assert (
-        pair.channel.ours[-1].balances.theirs_msat == other.channel.ours[-1].balances.ours_msat == 15_999_999
-    )
