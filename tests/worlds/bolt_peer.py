@@ -150,6 +150,15 @@ class BoltPeer:
         session, ours = self._partial(built.digest, self._verification(built.number), their_nonce)
         return built.tx.witnessed((session.aggregate([ours, theirs]),))
 
+    def success_tx(self, preimage):
+        """Return the HTLC-success transaction on that commitment, with a witness that has only the preimage right."""
+        [tx] = (
+            out.second
+            for out in self._presigned[0].htlcs
+            if out.htlc.payment_hash == sha256(preimage).digest()
+        )
+        return replace(tx, inputs=(replace(tx.inputs[0], witness=(bytes(64), preimage, b"script")),))
+
     # The connection.
 
     def connected(self):

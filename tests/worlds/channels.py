@@ -117,9 +117,8 @@ class Chain:
     def mine(self, blocks=1):
         for txid, tx in self.mempool.items():
             spends = [spend.outpoint for spend in tx.inputs]
-            self.mined.append(
-                (self.tip + 1, Mined(txid, spends, tx.outputs, False, tx.to_bytes(witness=False)))
-            )
+            stripped, witnesses = tx.to_bytes(witness=False), [spend.witness for spend in tx.inputs]
+            self.mined.append((self.tip + 1, Mined(txid, spends, tx.outputs, False, stripped, witnesses)))
             self.unspent = {point: out for point, out in self.unspent.items() if point not in spends}
             self.unspent |= {(txid, n): output for n, output in enumerate(tx.outputs)}
         self.mempool, self.tip = {}, self.tip + blocks

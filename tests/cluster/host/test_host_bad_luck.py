@@ -166,6 +166,21 @@ def test_a_close_waits_for_open_htlcs_and_takes_no_new_ones(who):
     assert cluster.finish().view.ending is Ending.MUTUAL and cluster.shown().phase is Phase.CLOSED
 
 
+def test_a_host_that_returns_long_after_the_peer_claimed_on_chain_has_the_receipt():
+    cluster = Cluster(spare=True).accept()
+    order, preimage = hold(cluster)
+    cluster.run(ms=1_500)
+    cluster.stop(HOST)
+    cluster.peer.broadcast += cluster.peer.success_tx(preimage), cluster.peer.commitment_tx()
+    for blocks in (0, 1, 1, 101):
+        cluster.mine(blocks)
+        cluster.run(ms=1_500)
+    cluster.restart(HOST)
+    [end] = cluster.settle_orders(order)
+    assert (end.sent_msat, end.preimage) == (MSAT, preimage)
+    cluster.wait(lambda: not state(cluster).channels)
+
+
 @pytest.mark.parametrize("fault", ["preimage", "id", "twice", "code"])
 def test_a_peer_that_removes_an_htlc_wrongly_is_warned_and_gains_nothing(cluster, fault):
     order, preimage = hold(cluster)
