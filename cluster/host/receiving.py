@@ -78,11 +78,10 @@ class Receiver:
                 paying[accept] = parts
         for accept, refusal in entry.add_each(list(paying)):
             # Room comes back as soon as the HTLCs that are accepted now are settled.
-            may_fit_soon = (
-                refusal.tag in _LACK_OF_ROOM and entry.state.accepted and not self._is_late(paying[accept])
-            )
-            if refusal.tag != Trouble.ENTRY_FULL and not may_fit_soon:
-                self._fail(paying[accept], Code.TEMPORARY_NODE_FAILURE)
+            if refusal.tag == Trouble.ENTRY_FULL or (refusal.tag in _LACK_OF_ROOM and entry.state.accepted):
+                self._hold(paying[accept])
+            else:
+                self._reject(paying[accept], tip)
 
     def _read(self, channel_id: bytes, htlc: Htlc) -> _Part | Failure:
         context, add = self._wallet.context, self._wallet.onions.add_of(channel_id, htlc)
@@ -116,22 +115,17 @@ class Receiver:
         least_expiry = tip + blocks_needed(wallet.group) + MARGIN_BLOCKS
         channels = [wallet.channels[channel_id] for channel_id in {part.key[0] for part in parts}]
         is_whole = sum(part.arrived.msat for part in parts) >= parts[0].arrived.total_msat
-        if lock is None or len(parts) > MAX_HTLCS or any(part.htlc.expiry < least_expiry for part in parts):
-            for part in parts:
-                self._open[part.key] = Failure(
-                    unknown_payment(part.arrived.shared_secret, part.htlc.msat, tip)
-                )
-        elif any(hosted.is_ending for hosted in channels):
-            self._fail(parts, Code.TEMPORARY_NODE_FAILURE)
+        is_unsafe = any(part.htlc.expiry < least_expiry for part in parts) or any(
+            each.is_ending for each in channels
+        )
+        if lock is None or is_unsafe or len(parts) > MAX_HTLCS:
+            self._reject(parts, tip)
         # An accepted HTLC whose peer stays away would force a close, so its peer must be there.
         elif is_whole and tip and all(hosted.is_talking for hosted in channels):
             return Accept(lock, tuple(part.key for part in parts))
-        elif self._is_late(parts):
-            self._fail(parts, Code.TEMPORARY_NODE_FAILURE if is_whole else Code.MPP_TIMEOUT)
+        else:
+            self._hold(parts)
         return None
-
-    def _is_late(self, parts: Sequence[_Part]) -> bool:
-        return self._wallet.context.now_ms - min(part.since_ms for part in parts) >= PARTS_WAIT_MS
 
     def _payable(self, state: State, part: _Part) -> InvoiceLock | None:
         """Return the lock of the invoice that a part pays, unless that is unknown, paid, expired or for another sum."""
@@ -143,6 +137,14 @@ class Receiver:
         is_right = asked.lock.msat <= arrived.total_msat <= 2 * asked.lock.msat
         return asked.lock if arrived.payment_secret == issued.secret and is_right and not is_expired else None
 
-    def _fail(self, parts: Sequence[_Part], code: Code) -> None:
+    # After any other code than these two, lnd avoids the payee for all payments.
+
+    def _reject(self, parts: Sequence[_Part], tip: int) -> None:
         for part in parts:
-            self._open[part.key] = Failure(seal_failure(part.arrived.shared_secret, code))
+            self._open[part.key] = Failure(unknown_payment(part.arrived.shared_secret, part.htlc.msat, tip))
+
+    def _hold(self, parts: Sequence[_Part]) -> None:
+        """Leave parts undecided, unless they have waited too long."""
+        if self._wallet.context.now_ms - min(part.since_ms for part in parts) >= PARTS_WAIT_MS:
+            for part in parts:
+                self._open[part.key] = Failure(seal_failure(part.arrived.shared_secret, Code.MPP_TIMEOUT))
