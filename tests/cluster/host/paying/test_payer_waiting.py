@@ -1,0 +1,112 @@
+"""A payment that people must approve is an ordinary job of the coordinator, which never signs."""
+
+import pytest
+from worlds.channel_members import HOST, OTHER
+from worlds.paying_host import LARGE_MSAT, Payers
+
+from cluster.channels.payments import PayTrouble, Progress
+from cluster.coordinator.fitting import MISPLACED_ORDER
+from cluster.host.paying import judging
+from cluster.host.troubles import Trouble
+from cluster.messages.closing import PAYMENT_FAILED, PAYMENT_PAID, CloseRequest
+from cluster.messages.codec import open_message
+from cluster.messages.kinds import Kind
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def shared():
+    return Payers(spare=True)
+
+
+@pytest.fixture
+def world(shared):
+    yield shared
+    shared.check_rest()
+
+
+def waiting(world, **terms):
+    order = world.ordered(LARGE_MSAT, **terms)
+    world.reach(order, Progress.UNDECIDED)
+    world.wait(lambda: world.state.paying(order[0]) and len(job_of(world, order).verdicts) == 3)
+    return order
+
+
+def job_of(world, order):
+    jobs = world.coordinator.signing.jobs
+    return jobs.whole.get(order[0]) or jobs.trace(order[0])
+
+
+def test_an_approved_payment_is_sent_after_its_last_height_and_a_restart(world):
+    order, htlcs = waiting(world, entries=9), world.channel.our_next_htlc_id
+    assert job_of(world, order).state_now(world.now) == "asking"
+    world.owners_say(order, True, world.node_names[:2])  # t approvals, but not w
+    while world.state.height <= world.state.paying(order[0]).payment.last_height:
+        world.exchange()
+    world.restart(HOST)
+    world.run(ms=3_000)
+    assert world.channel.our_next_htlc_id == htlcs
+    world.owners_say(order, True, world.node_names[2:])
+    world.wait(lambda: order[0] in world.ends)
+    assert world.ends[order[0]].sent_msat == LARGE_MSAT and job_of(world, order).codes == (PAYMENT_PAID,)
+    assert not world.kinds_about(order[0]) & {Kind.NONCE_REQUEST, Kind.ORDER, Kind.FINAL}
+    assert not world.seats[OTHER].machine.signing.jobs.knows(order[0])
+
+
+def test_one_refusal_ends_a_payment_that_needs_every_member(world):
+    order = waiting(world)
+    world.owners_say(order, False, world.node_names[:1])
+    trouble = world.failure(order)
+    assert trouble.tag == PayTrouble.REFUSED and world.node_names[0] in trouble.reason
+    assert job_of(world, order).codes == (PAYMENT_FAILED,)
+
+
+def test_a_request_that_nobody_answers_expires(world):
+    assert world.failure(waiting(world, life_ms=2_000)).tag == PayTrouble.EXPIRED
+
+
+def test_closing_its_request_withdraws_a_payment(world):
+    order = waiting(world)
+    world.from_client(Kind.CLOSE_REQUEST, CloseRequest(), order[0])
+    assert world.failure(order).tag == PayTrouble.WITHDRAWN
+
+
+def test_a_withdrawn_payment_that_the_host_never_saw_gets_a_proof_and_no_htlc(world):
+    order, htlcs = world.ordered(), world.channel.our_next_htlc_id
+    world.send_orders(order, are_withdrawn=True)
+    assert world.failure(order).tag == PayTrouble.WITHDRAWN and world.channel.our_next_htlc_id == htlcs
+
+
+def test_a_payment_in_flight_neither_expires_nor_fails_when_withdrawn(world):
+    order, world.network.is_holding = waiting(world), True
+    world.owners_say(order, True)
+    world.wait(lambda: world.network.held)
+    job_of(world, order).expires_at_ms = world.now.wall_ms
+    world.run(ms=1_000)
+    assert job_of(world, order).state_now(world.now) == "signing"
+    assert world.send_orders(order, are_withdrawn=True).payments[0].progress is Progress.SENDING
+    world.run(ms=1_000)
+    world.peer.release()
+    assert world.settle_orders(order)[0].preimage and world.payments[order[0]].trouble is None
+
+
+def test_only_so_many_payments_of_a_client_wait_for_people(world, monkeypatch):
+    monkeypatch.setattr(judging, "MAX_UNDECIDED_EACH", 1)
+    first, second = waiting(world), world.ordered(LARGE_MSAT)
+    assert world.settle_orders(second)[0].sent_msat == 0
+    assert world.payments[second[0]].trouble.tag == PayTrouble.BUSY
+    assert world.settle_orders(world.ordered())[0].preimage
+    world.send_orders(first, are_withdrawn=True)
+    world.settle_orders(first)
+
+
+def test_an_order_is_taken_only_by_the_host_and_never_for_signing(world):
+    order = payment_id, request = world.ordered()
+    assert world.send_orders(order, to=OTHER).refused.tag == Trouble.NOT_HOST
+    key = world.seats["client"].identity.public
+    world.from_client(Kind.REQUEST, open_message(request.letter, request.signature, key).body, payment_id)
+    host = world.seats[HOST]
+    said = [open_message(each.letter, each.signature, host.identity.public) for each in host.said[-8:]]
+    assert [m.body.codes for m in said if m.header.request_id == payment_id] == [(MISPLACED_ORDER,)]
+    assert not world.coordinator.signing.jobs.knows(payment_id)
