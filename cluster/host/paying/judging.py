@@ -25,6 +25,7 @@ MAX_UNDECIDED_EACH = 3 * MAX_UNDECIDED // 4
 
 WAS_WITHDRAWN = trouble(PayTrouble.WITHDRAWN, "the payment was withdrawn")
 _EXPIRED = trouble(PayTrouble.EXPIRED, "the request expired before the payment was approved")
+_INVOICE_EXPIRED = trouble(PayTrouble.INVOICE, "the invoice expired before the payment was approved")
 _TOO_MANY = trouble(
     PayTrouble.BUSY, "too many requests of this client wait for approval or have failed; answer those first"
 )
@@ -83,6 +84,8 @@ class Judging:
         group, refusals = self._wallet.group, self._desk.refusals(pending.id)
         if code in {WITHDRAWN, "request-expired"}:
             return WAS_WITHDRAWN if code == WITHDRAWN else _EXPIRED
+        if self._wallet.context.turn.now.wall_ms // 1_000 >= pending.invoice.expires_s:
+            return _INVOICE_EXPIRED
         if not code and len(refusals) <= group.n - group.w:
             return None
         names = [self._wallet.members.name(i) for i, key in enumerate(group.members) if key in refusals]

@@ -37,7 +37,8 @@ RETRY_MS = 400
 class _Room:
     """What the channels can still take in one entry."""
 
-    def __init__(self, state: State, usable: Sequence[Channel]) -> None:
+    def __init__(self, state: State, usable: Sequence[Channel], has_peer: bool) -> None:
+        self._has_peer = has_peer
         self.state, self._channels = state, {channel.id: channel for channel in usable}
         self.hops = {channel.id: planning.first_hop(channel) for channel in usable}
         self._amounts: dict[bytes, list[int]] = {channel.id: [] for channel in usable}
@@ -45,8 +46,8 @@ class _Room:
 
     @property
     def is_full(self) -> bool:
-        """True if no channel has a free slot."""
-        return not any(hop.slots for hop in self.hops.values())
+        """True if a peer is there, but no channel has a free slot in this entry."""
+        return self._has_peer and not any(hop.slots for hop in self.hops.values())
 
     def take(self, routes: Sequence[Route]) -> None:
         """Reserve room for all routes, or raise Later."""
@@ -82,7 +83,8 @@ class Sending:
 
     def fill(self, state: State, usable: Sequence[Channel]) -> list[Outgoing]:
         """Return the HTLCs to add to `state`, and stop the payments that cannot succeed."""
-        room, htlcs = _Room(state, usable), []
+        has_peer = any(hosted.takes_htlcs for hosted in self._wallet.channels.values())
+        room, htlcs = _Room(state, usable, has_peer), []
         for held in state.payments:
             pending = self._ledger.of(held.payment)
             if pending is None or not held.is_approved:
@@ -130,6 +132,9 @@ class Sending:
         context, attempts = self._wallet.context, self._attempts.get(pending.id)
         if attempts is None and held.parts:  # from before a restart
             return []
+        is_in_line = attempts is not None and attempts.is_waiting and not attempts.out
+        if is_in_line and room.is_full and context.now_ms < pending.until_ms:
+            return []
         try:
             if attempts is None:
                 payable = planning.payable_of(self._wallet, pending.invoice.text)
@@ -165,7 +170,7 @@ class Sending:
     def _routes(self, held: Paying, attempts: Attempts, room: _Room) -> list[Route]:
         """Return routes for all that is left, and reserve their room. Return none if it is not this one's turn."""
         wallet, now_ms = self._wallet, self._wallet.context.now_ms
-        if room.is_full and any(hosted.takes_htlcs for hosted in wallet.channels.values()):
+        if room.is_full:
             raise planning.why_later(wallet, ())
         if room.vain_searches >= MAX_VAIN_SEARCHES or now_ms < attempts.search_at_ms:
             attempts.is_waiting = True

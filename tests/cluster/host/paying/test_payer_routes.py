@@ -112,6 +112,21 @@ def test_a_quote_says_why_channels_cannot_pay(world):
     assert world.state.height <= height + 1  # an empty entry may have been due
 
 
+def test_a_payment_behind_held_ones_waits_for_a_slot_or_times_out(world, monkeypatch):
+    monkeypatch.setattr(judging, "TRY_FOR_MS", 2_000)
+    monkeypatch.setattr(sending, "TRY_FOR_MS", 2_000)
+    held, world.network.is_holding = [world.ordered(1_000) for _ in range(30)], True
+    world.send_orders(*held)
+    world.wait(lambda: len(world.network.held) == 30)
+    late, patient = world.ordered(), world.ordered()
+    assert world.settle_orders(late)[0].sent_msat == 0
+    assert world.payments[late[0]].trouble.tag == PayTrouble.TIMEOUT
+    world.send_orders(patient)
+    world.run(ms=500)
+    world.peer.release()
+    assert all(end.preimage for end in world.settle_orders(*held, patient))
+
+
 def test_a_wallet_without_a_channel_says_so():
     world = Cluster()
     order = world.order(world.peer_invoice(SMALL_MSAT)[0])

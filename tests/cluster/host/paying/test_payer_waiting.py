@@ -66,6 +66,13 @@ def test_a_request_that_nobody_answers_expires(world):
     assert world.failure(waiting(world, life_ms=2_000)).tag == PayTrouble.EXPIRED
 
 
+def test_nobody_is_asked_about_an_invoice_that_has_expired_meanwhile(world):
+    order = world.order(world.peer_invoice(LARGE_MSAT, life_s=900)[0])
+    world.reach(order, Progress.UNDECIDED)
+    world.advance(900_000)
+    assert world.failure(order).tag == PayTrouble.INVOICE
+
+
 def test_closing_its_request_withdraws_a_payment(world):
     order = waiting(world)
     world.from_client(Kind.CLOSE_REQUEST, CloseRequest(), order[0])
