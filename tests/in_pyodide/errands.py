@@ -12,7 +12,6 @@ from importlib.machinery import ModuleSpec, PathFinder
 from pathlib import Path
 from random import Random
 
-from btclib_wallet.bolt11 import Bolt11Invoice
 from nacl.bindings import crypto_scalarmult_base
 from nacl.pwhash import argon2id
 from profiles.shipped import NAMES, texts
@@ -102,8 +101,13 @@ def addresses() -> Answers:
             if address and script[:2] != "52":
                 uri = f"bitcoin:{address}?amount=0.015&label=caf%C3%A9"
                 assert (read_link(uri).sats, address_to_script(address, network).hex()) == (1_500_000, script)
-    invoice = Bolt11Invoice.sign(7, "regtest", 1, bytes(32), bytes(32), amount_msat=5_000, description="tea")
-    yield "an invoice, whose payee is recovered", read_invoice(invoice.to_invoice())
+    invoice = (
+        "lnbcrt50n1qqqqqqppp5qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqsp5qqqqqqqqqqqqqqqqqqqq"
+        "qqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqqdq9w3jkznp4qfwtmurydewmf64rnrektuh20g8r6svm0cpnpcuuay4ammw2cnum"
+        "c7ztr3es056nrh2ckjqaxfrtavc4x6trfapft0dha4cu58jtg4w4370c2zwrkp83e8zwrrsr6667n498fuaw5rz9m5e6lwx"
+        "g2s2262ngqrpc0c4"
+    )
+    yield "an invoice, whose payee is recovered", read_invoice(invoice)
     yield "a link's label", read_link("bitcoin:?label=caf%C3%A9 20% off").label
     yield "a QR code", qr_png("bitcoin:")[:24]  # its size; the rest depends on the version of zlib
 
