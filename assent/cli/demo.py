@@ -21,7 +21,10 @@ __all__ = ["demo"]
     type=click.Path(path_type=Path),
     help="New directory for the demo's files (default: a temporary one).",
 )
-def demo(call: Call, *, directory: Path | None) -> None:
+@click.option(
+    "--lightning", is_flag=True, help="Run two clusters that pay through a Lightning channel instead."
+)
+def demo(call: Call, *, directory: Path | None, lightning: bool) -> None:
     """Run a whole cluster on this machine with test coins.
 
     The demo starts three nodes, a coordinator and a private regtest chain. It generates a 2-of-3 key, signs and mines
@@ -30,14 +33,16 @@ def demo(call: Call, *, directory: Path | None) -> None:
     \b
     Examples:
       assent demo
+      assent demo --lightning
       assent demo --dir /tmp/my-demo
     """
     from assent.demo.demo import Demo
+    from assent.demo.lightning import LightningDemo
     from cluster.process.serving import check_backend
 
     check_backend()
     if directory is not None and directory.exists():
         raise UsageError(f"--dir {directory} already exists; choose a new directory", code="datadir-exists")
     root = directory.absolute() if directory else Path(tempfile.mkdtemp(prefix="assent-demo-")) / "cluster"
-    facts = Demo(root, call.output.talk).run()
+    facts = (LightningDemo if lightning else Demo)(root, call.output.talk).run()
     call.output.give(facts, "")

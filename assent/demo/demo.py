@@ -29,7 +29,7 @@ from taproot import (
     build_psbt,
 )
 
-__all__ = ["Demo", "FRIEND", "STRANGER"]
+__all__ = ["CHAIN_AGE_S", "FEE_RATE", "FRIEND", "KDF_MEMORY_MIB", "PROFILES", "STRANGER", "Demo"]
 
 FRIEND = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"
 """An address on every demo node's allowlist."""
@@ -40,8 +40,8 @@ STRANGER = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
 PAID_SATS = 800_000
 STOLEN_SATS = 2_500_000_000
 FEE_RATE, FEE_SATS = "13sat/vB", 2_000
-_CHAIN_AGE_S = 36 * 3_600
-_KDF_MEMORY_MIB = MINIMUM_COST.memory_kib // 1024
+CHAIN_AGE_S = 36 * 3_600
+KDF_MEMORY_MIB = MINIMUM_COST.memory_kib // 1024
 """The cheapest key derivation cost. It is safe because the demo uses regtest and stores its passphrases in files."""
 
 THRESHOLD = 2
@@ -108,9 +108,9 @@ class Demo:
 
     def run(self) -> dict[str, object]:
         """Run every step and return the results for `--json`. Raise ClusterError if a step does not go as expected."""
-        begun_s = int(time.time()) - _CHAIN_AGE_S
+        begun_s = int(time.time()) - CHAIN_AGE_S
         with (
-            LocalCluster(self.root, PROFILES, kdf_memory_mib=_KDF_MEMORY_MIB) as cluster,
+            LocalCluster(self.root, PROFILES, kdf_memory_mib=KDF_MEMORY_MIB) as cluster,
             RegtestChain(self.root / "chain", begun_s) as chain,
             ChainServer(chain) as server,
         ):
