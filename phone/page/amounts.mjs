@@ -1,6 +1,6 @@
 // Amounts in the owner's chosen unit. Amounts are whole sats everywhere else; fiat values are only displayed.
 import { locale, t } from "./text.mjs";
-import { ago, btc, grouped, sats } from "./words.mjs";
+import { ago, btc, sats } from "./words.mjs";
 
 // "sat" or "btc". Hidden amounts keep a unit, for the screens on which the owner must see what is signed.
 export const unit = () => (localStorage.unit === "btc" ? "btc" : "sat");
@@ -24,11 +24,11 @@ export const inOtherUnit = (number) => (unit() === "btc" ? sats(number) : btc(nu
 // An amount that is only reported, which the owner may have hidden.
 export const hideable = (number) => (isHidden() ? t("amount.hidden") : money(number));
 
-// Lightning counts thousandths of a sat. An amount that has any is always shown in sat.
-export const moneyMsat = (msat) =>
-  (msat % 1000 ? t("amount.msat", { number: `${grouped(Math.floor(msat / 1000))}.${String(msat % 1000).padStart(3, "0")}` }) : money(msat / 1000));
+// Lightning counts thousandths of a sat, and some read "1.002" as a thousand and two.
+// So what is paid is rounded up, and what is received or available is rounded down.
+export const moneyMsat = (msat, round = Math.ceil) => money(round(msat / 1000));
 
-export const hideableMsat = (msat) => (isHidden() ? t("amount.hidden") : moneyMsat(msat));
+export const hideableMsat = (msat, round = Math.ceil) => hideable(round(msat / 1000));
 
 export const wantsFiat = () => localStorage.fiat === "yes";
 

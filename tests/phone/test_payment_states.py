@@ -163,7 +163,7 @@ def test_an_invoice_is_paid_through_channels_and_is_called_paid_only_with_its_re
     monkeypatch.setattr(at.worker, "acts", at.worker.acts | first.for_page() | with_channels)
     at.opens("home")
     phone.reload()
-    phone.reads("780\u202f000.500")
+    phone.reads("780\u202f000")
     phone.press("See all")
     phone.reads("Two coffees")
     looked(phone, "lightning")
@@ -177,7 +177,7 @@ def test_an_invoice_is_paid_through_channels_and_is_called_paid_only_with_its_re
     phone.run("history.back()")
     phone.press("Continue")
     phone.sees("Pay this invoice?")
-    assert all(text in phone.text for text in ("about 1.002\xa0sat", "2\u202f121\xa0sat", "<img src=x"))
+    assert all(text in phone.text for text in ("about 2\xa0sat", "2\u202f121\xa0sat", "<img src=x"))
     looked(phone, "pay-invoice")
     phone.press("Pay")
     phone.sees("On its way")
@@ -186,7 +186,7 @@ def test_an_invoice_is_paid_through_channels_and_is_called_paid_only_with_its_re
     first.reports(preimage=first.receipt, fee_msat=1_001)
     phone.sees("Invoice paid")
     phone.unfold()
-    assert first.receipt in phone.text and phone.run("window.ran") is None
+    assert first.receipt in phone.text and "1\u202f001\xa0msat" in phone.text and phone.run("window.ran") is None
     looked(phone, "channel-payment")
     at.opens("new-invoice", wallet="savings", holder="channels")
     phone.type("Amount", "5000")
@@ -216,7 +216,7 @@ def test_a_request_to_pay_through_channels_shows_a_fee_cap_and_no_transaction(at
     answers = {"pending": {"pending": [request]}, "find": {"found": [request]}}
     monkeypatch.setattr(at.worker, "ask", lambda asked, **how: answers.get(asked["do"]) or ask(asked, **how))
     at.opens("approval", id=request["id"])
-    at.phone.reads("at most 6\u202f000.500\xa0sat")
+    at.phone.reads("at most 6\u202f001\xa0sat")
     at.phone.unfold()
     assert "A bicycle" in at.phone.text and not {"Network", "Change", "address"} & set(at.phone.text.split())
     looked(at.phone, "channel-approval")

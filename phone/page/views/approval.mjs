@@ -54,7 +54,7 @@ async function more(app, one) {
       [t("approval.time-left"), until(one.expires_at_ms)],
       [t("payment.request"), el("code", {}, short(one.id))],
     ]),
-    carry(app, one.id),
+    !one.channel_payment && carry(app, one.id),
   );
 }
 

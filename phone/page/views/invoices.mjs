@@ -1,8 +1,8 @@
 // Paying an invoice through channels, and creating one. Python has read each invoice, and checked each receipt.
-import { hideableMsat, moneyMsat } from "../amounts.mjs";
+import { hideableMsat, isHidden, moneyMsat } from "../amounts.mjs";
 import { address, button, card, details, el, facts, field, folded, notice, qr, typed } from "../dom.mjs";
 import { rich, t } from "../text.mjs";
-import { firstDevice, moment, quoted, until, withoutCommands } from "../words.mjs";
+import { firstDevice, grouped, moment, quoted, until, withoutCommands } from "../words.mjs";
 import { lightningWallets, statusOfInvoice } from "./lightning.mjs";
 import { numberCard } from "./payment.mjs";
 import { typedAmount, unitChoice } from "./send.mjs";
@@ -80,6 +80,7 @@ export function channelPayment(app, { wallet, holder, id }) {
       details(facts([
         [t("payment.receipt"), code(one.preimage)],
         [t("lightning.hash"), code(one.hash)],
+        [t("lightning.fee.exact"), one.fee_msat % 1000 > 0 && !isHidden() && t("amount.msat", { number: grouped(one.fee_msat) })],
         [t("repeat.started"), moment(one.created_ms)],
         [t("spend.wallet"), holder],
         [t("payment.id"), code(one.id.slice(0, 12))],
@@ -104,7 +105,7 @@ export async function newInvoice(app, { wallet, holder }) {
     lead: t("new-invoice.lead"),
     back: app.back,
     body: [card(
-      field("amount", t("send.amount"), typeof most === "number" ? t("new-invoice.most", { amount: hideableMsat(most) }) : "", { inputmode: "decimal" }, unitChoice()),
+      field("amount", t("send.amount"), typeof most === "number" ? t("new-invoice.most", { amount: hideableMsat(most, Math.floor) }) : "", { inputmode: "decimal" }, unitChoice()),
       field("note", t("new-invoice.note"), t("new-invoice.note.hint"), { maxlength: 150, autocapitalize: "sentences" }))],
     acts: [button(t("new-invoice.create"), create)],
   };
@@ -125,7 +126,7 @@ export function invoice(app, { wallet, holder, hash }) {
     body: [
       fault && notice("warn", t("history.old"), " ", fault),
       el("section", { class: isOpen ? "card receiving" : `card summary ${status === "paid" ? "in" : "stopped"}` },
-        large(status === "paid" ? `+${moneyMsat(one.received_msat)}` : moneyMsat(one.amount_msat)),
+        large(status === "paid" ? `+${moneyMsat(one.received_msat, Math.floor)}` : moneyMsat(one.amount_msat)),
         claim("spend.invoice-says", one.words),
         isOpen && one.qr.length > 0 && qr(one.qr, t("invoice.qr"))),
       folded(t("invoice.text"), address(one.invoice)),

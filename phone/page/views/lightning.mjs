@@ -25,8 +25,8 @@ export async function lightningWallets(app, everyMs) {
 }
 
 export const capacityRows = (one) => [
-  [t("lightning.sendable"), typeof one?.sendable_msat === "number" && hideableMsat(one.sendable_msat)],
-  [t("lightning.receivable"), typeof one?.receivable_msat === "number" && hideableMsat(one.receivable_msat)],
+  [t("lightning.sendable"), typeof one?.sendable_msat === "number" && hideableMsat(one.sendable_msat, Math.floor)],
+  [t("lightning.receivable"), typeof one?.receivable_msat === "number" && hideableMsat(one.receivable_msat, Math.floor)],
 ];
 
 export function lightningButtons(app, { wallet, holder }) {
@@ -40,7 +40,7 @@ function item({ tone, title, msat, status, atMs, open }) {
   return el("li", {}, el("button", { type: "button", class: `item ${tone}`, onclick: open },
     el("span", { class: "mark" }, icon(ICONS[tone])),
     el("span", { class: "name" }, el("bdi", {}, visible(title))), " ",
-    el(tone === "stopped" ? "s" : "span", { class: "sum" }, `${isHidden() ? "" : (SIGNS[tone] ?? "")}${hideableMsat(msat)}`), " ",
+    el(tone === "stopped" ? "s" : "span", { class: "sum" }, `${isHidden() ? "" : (SIGNS[tone] ?? "")}${hideableMsat(msat, tone === "in" ? Math.floor : Math.ceil)}`), " ",
     el("span", { class: "status" }, status), " ",
     el("time", {}, moment(atMs))));
 }

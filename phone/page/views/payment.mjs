@@ -87,7 +87,7 @@ function more(app, one) {
       [t("payment.id"), one.id && el("code", {}, one.id.slice(0, 12))],
       [t("payment.request"), request && el("code", {}, short(request.id))],
     ]),
-    one.isLive && carry(app, request.id),
+    one.isLive && !one.isByChannel && carry(app, request.id),
     mayRefuse && button(t("payment.refuse"), async () => { await app.ask({ do: "answer", id: request.id, yes: false }); await app.again(); }, "no"),
   );
 }

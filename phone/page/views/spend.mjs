@@ -39,7 +39,7 @@ export const detailRows = (one) => [
     [t("spend.invoice"), money(invoice.amount_sats)],
     [t("spend.refund"), t("spend.refund.from", { height: grouped(invoice.refund_height) })],
   ]),
-  ...(one.channel_payment ? [[t("spend.invoice"), moneyMsat(one.channel_payment.amount_msat)], [t("lightning.way"), t("lightning.way.channels")]] : []),
+  [t("lightning.way"), one.channel_payment && t("lightning.way.channels")],
   [t("spend.wallet"), one.wallet],
 ];
 

@@ -1,11 +1,11 @@
 // Paying and being paid through Lightning channels. {first} is the first device's name.
 export default {
-  "amount.msat": "{number}\u00a0sat",
+  "amount.msat": "{number}\u00a0msat",
 
   "lightning.sendable": "Can send",
   "lightning.receivable": "Can receive",
   "lightning.pay": "Pay an invoice",
-  "lightning.create": "Create an invoice",
+  "lightning.create": "New invoice",
   "lightning.instead": "Create a Lightning invoice instead",
   "lightning.last": "Last payments and invoices",
   "lightning.payment": "Lightning payment",
@@ -13,7 +13,8 @@ export default {
   "lightning.fee": "Lightning fee",
   "lightning.fee.most": "at most {amount}",
   "lightning.fee.expected": "about {amount}",
-  "lightning.fee.cap": "Highest possible fee",
+  "lightning.fee.cap": "Fee, at most",
+  "lightning.fee.exact": "Exact fee",
   "lightning.total.most": "Total, at most",
   "lightning.way": "Paid through",
   "lightning.way.channels": "Lightning channels",
