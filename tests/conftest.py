@@ -57,6 +57,7 @@ def _local_clusters_keep_their_ports() -> Iterator[None]:
     """Give local clusters reserved ports: a roster fixes its port, which the OS could reuse during a restart."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr("assent.demo.local_cluster.free_port", free_port)
+        patch.setattr("assent.demo.lightning.free_port", free_port)
         yield
 
 

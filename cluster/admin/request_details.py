@@ -22,6 +22,7 @@ from cluster.node.ticket import Ticket
 from cluster.requests.notes import read_note
 from cluster.requests.subject import Subject
 from cluster.roster.roster import Roster
+from cluster.wallets.channel_wallet import channel_quorum
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, awaits_chain
 
 if TYPE_CHECKING:
@@ -150,9 +151,11 @@ def _approvals(
         for name in nodes
         if (item := verdicts.get(name)) is not None
     ]
-    approvals = Approvals(
-        [], [], [], [], [], subject.approvals_needed(demands), subject.possible_without(refusing)
-    )
+    needed, is_possible = subject.approvals_needed(demands), subject.possible_without(refusing)
+    if subject.is_channel_payment:  # it takes as many as any change of a channel, which may exceed the threshold
+        needed = max(needed, channel_quorum(subject.wallet.charter))
+        is_possible = len(nodes) - len(refusing) >= needed
+    approvals = Approvals([], [], [], [], [], needed, is_possible)
     groups = {
         Decision.APPROVE: approvals.approved,
         Decision.REFUSE: approvals.refused,
