@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from assent._calls import check_type
+from assent._client.channel_money.choosing import Via
 from assent._client.fees import Fee
 from assent._client.payees import listed_payees
 from assent._client.payments.order import Order, output_of
@@ -14,7 +15,7 @@ from assent._client.state import SyncedWallet
 from assent._client.values import rate_kvb
 from cluster.records.payments import PaymentKind
 
-__all__ = ["Payees", "check_payees", "completed", "fee_of", "order_of"]
+__all__ = ["Payees", "check_payees", "completed", "fee_of", "order_of", "way_of"]
 
 Payees = str | Sequence[tuple[str, int] | tuple[str, int, str]]
 """One address or `bitcoin:` link, or a list of `(address, sats)` or `(address, sats, name)`."""
@@ -58,6 +59,16 @@ def order_of(key: str, note: str, fee: str, within: int, replaces: str | None) -
     check_type(str, key=key, note=note)
     check_type(str, optional=True, replaces=replaces)
     return Order(PaymentKind.PAY, fee=fee_of(fee, within), key=key, note=note, replaces=replaces)
+
+
+def way_of(via: Via | None, provider: str, max_fee_msat: int | None) -> Via | None:
+    """Return the only way to pay an invoice that the arguments allow, or None if they allow both."""
+    ways = set() if via is None else {Via(via)}
+    ways |= {Via.SWAP} if provider else set()
+    ways |= set() if max_fee_msat is None else {Via.CHANNEL}
+    if len(ways) > 1:
+        raise ValueError("provider is for a swap, and max_fee_msat for channels; via must agree with them")
+    return next(iter(ways), None)
 
 
 def completed(order: Order, wallet: SyncedWallet, listed: _Listed) -> Order:

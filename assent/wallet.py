@@ -12,6 +12,7 @@ from assent._calls import UnlockedKeys, check_seconds, check_type, locate
 from assent._client import channel_overview, holdings
 from assent._client.addresses import NewAddress, keyed_address, new_address
 from assent._client.channel_money import invoices
+from assent._client.channel_money.choosing import Via, paying_wallet
 from assent._client.channel_money.invoices import InvoiceWish, OwnInvoice
 from assent._client.channel_money.orders import channel_order
 from assent._client.channel_money.paying import pay_by_channel
@@ -41,7 +42,7 @@ from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.sign_psbt import as_usage_error, sign_psbt
 from assent._client.state import KnownWallet
-from assent._orders import Payees, check_payees, completed, fee_of, order_of
+from assent._orders import Payees, check_payees, completed, fee_of, order_of, way_of
 from assent._results import InvoiceReceipt, SignedPsbt, channel_receipt_of, receipt_of, signed_psbt_of
 from assent._wallet_access import WalletAccess
 from assent.events import Progress, ignore
@@ -296,6 +297,7 @@ class Wallet(WalletAccess):
         invoice: str,
         *,
         key: str,
+        via: Via | None = None,
         max_fee_msat: int | None = None,
         provider: str = "",
         note: str = "",
@@ -303,23 +305,23 @@ class Wallet(WalletAccess):
         within: int = 6,
         wait_s: float = 0,
     ) -> InvoiceReceipt:
-        """Pay a Lightning invoice: through channels if this is a channel wallet without `provider`, else by a swap.
+        """Pay a Lightning invoice through this wallet's channels if they can, and otherwise by a swap.
 
-        Routing costs at most `max_fee_msat`. A swap uses the provider at the URL `provider`, or the last one used, and
-        takes at least one block. Raises Waiting if the receipt is still missing after `wait_s` seconds.
+        `via` allows only one way, as do a cap on the routing fee and the URL of a swap `provider`. A swap takes at
+        least one block. Raises Waiting if the receipt is still missing after `wait_s` seconds.
         """
         check_type(str, invoice=invoice, provider=provider)
         check_type(int, optional=True, max_fee_msat=max_fee_msat)
+        way = way_of(via, provider, max_fee_msat)
         order = replace(order_of(key, note, fee, within, None), kind=PaymentKind.INVOICE)
         with self._paying(wait_s, key=key) as command:
             network = self._wallet.public.network
-            if is_channel_wallet(self._wallet.charter) and not provider:
-                return channel_receipt_of(
-                    pay_by_channel(command, channel_order(order, invoice, network, max_fee_msat))
-                )
-            return receipt_of(
-                pay_invoice(command, InvoicePayment(parse_invoice(invoice, network), order, provider))
-            )
+            if is_channel_wallet(self._wallet.charter) or way is Via.CHANNEL:
+                by_channel = channel_order(order, invoice, network, max_fee_msat)
+                if paying_wallet(command, by_channel, is_named=True, via=way) is not None:
+                    return channel_receipt_of(pay_by_channel(command, by_channel))
+            parsed = parse_invoice(invoice, network)
+            return receipt_of(pay_invoice(command, InvoicePayment(parsed, order, provider)))
 
     def bump_fee(self, payment: str, *, fee: str = "", within: int = 2, wait_s: float = 0) -> PaymentResult:
         """Raise the fee of the unconfirmed payment with this key or id (RBF). Give `fee` to make a repeat harmless."""

@@ -20,6 +20,7 @@ _ENDED = {
     "refused": "refused by this node",
     "closed": "ended; this node did not sign",
     "final": "signed",
+    "booked": "approved by this node, and counted towards its budgets; the host may now pay it",
 }
 
 _OPEN = {

@@ -22,6 +22,8 @@ _CODES_BY_STATUS = {
     409: (
         "key-reused",
         "already-paid",
+        "invoice-already-paid",
+        "invoice-already-funded",
         "payment-still-open",
         "payment-queued",
         "no-unconfirmed-payment",
@@ -32,6 +34,7 @@ _CODES_BY_STATUS = {
     ),
     410: ("cursor-expired",),
     413: ("body-too-large",),
+    422: ("no-channel-wallet", "channel-none"),
     429: ("rate-limited", "too-many-queued", "too-many-unsigned"),
     503: (
         "backend-unreachable",

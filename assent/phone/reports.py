@@ -189,6 +189,8 @@ def _shown(info: PaymentInfo, device: str) -> PaymentShown:
     visible = replace(
         visible, explanation=info.explanation[:MAX_NOTE_CHARS], attempts=info.attempts[-MAX_LISTED:]
     )
+    if info.channel is not None:  # the field for an address cannot hold a node id
+        visible = replace(visible, outputs=tuple(replace(output, address=None) for output in info.outputs))
     if info.invoice is not None:
         visible = replace(visible, invoice=replace(info.invoice, stage=info.invoice.stage.replace("_", "-")))
     return convert(visible, PaymentShown, from_attributes=True)

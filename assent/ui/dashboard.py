@@ -187,15 +187,18 @@ class Dashboard:
                 return holdings.dismiss(act.id)
             case acts.GetHistory(name):
                 return self._history.page(
-                    name, holdings.stamp(name), act.query, act.direction, act.period, act.skip
+                    name, self._stamp(name), act.query, act.direction, act.period, act.skip
                 )
             case acts.GetBalances(name, days):
                 from_s = int(time.time()) - days * _DAY_S if days else None
-                return self._history.balances(name, holdings.stamp(name), from_s)
+                return self._history.balances(name, self._stamp(name), from_s)
         assert isinstance(act, acts.Export)  # every other act is answered above
         holdings.overview(act.wallet, fresh=True)  # like `assent export`, sync first
         text = export_books(self._service, act.wallet, act.period, with_unpaid=act.with_unpaid)
         return {"text": text, "name": f"{act.wallet}-{time.strftime('%Y-%m-%d')}.csv"}
+
+    def _stamp(self, name: str) -> object:
+        return self._holdings.stamp(name), self._invoices.known(name)
 
     def _state(self) -> Facts:
         config = self._config

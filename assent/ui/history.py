@@ -62,7 +62,8 @@ _GROUPED = re.compile(r"[0-9]{1,3}([\s_,][0-9]{3})+")
 class Entry(Struct, frozen=True):
     """One row of the books. `sats` is 0 and `unpaid_sats` is set if no money has moved.
 
-    `reason` is `refused` or `expired` if the payment is known to have failed for that reason.
+    `reason` is `refused` or `expired` if the payment is known to have failed for that reason. `channel_sats` is what came
+    or went through channels, which is in neither `sats` nor the balance.
     """
 
     at_s: int
@@ -79,11 +80,18 @@ class Entry(Struct, frozen=True):
     note: str = ""
     approvers: str = ""
     reason: str = ""
+    channel_sats: int | None = None
 
     @property
     def direction(self) -> Direction:
         """Whether money came in, went out, or did not move."""
-        return "unpaid" if self.unpaid_sats is not None else "in" if self.sats > 0 else "out"
+        return (
+            "unpaid"
+            if self.unpaid_sats is not None
+            else "in"
+            if (self.channel_sats or self.sats) > 0
+            else "out"
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,7 +256,7 @@ def balance_points(entries: Sequence[Entry], from_s: int | None, now_s: int) -> 
 def _has_words(entry: Entry, words: Sequence[str]) -> bool:
     if not words:
         return True
-    sats = abs(entry.unpaid_sats or entry.sats)
+    sats = abs(entry.unpaid_sats or entry.channel_sats or entry.sats)
     text = f"{entry.name} {entry.note} {entry.approvers}".casefold()
     ids = f"{entry.address.lower()} {entry.txid} {entry.payment_id}"
     amounts = (str(sats), f"{sats // 10**8}.{sats % 10**8:08d}".rstrip("0"))
@@ -284,7 +292,8 @@ def _entry(row: dict[str, str]) -> Entry:
         balance_sats=_sats(row["balance"], -MAX_SATS),
         fee_sats=_sats(row["fee"] or "0"),
         unpaid_sats=_sats(row["unpaid_sats"]) if row["unpaid_sats"] else None,
-        payment_id="" if ":" in row["id"] else text("id"),
+        payment_id="" if ":" in row["id"] or row["kind"] == "received" else text("id"),
+        channel_sats=_sats(str(int(msat) // 1000), -MAX_SATS) if (msat := row.get("channel_msat")) else None,
         name=text("name"),
         address=text("address"),
         note=text("note"),

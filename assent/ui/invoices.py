@@ -46,6 +46,10 @@ class Invoices:
                 answer = self._acts.invoice(act.wallet, act.holder, act.hash)
         return asyncio.run(answer)
 
+    def known(self, holder: str) -> list[Facts]:
+        """Return what was last fetched about a channel wallet. It changes with its payments and invoices."""
+        return [wallet for wallet in self._acts.wallets if wallet["holder"] == holder]
+
     def has_quote(self, quote_id: str) -> bool:
         """Return True if `pay` can confirm this quote."""
         return self._acts.has_quote(quote_id)

@@ -39,15 +39,15 @@ class InvoiceActs:
 
     def __init__(self, network_of: Callable[[str], Network], ask: Ask) -> None:
         self._network_of, self._ask = network_of, ask
-        self._overview: list[Facts] = []
+        self.wallets: list[Facts] = []
         self._quoted: dict[str, tuple[str, payloads.PayQuoted]] = {}
 
     async def overview(self, name: str, *, fresh: bool) -> Facts:
         """Return the channel wallets that were last fetched. With `fresh`, fetch them first."""
         if fresh:
             shown = await self._ask(name, payloads.GetLightning(), payloads.LightningShown)
-            self._overview = [self._wallet_facts(name, wallet) for wallet in shown.wallets]
-        return {"wallets": self._overview}
+            self.wallets = [self._wallet_facts(name, wallet) for wallet in shown.wallets]
+        return {"wallets": self.wallets}
 
     async def quote(self, name: str, to: str, note: str) -> Facts:
         """Return what the owner reviews before `pay`, which only the newest quote allows."""

@@ -186,7 +186,9 @@ def test_an_invoice_is_paid_through_channels_and_is_called_paid_only_with_its_re
     first.reports(preimage=first.receipt, fee_msat=1_001)
     phone.sees("Invoice paid")
     phone.unfold()
-    assert first.receipt in phone.text and "1\u202f001\xa0msat" in phone.text and phone.run("window.ran") is None
+    assert (
+        first.receipt in phone.text and "1\u202f001\xa0msat" in phone.text and phone.run("window.ran") is None
+    )
     looked(phone, "channel-payment")
     at.opens("new-invoice", wallet="savings", holder="channels")
     phone.type("Amount", "5000")

@@ -6,16 +6,20 @@ from functools import cache
 
 from msgspec.structs import replace
 from worlds import channel_log
+from worlds.channels import NODE_KEY
 from worlds.homely import Home
 
 from cluster.channels.group import group_of
 from cluster.channels.orders import Refused
+from cluster.channels.payments import AskQuote, InvoiceNews, News, PaymentRequest, Quote
 from cluster.channels.requests import HostedChannel, Phase, Status
+from cluster.messages.kinds import Kind
 from cluster.wallets.channel_wallet import Fitness, spec_for_channels
 from cluster.wallets.wallet import Wallet
+from lightning.invoices import InvoiceTerms, write_invoice
 from lightning.log.certificates import certificate_of, sign_ack
 from lightning.log.steps import Entry
-from lightning.values import encode
+from lightning.values import decode, encode
 from lightning.views import ChannelView
 
 HOSTILE = '<img src=x onerror="window.ran=1">”\u202e{text}\x1b[2J' + "x" * 150
@@ -62,8 +66,31 @@ class ScriptedHost:
             channels=(self.hosted,),
         )  # fmt: skip
         patch.setattr("assent._client.channels.host_link.run_call", self._answer)
+        patch.setattr("assent._client.channels.news_line.run_call", self._answer)
+        self.refusal = None
 
     def _answer(self, _connection, call, _timeout_s) -> None:
         self.calls += 1
         if self.status is not None:
-            call.replies[call.coordinators[0]] = encode(self.status)
+            answer = self._news(call.payload) if call.kind is Kind.CHANNEL_PAYMENTS else self.status
+            call.replies[call.coordinators[0]] = encode(answer)
+
+    def _news(self, payload) -> News:
+        """Quote a fee of 1,002 msat or sign invoices, unless `refusal` is set."""
+        asks, news = (
+            decode(payload, PaymentRequest).asks,
+            News(self.status.state.height, 110, refused=self.refusal),
+        )
+        if self.refusal is not None:
+            return news
+        if isinstance(asks, AskQuote):
+            return replace(news, quote=Quote(1_002, 1, 144))
+        terms = [
+            InvoiceTerms(new.lock.msat, new.lock.payment_hash, bytes(32), new.made_s, new.life_s, new.note)
+            for new in asks.invoices
+        ]
+        signed = (
+            InvoiceNews(new.lock.payment_hash, write_invoice(NODE_KEY, "regtest", each))
+            for new, each in zip(asks.invoices, terms, strict=True)
+        )
+        return replace(news, invoices=tuple(signed))

@@ -5,6 +5,8 @@ import { has, t } from "../text.mjs";
 import { moment, names, visible } from "../words.mjs";
 
 const isUnpaid = (entry) => entry.unpaid_sats !== null;
+const isByChannel = (entry) => typeof entry.channel_sats === "number";
+const moved = (entry) => entry.channel_sats ?? entry.sats;
 const known = (key, fallback) => t(has(key) ? key : fallback);
 const kindOf = (entry) => known(`desk.kind.${entry.kind}`, "desk.kind.other");
 const when = (entry) => (entry.at_s ? moment(entry.at_s * 1000) : t("desk.entry.undated"));
@@ -16,9 +18,10 @@ export const pill = (tone, text) => el("span", { class: `pill ${tone}` }, text);
 // A payment that has moved no money has no sign, so that it does not look like a debit.
 function sum(entry) {
   if (isUnpaid(entry)) return [el("span", { class: "soft" }, hideable(entry.unpaid_sats)), el("small", {}, t(entry.kind === "deposit" ? "desk.entry.not-received" : "desk.entry.not-sent"))];
-  const sign = isHidden() || !entry.sats ? "" : entry.sats > 0 ? "+" : "−";
+  const sign = isHidden() || !moved(entry) ? "" : moved(entry) > 0 ? "+" : "−";
   return [
-    el("span", { class: entry.sats > 0 && "gain" }, sign, hideable(Math.abs(entry.sats))),
+    el("span", { class: moved(entry) > 0 && "gain" }, sign, hideable(Math.abs(moved(entry)))),
+    isByChannel(entry) && el("small", {}, t("desk.entry.in-channels")),
     entry.fee_sats > 0 && el("small", {}, t("desk.entry.fee", { amount: hideable(entry.fee_sats) })),
   ];
 }
@@ -46,13 +49,13 @@ export function entryTable(app, wallet, entries, { hasBalance = false } = {}) {
 
 export function entry(app, { entry: shown }) {
   const said = (text) => text && el("bdi", {}, visible(text));
-  const lead = isUnpaid(shown) ? "unpaid" : shown.status === "confirmed" ? "confirmed" : "unconfirmed";
+  const lead = isUnpaid(shown) ? "unpaid" : isByChannel(shown) ? "by-channel" : shown.status === "confirmed" ? "confirmed" : "unconfirmed";
   return {
     title: kindOf(shown),
     lead: t(`desk.entry.${lead}`),
     back: app.back,
     body: [card(
-      amount(shown.unpaid_sats ?? Math.abs(shown.sats), { sign: shown.sats > 0 ? "+" : shown.sats < 0 ? "−" : "", mayHide: true }),
+      amount(shown.unpaid_sats ?? Math.abs(moved(shown)), { sign: moved(shown) > 0 ? "+" : moved(shown) < 0 ? "−" : "", mayHide: true }),
       facts([
         [t("desk.column.status"), statusOf(shown)],
         [t("desk.column.date"), when(shown)],

@@ -69,7 +69,7 @@ export async function paymentFacts(app, args) {
     ...found,
     ...contents(found),
     isAsked,
-    isByChannel: Boolean(request?.channel_payment || request?.payment_progress) || isByChannel(payment),
+    isByChannel: Boolean(request?.channel_payment || request?.payment_progress || request?.state === "booked") || isByChannel(payment),
     isLive,
     stage: stageOf({ ...found, isAsked }),
     answers: (!isLive && reported) || (request && (await answersTo(app, request))) || reported,

@@ -24,7 +24,7 @@ const offersFreeze = (one) => maySignWithout(one) || (toneOf(one.stage) === "sto
 const isDisputed = ({ stage, request }) => ["withdrawn", "refused", "expired", "rejected", "failed"].includes(stage) &&
   ["final", "may-be-signed"].includes(request?.state) && request.payments?.length !== 0;
 
-const isReported = ({ stage, request, isAsked }) => !request || stage.startsWith("ln-") || stage !== stageOfRequest(request, isAsked);
+const isReported = ({ stage, request, isAsked }) => !request || request.payment_progress || stage !== stageOfRequest(request, isAsked);
 
 function nextStep(app, one) {
   const { answers, request } = one;

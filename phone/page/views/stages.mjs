@@ -3,7 +3,7 @@
 
 // "out" and "in" mean that money has moved, "open" that it may, and "stopped" that it did not.
 const TONES = {
-  open: ["queued", "waiting", "asked", "approved", "sign-again", "delayed", "no-view", "refused-here", "rules-refuse", "cancelling", "ended", "ln-queued", "ln-sending", "ln-unproven"],
+  open: ["queued", "waiting", "asked", "approved", "sign-again", "delayed", "no-view", "refused-here", "rules-refuse", "cancelling", "ended", "ln-queued", "ln-approved", "ln-sending", "ln-unproven"],
   out: ["signed", "broadcast", "confirmed", "fee-only", "swap-sent", "swap-claimed", "swap-paid", "swap-refund-due", "ln-paid"],
   in: ["incoming", "received"],
   stopped: ["blocked", "refused", "expired", "rejected", "conflict", "duplicate", "failed", "withdrawn", "cancelled", "swap-refunded", "reverted", "ln-failed"],
@@ -60,6 +60,7 @@ export const awaitsChain = (codes = []) => codes.length > 0 && codes.every((code
 export function stageOfRequest(request, isAsked = false) {
   const { state, decision, said, approvals } = request;
   if (state === "final") return "signed";
+  if (state === "booked") return "ln-approved";
   if (request.payment_progress) return `ln-${request.payment_progress}`;
   if (approvals?.can_be_signed === false && state !== "may-be-signed") return "blocked";
   if (isRefusedHere(request) && request.expires_at_ms > Date.now() && ["open", "refused"].includes(state)) {

@@ -1,0 +1,202 @@
+"""Paying and creating invoices in the HTTP API, the Python API, the dashboard and on the phone, up to the host."""
+
+import asyncio
+import os
+import time
+from functools import partialmethod
+
+import pytest
+from handset.invoices import FirstDevice
+from money.test_channels_shown import SECRET, control_socket_of, with_channel_wallet
+from msgspec.structs import replace
+from ui.test_acts import Page
+from worlds import swaps
+from worlds.http_api import PaperApi
+from worlds.pairings import raises_code
+from worlds.paper_money import POLICY, a_home
+from worlds.paper_service import ServedPocket
+from worlds.phone_app import PhoneApp
+from worlds.policed import PolicedWorld
+from worlds.shown_channels import ScriptedHost
+
+import assent
+from assent.phone.lightning import answer_dashboard
+from assent.ui.history import entries_of
+from cluster.channels.orders import Refused
+from cluster.channels.payments import PayTrouble
+from cluster.messages.codec import encode
+from cluster.requests.draft_checks import read_draft
+from cluster.requests.invoice_payloads import PayQuoted, QuoteInvoice
+from cluster.requests.payment_orders import PaymentOrder, write_order
+from cluster.requests.phone_requests import needs_owner
+from taproot.invoices import read_invoice
+
+pytestmark = pytest.mark.slow
+
+
+def an_invoice(sats=2_100, **more):
+    return swaps.invoice(int(time.time()), sats, os.urandom(4).hex(), **more)
+
+
+@pytest.fixture(scope="module")
+def home(tmp_path_factory):
+    with with_channel_wallet():
+        return a_home(tmp_path_factory.mktemp("invoices"))
+
+
+@pytest.fixture
+def pocket(home, monkeypatch, capsys):
+    return ServedPocket(home, monkeypatch, capsys)
+
+
+@pytest.fixture
+def host(home, pocket, monkeypatch):
+    return ScriptedHost(home, home.channel_wallet, monkeypatch)
+
+
+def of_channels(client):
+    client.wallet = "channels"
+    return client
+
+
+def test_a_token_queues_an_invoice_once_for_its_key_and_only_with_its_scope(pocket, host):
+    with PaperApi(pocket).running() as api:
+        client, body = of_channels(api.client()), {"key": "k", "invoice": an_invoice(), "max_fee_msat": 7}
+        first, again = client.post("invoice-payments", body), client.post("invoice-payments", body)
+        assert (first.status, again.status, again["payment"]["id"]) == (201, 200, first["payment"]["id"])
+        channel = client.payment(first["payment"]["id"])["channel"]
+        assert (channel["amount_msat"], channel["max_fee_msat"], first["outcome"]) == (
+            2_100_000,
+            7,
+            "pending",
+        )
+        for changes, error in (
+            ({"invoice": an_invoice()}, (409, "key-reused")),
+            ({"key": "l"}, (409, "invoice-already-funded")),
+            ({"key": "l", "invoice": an_invoice(network="mainnet")}, (422, "invalid-invoice")),
+            ({"key": "l", "invoice": an_invoice(0)}, (422, "invoice-without-amount")),
+            ({"key": "l", "invoice": swaps.invoice(1_000)}, (422, "invoice-expired")),
+        ):
+            assert client.post("invoice-payments", body | changes).error == error
+        assert client.post("/v1/wallets/vault/invoice-payments", body).error == (422, "no-channel-wallet")
+        for terms, status in (({"scopes": ("read", "receive")}, 403), ({"wallet": "vault"}, 404)):
+            other = of_channels(api.client(*terms.pop("scopes", ()), **terms))
+            assert other.post("invoice-payments", body).status == status
+        assert len(client.get("payments")["payments"]) == 1
+        assert (
+            client.post(f"payments/{first['payment']['id']}/cancel", {})["payment"]["status"] == "withdrawn"
+        )
+
+
+def test_an_invoice_is_created_once_for_its_key_and_listed_in_pages(pocket, host):
+    with PaperApi(pocket).running() as api:
+        till, body = (
+            of_channels(api.client("receive", "read")),
+            {"key": "order", "amount_msat": 1_500, "note": "tea"},
+        )
+        first, again = till.post("invoices", body), till.post("invoices", body)
+        assert (first.status, again.status, again["invoice"]) == (201, 200, first["invoice"])
+        read = read_invoice(first["invoice"]["invoice"])
+        assert (read.amount_msat, read.words) == (1_500, "tea")
+        assert till.post("invoices", body | {"amount_msat": 1}).error == (409, "key-reused")
+        assert of_channels(api.client("read", "pay")).post("invoices", body).error == (403, "missing-scope")
+        wallet = assent.Wallet.open("client", passphrase=SECRET, name="channels")
+        newer = wallet.create_invoice(9_000, key="next")
+        assert wallet.invoice("next") == newer == wallet.invoices(1)[0]
+        page = till.get("invoices", limit=1)
+        assert page["invoices"][0]["key"] == "next"
+        assert till.get("invoices", limit=1, before=page["next"])["invoices"] == [first["invoice"]]
+        assert till.get(f"invoices/{read.payment_hash.hex()}")["invoice"] == first["invoice"]
+        assert till.get(f"invoices/{'0' * 64}").error == (404, "unknown-invoice")
+        host.status = None
+        assert till.post("invoices", body | {"key": "new"}).error == (503, "channel-host-unreachable")
+
+
+def test_a_program_is_told_why_channels_cannot_pay(host):
+    wallet = assent.Wallet.open("client", passphrase=SECRET, name="channels")
+    host.refusal = Refused(PayTrouble.NO_ROUTE, "no route")
+    with pytest.raises(assent.PeerError, match="no route"):
+        wallet.pay_invoice(an_invoice(), key="far")
+    with raises_code(assent.ConfigError, "no-channel-wallet"):
+        assent.Wallet.open("client", passphrase=SECRET).pay_invoice(an_invoice(), key="far", via="channel")
+    with pytest.raises(ValueError, match="must agree"):
+        wallet.pay_invoice(an_invoice(), key="far", max_fee_msat=1, provider="https://swaps.example")
+    with raises_code(assent.UsageError, "passphrase-required"):
+        assent.Wallet.open("client", name="channels").create_invoice(1_000, key="locked")
+
+
+def test_the_dashboard_pays_only_with_the_passphrase(home, pocket, host):
+    page = Page(pocket.datadir)
+    with control_socket_of(pocket):
+        quote = page("quote-invoice", wallet="vault", to=an_invoice())
+        assert (quote["holder"], quote["fee_msat"], quote["max_fee_msat"]) == ("channels", 1_002, 21_000)
+        assert "error" in page("pay", spend=quote["spend"])
+        paid = page("pay", spend=quote["spend"], secret=page.secret())
+        assert page("channel-payment", wallet="vault", **paid)["hash"] == quote["hash"]
+        assert page("payment", wallet="channels", payment=paid["payment"])["sent_sats"] == 2_100
+        made = page("make-invoice", wallet="vault", holder="channels", amount="50 sat", note="tea")
+        [listed] = page("lightning", wallet="vault", fresh=True)["wallets"]
+        assert (listed["payments"][0]["id"], listed["invoices"][0]["hash"]) == (paid["payment"], made["hash"])
+    wish = PayQuoted("channels", bytes(16), an_invoice(), 0, "")
+    assert needs_owner(wish)
+    with raises_code(assent.UsageError, "unknown-verb"):
+        answer_dashboard(pocket.datadir, home.world.keys["client"], "vault", encode((wish,)).hex())
+
+
+def test_the_dashboards_history_keeps_money_in_channels_apart():
+    head = "time,txid,status,kind,sats,balance,fee,unpaid_sats,id,name,address,note,approvers,channel_msat\n"
+    [entry] = entries_of(f"{head},,confirmed,received,0,7,,,{'ab' * 32},,,,,2500\n")
+    assert (entry.direction, entry.channel_sats, entry.sats, entry.payment_id) == ("in", 2, 0, "")
+
+
+def test_only_the_owners_phone_and_members_pay_and_each_quote_once(tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(PolicedWorld, "__init__", partialmethod(PolicedWorld.__init__, n=4))
+    with with_channel_wallet():
+        app = PhoneApp.make(tmp_path, monkeypatch, capsys, policy=POLICY)
+    home, counter, text = app.pocket.home, app.counter, an_invoice()
+    ScriptedHost(home, home.channel_wallet, monkeypatch)
+    assert app.act("quote-invoice", wallet="vault", to=text)["code"] == "not-a-payer"
+    monkeypatch.setattr("assent.phone.wallet_service.PHONE_ROLE", app.world.roster.nodes[1].role)
+    quote = app.act("quote-invoice", wallet="vault", to=text)
+    assert "error" in app.act("pay", spend=quote["spend"])
+    paid = app.act("pay", spend=quote["spend"], proven=True)
+    assert app.act("channel-payment", wallet="vault", **paid)["to"] == quote["to"]
+    assert app.act("pay", spend=quote["spend"], proven=True)["code"] == "stale-draft"
+    assert app.act("make-invoice", wallet="vault", holder="channels", amount="50 sat")["qr"]
+
+    def order(invoice):
+        return PayQuoted("channels", counter(QuoteInvoice(invoice)).token, invoice, 5_000, "")
+
+    sent, held_back = order(an_invoice()), order(an_invoice())
+    payment = counter(sent)
+    with raises_code(assent.ClusterError, "not-a-payer"):
+        counter(held_back, "tess")
+    counter.restart()
+    assert counter(sent).id == payment.id
+    with raises_code(assent.ClusterError, "stale-plan"):
+        counter(held_back)
+    monkeypatch.setattr("assent.phone.lightning.MAX_UNSIGNED_PER_HOUR", 2)
+    with raises_code(assent.ClusterError, "too-many-payments"):
+        counter(order(an_invoice()))
+    counter.wallet_service.barred = lambda: {app.world.seats["node1"].identity.public}
+    with raises_code(assent.ClusterError, "member-suspended"):
+        counter(QuoteInvoice(text))
+    counter.wallet_service.barred, counter.wallet_service.payers = frozenset, ["node0"]
+    with raises_code(assent.ClusterError, "not-a-payer"):
+        counter(QuoteInvoice(text))
+
+
+def test_a_device_does_not_believe_a_first_device_that_swaps_an_invoice(home):
+    first, run = FirstDevice(), asyncio.run
+    with raises_code(assent.Misbehaviour, "draft-mismatch"):
+        run(first.acts.make("vault", "channels", "4999 sat", ""))
+    quote = run(first.acts.quote("vault", an_invoice(), ""))
+    with raises_code(assent.PeerError, "malformed-reply"):
+        run(first.acts.pay(quote["spend"], first.ask))
+    with raises_code(assent.PeerError, "malformed-reply"):
+        run(first.acts.invoice("vault", "channels", quote["hash"]))
+    first.invoice = replace(first.invoice, invoice=f"bitcoin:?lightning={first.invoice.invoice}")
+    with raises_code(assent.PeerError, "malformed-reply"):
+        run(first.acts.overview("vault", fresh=True))
+    with raises_code(assent.PeerError, "invalid-draft"):
+        read_draft(home.channel_wallet, write_order(PaymentOrder(an_invoice(), 0, 0, 0)), bytes(32))
