@@ -10,6 +10,7 @@ from assent._client.holdings import Balance, HistoryEntry, Utxo
 from assent._client.payment_state.event_log import (
     EventApproval,
     EventDeposit,
+    EventInvoice,
     EventPayment,
     EventType,
     WalletEvent,
@@ -99,6 +100,7 @@ __all__ = [
     "EventType",
     "EventPayment",
     "EventDeposit",
+    "EventInvoice",
     "EventApproval",
     "Event",
     "Level",

@@ -72,6 +72,14 @@ CHANNEL_SCHEMAS = {
         "max_fee_msat": "The most that routing may cost. The members enforce this.",
         "fee_msat": "What routing did cost. Null until the members have certified it, just after the preimage.",
     },
+    "EventInvoice": {
+        "": "An invoice of the wallet that was paid.",
+        "payment_hash": "Its payment hash.",
+        "key": "The key with which it was created, if any.",
+        "note": "Its description.",
+        "amount_msat": "What it asked for. At least this much has arrived.",
+        "preimage": "The payer's receipt.",
+    },
     "InvoiceList": {
         "": "A page of invoices.",
         "invoices": "The invoices, newest first.",

@@ -166,6 +166,8 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         **_PAYMENT,
         "sats": "What the payees get, without the fee.",
         "approval": "The answers so far; only in `payment.approval`.",
+        "preimage": "The receipt of a payment through channels, once it is paid.",
+        "fee_msat": "The routing fee of such a payment, once the members have certified it.",
     },
     "EventQuery": {
         "after": "The cursor of the last reply or event that you have handled. Without it, start at the beginning.",
@@ -184,14 +186,14 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "reasons": "What is wrong.",
     },
     "InvoiceProgress": {
-        "": "How far the payment of a Lightning invoice has come. This API does not start such payments.",
-        "stage": "The stage of its swap.",
+        "": "How far the payment of a Lightning invoice has come.",
+        "stage": "The stage of its swap, or of its HTLCs.",
         "payment_hash": "The invoice's payment hash.",
-        "swap": "The swap's id.",
+        "swap": "The id of its swap, if it has one.",
         "refund_height": "The height from which the coins can be refunded.",
         "preimage": "The receipt, once the invoice is paid.",
     },
-    "InvoiceStage": {"": "The stage of a swap that pays a Lightning invoice."},
+    "InvoiceStage": {"": "The stage of the payment of a Lightning invoice."},
     "NodeVerdict": {
         "": "The answer of a node, or of a person, to a signing request.",
         **_VERDICT,
@@ -239,7 +241,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "members": "If it is a batch, the number of payments in it; otherwise 0.",
         "retried_by": "The id of the later payment that retries this one, and may have paid its payees.",
     },
-    "PaymentKind": {"": "What a payment is for. Those of this API are `pay`."},
+    "PaymentKind": {"": "What a payment is for. Those of this API are `pay` or `invoice`."},
     "PaymentList": {
         "": "A page of payments.",
         "payments": "The payments, newest first.",

@@ -34,11 +34,12 @@ _CODES_BY_STATUS = {
     ),
     410: ("cursor-expired",),
     413: ("body-too-large",),
-    422: ("no-channel-wallet", "channel-none"),
+    422: ("no-channel-wallet",),
     429: ("rate-limited", "too-many-queued", "too-many-unsigned"),
     503: (
         "backend-unreachable",
         "channel-host-unreachable",
+        "channel-members-asleep",
         "never-synced",
         "scan-unfinished",
         "used-addresses-unknown",

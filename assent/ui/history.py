@@ -62,8 +62,8 @@ _GROUPED = re.compile(r"[0-9]{1,3}([\s_,][0-9]{3})+")
 class Entry(Struct, frozen=True):
     """One row of the books. `sats` is 0 and `unpaid_sats` is set if no money has moved.
 
-    `reason` is `refused` or `expired` if the payment is known to have failed for that reason. `channel_sats` is what came
-    or went through channels, which is in neither `sats` nor the balance.
+    `reason` is `refused` or `expired` if the payment is known to have failed for that reason. `channel_sats` is what
+    came or went through channels, which is in neither `sats` nor the balance.
     """
 
     at_s: int

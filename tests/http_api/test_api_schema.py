@@ -132,14 +132,16 @@ def test_schemathesis_finds_no_server_error_and_no_reply_outside_the_schema(
             if f"{{{name}}}" in route.path
         }
         path |= {"channel": "0" * 64} if "{channel}" in route.path else {}
+        path |= {"hash": "0" * 64} if "{hash}" in route.path else {}
         body = (
             {"body": example(route.body.__name__), "media_type": "application/json"}
             if route.method == "POST"
             else {}
         )
         check(route, operation.Case(path_parameters=path, **body))
-        assert max(statuses[route.name]) < 300 or "channel" in path, route.name  # this wallet has none
-        if route.method == "GET" and not {"id", "channel"} & set(path) and not route.query.__struct_fields__:
+        needs_channels = route.name in ("get_channel", "pay_invoice", "create_invoice", "get_invoice")
+        assert max(statuses[route.name]) < 300 or needs_channels, route.name  # this wallet has none
+        if route.method == "GET" and not {"id", "channel", "hash"} & set(path) and not route.query.__struct_fields__:
             continue
 
         @settings(

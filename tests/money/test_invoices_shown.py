@@ -173,7 +173,7 @@ def test_only_the_owners_phone_and_members_pay_and_each_quote_once(tmp_path, mon
         counter(held_back, "tess")
     counter.restart()
     assert counter(sent).id == payment.id
-    with raises_code(assent.ClusterError, "stale-plan"):
+    with pytest.raises(assent.ClusterError, match="has expired"):
         counter(held_back)
     monkeypatch.setattr("assent.phone.lightning.MAX_UNSIGNED_PER_HOUR", 2)
     with raises_code(assent.ClusterError, "too-many-payments"):
