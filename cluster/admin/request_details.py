@@ -152,7 +152,9 @@ def _approvals(
         if (item := verdicts.get(name)) is not None
     ]
     needed, is_possible = subject.approvals_needed(demands), subject.possible_without(refusing)
-    if subject.is_channel_payment:  # it takes as many as any change of a channel, which may exceed the threshold
+    if (
+        subject.is_channel_payment
+    ):  # it takes as many as any change of a channel, which may exceed the threshold
         needed = max(needed, channel_quorum(subject.wallet.charter))
         is_possible = len(nodes) - len(refusing) >= needed
     approvals = Approvals([], [], [], [], [], needed, is_possible)

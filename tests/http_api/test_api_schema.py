@@ -141,7 +141,11 @@ def test_schemathesis_finds_no_server_error_and_no_reply_outside_the_schema(
         check(route, operation.Case(path_parameters=path, **body))
         needs_channels = route.name in ("get_channel", "pay_invoice", "create_invoice", "get_invoice")
         assert max(statuses[route.name]) < 300 or needs_channels, route.name  # this wallet has none
-        if route.method == "GET" and not {"id", "channel", "hash"} & set(path) and not route.query.__struct_fields__:
+        if (
+            route.method == "GET"
+            and not {"id", "channel", "hash"} & set(path)
+            and not route.query.__struct_fields__
+        ):
             continue
 
         @settings(
