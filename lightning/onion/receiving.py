@@ -1,4 +1,4 @@
-"""Reads the onion of an incoming HTLC. We are only ever the payee: forwards, keysend and blinded paths fail."""
+"""Reads the onion of an incoming HTLC. We are only ever the payee: forwards and blinded paths fail."""
 
 from __future__ import annotations
 
@@ -19,6 +19,7 @@ class Arrived(Struct, frozen=True):
     """What the payer says about one part of `total_msat`. The HTLC has at least `msat` and `expiry`.
 
     The receiver must still compare `payment_secret` and `total_msat` with its invoice, and the expiry with the chain.
+    The secret is empty if the payer sent none, and then fits no invoice.
     """
 
     shared_secret: bytes
@@ -57,10 +58,13 @@ def _read(peeled: Peeled) -> Arrived:
         records = dict(Reader(peeled.payload or b"").records())
     except WireError:
         raise _invalid(0) from None
+    msat, expiry = _number(records, AMOUNT, 8), _number(records, EXPIRY, 4)
+    if PAYMENT_DATA not in records:
+        # A probe or keysend. After `invalid_onion_payload` lnd would avoid our node for its real payments too.
+        return Arrived(peeled.shared_secret, msat, expiry, b"", msat)
     for number in records:
         if number % 2 == 0 and number not in {AMOUNT, EXPIRY, PAYMENT_DATA, METADATA}:
             raise _invalid(number)
-    msat, expiry = _number(records, AMOUNT, 8), _number(records, EXPIRY, 4)
     total_msat = _number(records, PAYMENT_DATA, 8, start=32)
     return Arrived(peeled.shared_secret, msat, expiry, records[PAYMENT_DATA][:32], total_msat)
 

@@ -18,7 +18,7 @@ from lightning.routing.routes import Route
 from lightning.values import decode
 from lightning.wire.features import OUR_FEATURES
 from lightning.wire.gossip import GossipTimestampFilter, QueryChannelRange, QueryShortChannelIds
-from lightning.wire.messages import UpdateFailHtlc, decode_message
+from lightning.wire.messages import decode_message
 
 HEARD = json.loads(Path(__file__).with_name("heard_from_lnd.json").read_text())
 PEER, NOW_S = bytes.fromhex(HEARD["peer"]), HEARD["now_s"]
@@ -75,7 +75,7 @@ def test_a_failure_is_read_and_its_update_applied(case, name, is_final, base_msa
     assert [edge.base_msat for edge in graph.out_of[PEER].values()] == [base_msat]
 
 
-def test_a_part_is_read_and_keysend_is_failed():
+def test_a_part_is_read_and_keysend_has_no_secret():
     part = peel_add(KEY, message(HEARD["adds"]["part"]))
     assert (part.msat, part.total_msat, part.payment_secret) == (16_000_000, 30_000_000, b"s" * 32)
-    assert isinstance(peel_add(KEY, message(HEARD["adds"]["keysend"])), UpdateFailHtlc)
+    assert peel_add(KEY, message(HEARD["adds"]["keysend"])).payment_secret == b""

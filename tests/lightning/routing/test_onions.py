@@ -98,7 +98,6 @@ FAILED = {
     "forward": ((forward_payload(1, 1, 1), (node("a"), GOOD)), Code.UNKNOWN_NEXT_PEER),
     "keysend": ((GOOD + write_records([(5482373484, HASH)]),), Code.INVALID_ONION_PAYLOAD),
     "blinded": ((GOOD + write_records([(10, b"x")]),), Code.INVALID_ONION_PAYLOAD),
-    "no secret": ((GOOD[:8],), Code.INVALID_ONION_PAYLOAD),
     "short secret": ((GOOD[:8] + write_records([(8, bytes(31))]),), Code.INVALID_ONION_PAYLOAD),
     "leading zero": ((b"\x02\x02\x00\x01" + GOOD[4:],), Code.INVALID_ONION_PAYLOAD),
     "cut": ((GOOD[:-1],), Code.INVALID_ONION_PAYLOAD),
@@ -112,6 +111,11 @@ FAILED = {
 def test_the_payer_learns_why_we_fail_an_htlc(case):
     add, secrets = added(*FAILED[case][0])
     assert open_failure(secrets, peel_add(key("us"), add).reason)[:2] == (0, FAILED[case][1])
+
+
+def test_a_probe_arrives_without_a_secret():
+    add, [shared] = added(GOOD[:8])
+    assert peel_add(key("us"), add) == Arrived(shared, 5_000, 700, b"", 5_000)
 
 
 def test_a_payload_that_claims_more_than_the_packet_fails():
