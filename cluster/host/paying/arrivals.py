@@ -16,12 +16,11 @@ from cluster.host.jobs import Action, Job, Worker
 from cluster.host.paying.ledger import Ledger
 from cluster.host.paying.pending import Pending, trouble
 from cluster.host.paying.telling import Teller
-from cluster.host.records import PAYMENT_RULES
 from cluster.host.rounds import RESEND_MS
 from cluster.host.troubles import shown
 from lightning.log.certificates import check_verdict
 from lightning.log.paying import free_places, has_entered
-from lightning.log.state import MAX_AHEAD, MAX_PAYMENTS
+from lightning.log.state import MAX_AHEAD, MAX_PAYMENTS, PAYMENT_RULES
 from lightning.log.steps import Lapsed
 from lightning.values import Refusal
 
@@ -99,7 +98,7 @@ class Arrivals:
         self._failures.setdefault(client, deque(maxlen=MAX_FAILURES)).append(self._wallet.context.now_ms)
 
     def admit(self) -> list[Pending]:
-        """Store as many payments as there is room for, and return them."""
+        """Store as many payments as the log has places for, and return them."""
         wallet = self._wallet
         if not any(self._queues.values()) or not self._is_ready():
             return []

@@ -118,7 +118,7 @@ def why_later(wallet: WalletParts, channel_ids: Iterable[bytes]) -> Later:
             return Later(
                 PayTrouble.PEER_AWAY, "the peer has not resumed the channel; see `assent channel list`"
             )
-    return Later(PayTrouble.BUSY, "other payments in flight hold the channels' room")
+    return Later(PayTrouble.BUSY, "other payments in flight use the channels' capacity")
 
 
 def _takes_htlcs(wallet: WalletParts, channel: Channel) -> bool:

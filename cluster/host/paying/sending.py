@@ -50,7 +50,7 @@ class _Room:
         return self._has_peer and not any(hop.slots for hop in self.hops.values())
 
     def take(self, routes: Sequence[Route]) -> None:
-        """Reserve room for all routes, or raise Later."""
+        """Reserve capacity for all routes, or raise Later."""
         amounts = {route.channel_id: list(self._amounts[route.channel_id]) for route in routes}
         for route in routes:
             amounts[route.channel_id].append(route.sent_msat)
@@ -168,7 +168,7 @@ class Sending:
         raise Refusal(PayTrouble.TIMEOUT, f"no attempt succeeded within {TRY_FOR_MS // 1_000} s")
 
     def _routes(self, held: Paying, attempts: Attempts, room: _Room) -> list[Route]:
-        """Return routes for all that is left, and reserve their room. Return none if it is not this one's turn."""
+        """Return routes for all that is left, and reserve their capacity. Return none if it is not this one's turn."""
         wallet, now_ms = self._wallet, self._wallet.context.now_ms
         if room.is_full:
             raise planning.why_later(wallet, ())
