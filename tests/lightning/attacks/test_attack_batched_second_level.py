@@ -7,6 +7,8 @@ from worlds.channel_htlcs import HtlcWatchers, htlc
 
 from assent.demo.regtest import RegtestChain
 from cluster.channels.orders import AskClaimNonces
+from cluster.node.channels.claiming import Claiming
+from cluster.process import channel_scan
 from lightning.claims import ClaimTag
 from lightning.log.state import Stage
 from lightning.log.steps import FactKind
@@ -46,6 +48,30 @@ def test_all_is_taken_although_only_one_honest_member_has_the_old_htlcs(parties,
         txs = world.claim(1, **SILENT)
     assert len(txs) == 6
     assert world.returned_sats() == SATS - 418 - 660 - sum(tx.fee_sats() for tx in txs)
+
+
+@pytest.mark.parametrize(("reads_clues", "count"), [(True, 3), (False, 2)])
+def test_if_signers_read_no_clues_an_htlc_that_one_member_knows_would_stay(
+    world, monkeypatch, reads_clues, count
+):
+    if not reads_clues:
+        monkeypatch.setattr(Claiming, "_learn_htlcs", lambda *_: None)
+    world.revoke(*HTLCS[:1], asleep=(1, 2))
+    assert len(world.claim(**SILENT)) == count
+
+
+@pytest.mark.parametrize(("reads_batches", "count"), [(True, 2), (False, 0)])
+def test_if_a_second_level_had_to_be_output_0_the_peer_would_keep_a_batch(
+    world, monkeypatch, reads_batches, count
+):
+    def first_output_only(trace, height, mined, advance=channel_scan.advance):
+        return advance(trace, height, replace(mined, outputs=mined.outputs[:1]))
+
+    revoked = world.revoke(*HTLCS)
+    if not reads_batches:
+        monkeypatch.setattr(channel_scan, "advance", first_output_only)
+    world.mine(world.peer_second_level(revoked, [out for out in revoked.htlcs if out.htlc.is_ours]))
+    assert world.kinds().count(ClaimKind.SECOND_JUSTICE) == count
 
 
 def test_the_second_level_is_taken_without_any_record_and_its_fee_rises_in_time(world):
