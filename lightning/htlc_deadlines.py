@@ -9,6 +9,7 @@ from lightning.duties import SETTLED_DEPTH, our_commitment
 from lightning.htlc_duties import HtlcOutputs
 from lightning.log.paying import open_ids
 from lightning.log.receiving import EXIT_BLOCKS
+from lightning.log.room import is_small
 from lightning.log.state import Channel, Settle, State
 from lightning.log.steps import Fact, FactKind
 from lightning.sightings import Sight
@@ -16,6 +17,9 @@ from lightning.terms import Htlc
 
 GRACE_BLOCKS = 144
 """How long after its expiry an HTLC of our payment may stay. Waiting loses nothing, and an exit costs fees."""
+
+GIVE_UP_BLOCKS = 36
+"""How long after its expiry and its commitment a small output of ours may be unspent before it counts as gone."""
 
 
 def live_htlcs(channel: Channel) -> set[Htlc]:
@@ -25,20 +29,24 @@ def live_htlcs(channel: Channel) -> set[Htlc]:
 
 
 def overdue(state: State, tip: int) -> set[bytes]:
-    """Return the ids of the channels that must exit at this height of the chain, because of an HTLC."""
+    """Return the ids of the channels that must exit at this height of the chain, because of an HTLC.
+
+    A small HTLC forces none: the exit would cost more, and the cap on dust bounds what waiting can lose.
+    """
     due = set()
     for channel in state.channels:
         for live in (
             *(ours.balances for ours in channel.ours),
             *(theirs.balances for theirs in channel.theirs),
         ):
-            if any(htlc.is_ours and tip >= htlc.expiry + GRACE_BLOCKS for htlc in live.htlcs):
+            late = (htlc for htlc in live.htlcs if htlc.is_ours and tip >= htlc.expiry + GRACE_BLOCKS)
+            if any(not is_small(htlc.msat) for htlc in late):
                 due.add(channel.id)
     for accepted in state.accepted:
         for part in (part for part in accepted.parts if tip >= part.expiry - EXIT_BLOCKS):
             channel_now = state.channel(part.channel)
             htlcs = live_htlcs(channel_now) if channel_now else ()
-            if any((htlc.is_ours, htlc.id) == (False, part.id) for htlc in htlcs):
+            if not is_small(part.msat) and any((htlc.is_ours, htlc.id) == (False, part.id) for htlc in htlcs):
                 due.add(part.channel)
     return due
 
@@ -62,11 +70,14 @@ def _fate(channel: Channel, htlc: Htlc, outputs: HtlcOutputs, sight: Sight) -> F
         if (clue.is_ours, clue.payment_hash, clue.expiry) == (True, htlc.payment_hash, htlc.expiry)
         and outputs.tx.outputs[vout].sats == htlc.msat // 1000
     ]
-    takers = [outputs.trace.taker(vout) for vout in vouts]
-    if not all(taken and sight.depth(taken.height) >= SETTLED_DEPTH for taken in takers):
+    takers = {vout: taken for vout in vouts if (taken := outputs.trace.taker(vout))}
+    # Its claim may never pay its fee. It is then lost like an HTLC without an output, within the same cap.
+    is_given_up = is_small(htlc.msat) and sight.tip >= max(htlc.expiry, outputs.height) + GIVE_UP_BLOCKS
+    is_spent = len(takers) == len(vouts)
+    if not (is_spent or is_given_up) or any(sight.depth(t.height) < SETTLED_DEPTH for t in takers.values()):
         return None
-    ours = list(map(outputs.is_taken_by_us, vouts))
-    if ours and not any(ours):
+    ours = list(map(outputs.is_taken_by_us, takers))
+    if is_spent and ours and not any(ours):
         return FactKind.HTLC_CLAIMED
     is_settled = any(
         isinstance(update, Settle) and update.id == htlc.id for update in channel.taken + channel.returned

@@ -63,7 +63,7 @@ class HtlcOutputs:
         assert trace.closing is not None  # its point was read from it
         self._group, self._channel, self._knowledge = group, channel, knowledge
         self.point, self.is_ours, self._secret = point, is_ours, secret
-        self.trace, self.tx, self._height = trace, trace.closing.tx, trace.closing.height
+        self.trace, self.tx, self.height = trace, trace.closing.tx, trace.closing.height
         self.txid, self._terms = self.tx.txid(), trace.watch.terms
         trees = commitment.trees(self._terms, point, is_ours=is_ours)
         fixed = (trees.to_local, trees.to_remote, trees.local_anchor, trees.remote_anchor)
@@ -112,14 +112,15 @@ class HtlcOutputs:
         return [duty for duty in duties if is_worth_claiming(duty)]
 
     def doubtful(self, height: int) -> Iterator[int]:
-        """Yield the outputs without a duty that may still get one, as block `height` is final."""
+        """Yield the outputs without a duty that may still get one, or decide a payment, as block `height` is final."""
         for vout in self.vouts:
             clue = self.clues.get(vout)
             is_awaited = clue is None or (
                 not clue.is_ours and self._knowledge.is_owed(clue) and clue.expiry >= height
             )
             # Every kind of claim can pay its fee from this amount.
-            if is_awaited and self.tx.outputs[vout].sats >= 2 * DUST_SATS:
+            is_claimable = is_awaited and self.tx.outputs[vout].sats >= 2 * DUST_SATS
+            if is_claimable or (clue is not None and clue.is_ours and clue.expiry >= height):
                 yield vout
 
     def is_taken_by_us(self, vout: int) -> bool:
@@ -162,7 +163,7 @@ class HtlcOutputs:
 
     def _first_level(self, clue: HtlcClue) -> Duty | None:
         tree, output, vout = self._tree(clue), self.tx.outputs[clue.vout], clue.vout
-        channel_id, first = self._channel.id, self._height + 1
+        channel_id, first = self._channel.id, self.height + 1
         if self._secret is not None:
             # There is no deadline: the peer can only move the output to the second level, which we can take too.
             source = Source(Input(self.txid, vout, REPLACEABLE), output, self._path.then(tree.tweak))
@@ -220,9 +221,9 @@ def second_level_due(duties: Sequence[Duty], tip: int) -> list[Duty]:
     # The peer can spend an expired HTLC, and by that keep the others of its transaction from confirming.
     successes = [duty for duty in successes if duty.deadline > tip] or successes
     timeouts = [duty for duty in duties if duty.kind is ClaimKind.HTLC_TIMEOUT]
-    # The peer's signatures fix the lock time.
-    locktime = min((duty.locktime for duty in timeouts), default=0)
-    timeouts = [duty for duty in timeouts if duty.locktime == locktime]
+    # The peer's signatures fix the lock time. The largest goes first, since a small one may never pay its fee.
+    timeouts.sort(key=lambda duty: (-duty.secured_sats, duty.locktime))
+    timeouts = [duty for duty in timeouts if duty.locktime == timeouts[0].locktime]
     return [_joined(alike) for alike in (successes, timeouts) if alike]
 
 

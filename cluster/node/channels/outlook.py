@@ -8,7 +8,7 @@ from functools import cached_property
 
 from cluster.node.channels.membership import Membership
 from lightning.bolt3.tx import Outpoint
-from lightning.claim_fees import Held, Pricing
+from lightning.claim_fees import URGENT_BLOCKS, Held, Pricing
 from lightning.claims import Duty
 from lightning.duties import Standing
 from lightning.htlc_deadlines import htlc_facts, overdue
@@ -163,13 +163,14 @@ class Outlook:
     def _urgency(self, duty: Duty) -> tuple[int, int]:
         """Return a key that sorts the main outputs first, so that HTLCs never crowd them out of a report.
 
-        Then come deadlines, by amount: a small claim may be unable to pay its fee, and must not hold up a large one.
+        Then come near deadlines, then the rest, each by amount: a small claim may be unable to pay its fee, and must
+        not hold up a large one.
         """
         if not duty.kind.is_about_htlcs and not duty.kind.needs_coins:
             return 0, 0
-        if not duty.deadline:
-            return 3, 0
-        return 1 if duty.deadline > self.sight.tip else 2, -(duty.urgent_sats or duty.secured_sats)
+        if 0 < duty.deadline - self.sight.tip <= URGENT_BLOCKS:
+            return 1, -(duty.urgent_sats or duty.secured_sats)
+        return 2, -duty.secured_sats
 
     def _reserved(self) -> set[Outpoint]:
         funding = {outpoint for channel in self._membership.channels for outpoint in channel.funding_inputs}

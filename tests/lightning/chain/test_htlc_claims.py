@@ -11,6 +11,7 @@ from cluster.judge.chain_report import Spent
 from lightning import claims
 from lightning.bolt3.tx import Output
 from lightning.claims import ClaimTag
+from lightning.htlc_deadlines import GIVE_UP_BLOCKS, overdue
 from lightning.log.events import LockOpened
 from lightning.log.state import Settle, Stage
 from lightning.log.steps import Entry, FactKind, Offered, Take
@@ -168,7 +169,7 @@ def test_expired_and_small_htlcs_wait_and_no_leader_gets_them_signed_first(world
 
 def test_a_claim_with_a_deadline_takes_the_last_coin_from_one_that_can_wait(world):
     [coin] = world.give(50_000)
-    world.open(htlc(True, 0, 5), htlc(False, 1, FAR), known=False)
+    world.open(htlc(True, 0, 5, 30_000), htlc(False, 1, world.chain.height + 100), known=False)
     world.close_by(is_ours=True)
     [timeout] = second_level(world)
     world.lead()
@@ -187,6 +188,54 @@ def test_a_small_claim_with_an_earlier_deadline_does_not_keep_the_coin_from_a_la
     world.lead()
     world.close_by(is_ours=True, channel=channels[1])
     assert [claim.channel for claim in second_level(world)] == [channels[1].id]
+
+
+@pytest.mark.parametrize(
+    "small", [htlc(True, 0, 5, 1_000), htlc(False, 0, 5, 1_000), htlc(False, 0, FAR, 1_000)]
+)
+def test_a_small_claim_that_is_not_mined_does_not_keep_the_coin_from_another_exit(world, small):
+    world.feerate, [coin] = 2_000, world.give(50_000)
+    _, other = world.open(small), world.open()
+    world.close_by(is_ours=True)
+    world.lead()
+    assert len(world.broadcast()) == 1
+    world.publish(world.parties.commitment(other, is_ours=True), other)
+    assert [(claim.kind, claim.fee_coins) for claim in world.report().claims] == [(ClaimKind.ANCHOR, (coin,))]
+
+
+def test_a_small_timeout_with_an_earlier_expiry_does_not_hold_up_a_large_one(world):
+    world.give(50_000)
+    world.open(htlc(True, 0, 5, 1_000), htlc(True, 1, 6))
+    world.close_by(is_ours=True)
+    assert [world.claim()[0].locktime for _ in range(2)] == [6, 5]
+
+
+@pytest.mark.parametrize("is_ours", [True, False])
+@pytest.mark.parametrize(("sats", "exits"), [(2_999, False), (3_000, True)])
+def test_only_an_htlc_beyond_dust_forces_an_exit(world, is_ours, sats, exits):
+    world.open(htlc(is_ours, 0, 5, sats))
+    assert bool(overdue(world.members[0].membership.state, FAR)) == exits
+
+
+@pytest.mark.parametrize("is_ours", [True, False])
+def test_a_small_htlc_that_nobody_takes_is_gone_before_its_channel_is_resolved(world, is_ours):
+    expiry = world.chain.height + 300
+    small = htlc(True, 0, expiry, 400)
+    world.open(small, balances=balances_with(small, ours_sats=0), we_fund=False, stage=Stage.CLOSED)
+    world.close_by(is_ours=is_ours)
+    world.mine(empty=expiry + GIVE_UP_BLOCKS - 1 - world.chain.height - 1)
+    assert world.facts() == []
+    world.mine(empty=2)
+    assert world.facts() == [FactKind.HTLC_GONE]
+    world.mine(empty=100)
+    assert FactKind.RESOLVED in world.facts()
+
+
+def test_only_a_small_htlc_is_gone_while_its_timeout_is_not_mined(world):
+    world.open(htlc(True, 0, 5, 2_999), htlc(True, 1, 5, 3_000))
+    world.close_by(is_ours=False)
+    world.mine(empty=GIVE_UP_BLOCKS)
+    assert world.fates() == {0: False}
 
 
 def test_the_owner_hears_when_no_coin_can_pay_for_the_second_level(world):
