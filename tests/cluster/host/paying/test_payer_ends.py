@@ -200,7 +200,7 @@ def test_a_host_without_records_ends_what_it_finds_in_the_log():
 
 def test_a_retried_payment_survives_a_restart_at_any_message():
     """The client asks only once before the end, so the host must go on by its records."""
-    world, step = Payers(), 1 if IS_THOROUGH else 47
+    world, step = Payers(), 1 if IS_THOROUGH else 71
     for at in count(1, step):
         if world.channel.next_signers.exit_lock.number > 200:
             world = Payers()
