@@ -32,6 +32,8 @@ from cluster.storage.store import Store
 LATER_EVERY = 50
 """The number of records between snapshots after the first. Every command verifies and replays these anew."""
 
+_PACE = 4
+
 REPLY_RETENTION_MS = 8 * 86_400_000
 """How long an approver's replies are still replayed at start-up. No request stays open for more than a week."""
 
@@ -76,10 +78,20 @@ def records_until_snapshot(store: Store) -> int:
 
 def snapshot_if_due(store: Store, needs: Needs) -> None:
     """If the log has grown enough, store a snapshot to speed up start-up. Raise StateError if a record was altered."""
-    if records_until_snapshot(store) <= 0:
-        for first, end in _due_for_verification(store.snapshot.height, store.height):
+    if records_until_snapshot(store) <= 0 or _needs_early_snapshot(store):
+        previous = store.snapshot.height
+        is_by_channel = previous and any(record.kind in CHANNEL_KINDS for record in store.read(previous))
+        for first, end in (_due_at_a_fixed_pace if is_by_channel else _due_for_verification)(
+            previous, store.height
+        ):
             store.verify(first, end)
         write_snapshot(store, needs)
+
+
+def _needs_early_snapshot(store: Store) -> bool:
+    """Return True for a log without a snapshot that channels are filling, since each command would read all of it."""
+    is_long = not store.snapshot.height and store.height >= LATER_EVERY
+    return is_long and store.at(store.height - 1)[0].kind in CHANNEL_KINDS
 
 
 def _due_for_verification(previous: int, height: int) -> Iterator[tuple[int, int]]:
@@ -94,6 +106,17 @@ def _due_for_verification(previous: int, height: int) -> Iterator[tuple[int, int
         start = cycle * EVERY
         first, end = max(previous - start, 0), min(height - start, EVERY)
         yield first * (cycle + 1), end * (cycle + 1)
+
+
+def _due_at_a_fixed_pace(previous: int, height: int) -> Iterator[tuple[int, int]]:
+    """Yield ranges with `_PACE` older records for each new one, which go round the whole log.
+
+    Payments through channels add too many records for each to verify a part that grows with the log.
+    """
+    length = 1 << previous.bit_length()
+    first, count = _PACE * previous % length, min(_PACE * (height - previous), length)
+    yield first, min(first + count, length)
+    yield 0, max(0, first + count - length)
 
 
 def write_snapshot(store: Store, needs: Needs) -> None:

@@ -58,7 +58,10 @@ class NewsLine:
             PeerError: the host does not answer, or runs an older release.
             Misbehaviour: its answer is invalid.
         """
-        run_call(self.connection, call := self._call(asks), ANSWER_S)
+        try:
+            run_call(self.connection, call := self._call(asks), ANSWER_S)
+        except PeerError as error:  # this one names whichever coordinator was tried last
+            raise self.silence() if error.code == "coordinator-unreachable" else error from None
         if (news := self.answer(call)) is None:
             raise self.silence()
         return news

@@ -9,6 +9,7 @@ from typing import ClassVar
 from assent._client.channels.capacity import refresh_capacity
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payment_driver import PaymentDriver
+from assent._client.channels.payment_proofs import trouble_of
 from assent._client.payment_state.by_channel import UNDECIDED
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, Status
@@ -22,7 +23,7 @@ from assent._client.payments.waiting import has_service
 from assent._client.state import SyncedWallet
 from assent.events import Event, Level
 from cluster.channels.payments import AskQuote, Quote
-from cluster.errors import AuthenticationError, ClusterError, Misbehaviour, PeerError, Waiting, one_line
+from cluster.errors import AuthenticationError, ClusterError, Misbehaviour, PeerError, Waiting
 from cluster.records.payments import Role
 from taproot import Invoice
 
@@ -54,8 +55,7 @@ def ask_quote(line: NewsLine, invoice: Invoice, max_fee_msat: int) -> Quote:
     """Return the host's estimate for an invoice. Raise the reason if it says that channels cannot pay it now."""
     news = line.ask(AskQuote(invoice.text, max_fee_msat))
     if (refused := news.refused) is not None:
-        text = f"the channels cannot pay this invoice: {one_line(refused.reason)} ({refused.tag})"
-        raise trouble_error(refused.tag, text)
+        raise trouble_error(refused.tag, f"the channels cannot pay this invoice: {trouble_of(refused)}")
     if news.quote is None:
         raise Misbehaviour("the host's answer has no quote; check that machine", code="channel-host-invalid")
     return news.quote
@@ -108,9 +108,10 @@ def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: Payment
         if state.is_final(payment):
             return True
         status, now_s = state.status(payment), time.monotonic()
-        if status is Status.BROADCAST and status not in since:
+        stage = status, payment.channel and payment.channel.progress
+        if status is Status.BROADCAST and stage not in since:
             command.wallet.progress(HtlcsSent())
-        first_s = since.setdefault(status, now_s)
+        first_s = since.setdefault(stage, now_s)
         if status is Status.QUEUED and driver.obstacle is not None and now_s >= command.deadline:
             raise _pending(command, payment, driver.obstacle)
         if _is_over(payment, plan.role, now_s - first_s, is_late=now_s >= command.deadline):
@@ -124,7 +125,10 @@ def _is_over(payment: Payment, role: Role, unchanged_s: float, *, is_late: bool)
     if channel.preimage or channel.is_unproven:
         return unchanged_s >= FEE_S
     if role is Role.PAY and channel.progress == UNDECIDED and payment.stop is None:
-        return is_late and (bool(channel.verdicts) or unchanged_s >= _VERDICTS_S)
+        is_awaited = not channel.verdicts or any(
+            v.reach == "online" and not v.decision for v in channel.verdicts
+        )
+        return is_late and (not is_awaited or unchanged_s >= _VERDICTS_S)
     return is_late and unchanged_s >= PROMPT_S
 
 

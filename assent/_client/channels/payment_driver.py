@@ -108,7 +108,7 @@ class PaymentDriver:
 
     def _due(self) -> list[Payment]:
         """Return the payments that may get a request now."""
-        ids = [self._only] if self._only else next_to_request(self._index, self._index.channels.requested())
+        ids = [self._only] if self._only else next_to_request(self._ledger)
         loaded = (payment for payment in map(self._index.load, ids) if payment is not None)
         waiting = (
             p for p in loaded if p.stop is None and p.channel is not None and p.channel.request is None

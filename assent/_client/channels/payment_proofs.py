@@ -84,7 +84,8 @@ def trouble_of(trouble: Refused | None) -> str:
     """Return the host's reason why a payment waits or has failed, escaped; or ""."""
     if trouble is None:
         return ""
-    return f"{one_line(trouble.reason)[: MAX_NOTE_CHARS - 70]} ({trouble.tag})"
+    reason = one_line(trouble.reason)[: MAX_NOTE_CHARS - 70]
+    return reason if trouble.tag in reason else f"{reason} ({trouble.tag})"
 
 
 def _reason(tag: str) -> StopReason:

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 import os
 from collections import Counter
-from collections.abc import Sequence
-from itertools import zip_longest
+from itertools import islice, zip_longest
 
 from assent._client.channels.news_line import NewsLine
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
-from assent._client.payment_state.channel_index import Requested
-from assent._client.payment_state.index import PaymentIndex
+from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
 from assent._client.payments.authority import Authority
+from assent._client.payments.request_share import RequestShare
 from cluster.channels.payments import News
 from cluster.channels.subjects import payment_of
 from cluster.messages.kinds import NO_ID, Request
@@ -37,17 +36,25 @@ _MOST_REQUESTS = 10
 _EXPIRED = "it was not sent before its deadline, or before the invoice expired"
 
 
-def next_to_request(index: PaymentIndex, requested: Sequence[Requested]) -> list[bytes]:
+def next_to_request(ledger: Ledger) -> list[bytes]:
     """Return the ids of the waiting payments for which there is room. Tokens take turns, each within its limit."""
+    index, tokens = ledger.index, list(ledger.index.channels.waiting_tokens())
+    if not tokens:
+        return []
+    requested = index.channels.requested()
     active = sum(row.progress != UNDECIDED for row in requested)
     room = max(0, min(_MOST_ACTIVE - active, _MOST_OPEN - len(requested)))
     unapproved = Counter(row.token for row in requested if row.progress != SENDING and not row.is_paid)
     having = Counter(row.token for row in requested)
+    limits = {token: min(room, index.queue.max_unsigned(token) - unapproved[token]) for token in tokens}
     queues = [
-        index.channels.waiting(token, min(room, index.queue.max_unsigned(token) - unapproved[token]))
-        for token in sorted(index.channels.waiting_tokens(), key=having.__getitem__)
+        [(token, payment_id) for payment_id in index.channels.waiting(token, limits[token])]
+        for token in sorted(tokens, key=having.__getitem__)
     ]
-    return [payment_id for turn in zip_longest(*queues) for payment_id in turn if payment_id][:room]
+    if not (in_turn := [item for turn in zip_longest(*queues) for item in turn if item]):
+        return []
+    share = RequestShare(ledger)
+    return list(islice((payment_id for token, payment_id in in_turn if share.take(token)), room))
 
 
 def expiry(payment_id: bytes, now_ms: int) -> StopRecord:

@@ -34,7 +34,11 @@ class VerdictWatch:
     def step(self, requested: Sequence[Requested]) -> None:
         """Follow exactly the undecided ones among the open requests, and store their new verdicts."""
         inbox, index = self._line.inbox, self._wallet.ledger.index
-        undecided = {row.request_id: row.payment for row in requested if row.progress == UNDECIDED}
+        undecided = {
+            row.request_id: row.payment
+            for row in requested
+            if row.progress == UNDECIDED and not (row.is_stopped or row.is_paid)
+        }
         for request_id in inbox.undecided.keys() - undecided.keys():
             del inbox.undecided[request_id], self._verdicts[request_id], self._stored[request_id]
         if new := undecided.keys() - inbox.undecided.keys():

@@ -19,15 +19,23 @@ from cluster.records.payments import (
     PaymentRecord,
 )
 
-__all__ = ["CHANNEL_TABLES", "ChannelStage", "index_channel_record", "note_stopped", "open_of_token"]
+__all__ = [
+    "CHANNEL_TABLES",
+    "UNAPPROVED_REQUESTS",
+    "ChannelStage",
+    "index_channel_record",
+    "note_stopped",
+    "open_of_token",
+]
 
 CHANNEL_TABLES = """
 CREATE TABLE IF NOT EXISTS channel_payment (number INTEGER PRIMARY KEY, payment BLOB UNIQUE, token BLOB,
     stage INTEGER, deadline_ms INTEGER, body BLOB, requests INTEGER DEFAULT 0, request_id BLOB, request BLOB,
-    result BLOB, moved_ms INTEGER, progress TEXT DEFAULT '', trouble TEXT DEFAULT '', verdicts BLOB,
-    is_reported INTEGER DEFAULT 0) STRICT;
+    result BLOB, moved_ms INTEGER, refused_ms INTEGER, progress TEXT DEFAULT '', trouble TEXT DEFAULT '',
+    verdicts BLOB, is_reported INTEGER DEFAULT 0) STRICT;
 CREATE INDEX IF NOT EXISTS channel_payment_open ON channel_payment (stage, token, number) WHERE stage > 0;
 CREATE INDEX IF NOT EXISTS channel_payment_due ON channel_payment (deadline_ms) WHERE stage = 2;
+CREATE INDEX IF NOT EXISTS channel_payment_refused ON channel_payment (refused_ms) WHERE refused_ms IS NOT NULL;
 CREATE INDEX IF NOT EXISTS channel_payment_unreported ON channel_payment (number) WHERE NOT is_reported;
 CREATE TABLE IF NOT EXISTS own_invoice (number INTEGER PRIMARY KEY, hash BLOB UNIQUE, key TEXT, expires_ms INTEGER,
     body BLOB, paid BLOB, moved_ms INTEGER, is_watched INTEGER DEFAULT 1, is_reported INTEGER DEFAULT 1) STRICT;
@@ -37,7 +45,22 @@ CREATE INDEX IF NOT EXISTS invoice_unreported ON own_invoice (number) WHERE NOT 
 CREATE TABLE IF NOT EXISTS channel_capacity (only INTEGER PRIMARY KEY CHECK (only = 1), sendable_msat INTEGER,
     receivable_msat INTEGER, at_ms INTEGER) STRICT;
 """
-"""`moved_ms` is when money was seen to leave or arrive. The host's account is not rebuilt from the record log."""
+"""`moved_ms` is when money was seen to leave or arrive, and `refused_ms` when a payment ended without an approval.
+
+The host's account is not rebuilt from the record log.
+"""
+
+UNAPPROVED_REQUESTS = """
+SELECT token, requests, 0, 1 FROM channel_payment WHERE refused_ms > ?1 UNION ALL
+SELECT token, 1, 0, 1 FROM channel_payment WHERE stage > 0 AND stage = 1 AND result IS NULL AND progress <> 'sending'
+"""
+"""A query like `UNSIGNED_REQUESTS`, for the requests that the nodes may count as failed, now or soon."""
+
+_AFTER_APPROVAL = frozenset({
+    "payment-no-channel", "payment-no-capacity", "payment-peer-away", "payment-no-route", "payment-fee-cap",
+    "payment-too-slow", "payment-rejected", "payment-timeout",
+})  # fmt: skip
+"""The host's reasons for a failure on the way to the payee."""
 
 
 class ChannelStage(IntEnum):
@@ -119,10 +142,19 @@ def _index_result(db: Connection, entry: ChannelResultRecord, body: bytes, *, is
         entry.sent_msat is not None,
         entry.at_ms if entry.preimage or entry.sent_msat else None,
     )
+    refused_ms = None if moved_ms is not None or entry.code in _AFTER_APPROVAL else entry.at_ms
     changed = db.execute(
         "UPDATE channel_payment SET result = ?, stage = ?, moved_ms = coalesce(moved_ms, ?), trouble = '',"
-        " is_reported = ? WHERE payment = ? AND request_id = ?",
-        (body, not has_ended, moved_ms, is_restored and has_ended, entry.payment, entry.request_id),
+        " refused_ms = ?, is_reported = ? WHERE payment = ? AND request_id = ?",
+        (
+            body,
+            not has_ended,
+            moved_ms,
+            refused_ms,
+            is_restored and has_ended,
+            entry.payment,
+            entry.request_id,
+        ),
     )
     if changed.rowcount and moved_ms is not None:
         db.execute(

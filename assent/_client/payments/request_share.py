@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import closing, suppress
 
+from assent._client.payment_state.channel_tables import UNAPPROVED_REQUESTS
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.queue import UNSIGNED_REQUESTS
 from cluster.errors import Refused
@@ -38,6 +39,12 @@ class RequestShare:
         """Return True if this token may have another transaction requested."""
         return self._used[token] < _ONE_TOKEN and sum(self._used.values()) < _ALL_TOKENS
 
+    def take(self, token: bytes) -> bool:
+        """Count a request of a payment through channels that is not stored yet, or return False if there is no room."""
+        if has_room := self.has_room(token):
+            self._used[token] += _part(0, _QUOTA.failed)
+        return has_room
+
     def check(self, token: bytes) -> None:
         """Raise Refused unless this token may have another transaction requested."""
         if not self.has_room(token):
@@ -58,9 +65,11 @@ def _part(size: int, most: int) -> float:
 
 def _unsigned(ledger: Ledger, since_ms: int) -> Iterator[tuple[bytes, int, int, int]]:
     yield from ledger.book.rows(UNSIGNED_REQUESTS, since_ms)
+    yield from ledger.book.rows(UNAPPROVED_REQUESTS, since_ms)
     assert ledger.party is not None  # only a client has payments
     own = ledger.party.datadir.coins_file(ledger.wallet_id).absolute()
     for file in set(own.parent.glob("coins-*.sqlite3")) - {own}:
         # A database that is damaged, or that an older release wrote, has no queue that is being driven.
         with suppress(sqlite3.Error), closing(sqlite3.connect(f"{file.as_uri()}?mode=rw", uri=True)) as db:
             yield from db.execute(UNSIGNED_REQUESTS, (since_ms,)).fetchall()
+            yield from db.execute(UNAPPROVED_REQUESTS, (since_ms,)).fetchall()

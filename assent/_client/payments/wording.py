@@ -104,7 +104,10 @@ def explain_channel(channel: ByChannel, stop: StopRecord | None) -> str:
     if stop is not None:
         return f"{explain_stop(stop)}, but can still succeed until the members have certified its end"
     if channel.request is None:
-        return channel.trouble or "it waits to be sent to the channels' host"
+        return (
+            channel.trouble
+            or "it is sent to the channels' host once that answers and its token may request more"
+        )
     return channel.trouble or _PROGRESS.get(channel.progress, "the nodes have not approved it yet")
 
 

@@ -1,0 +1,205 @@
+"""A client's real data directory, commands and connections, joined to a `channels.Cluster` in place of sockets.
+
+The process's clock is the cluster's, so a wait costs no time.
+"""
+
+import json
+import shutil
+import time
+from contextlib import contextmanager
+from pathlib import Path
+from types import SimpleNamespace
+
+from msgspec.structs import replace
+from worlds.channel_members import HOST
+from worlds.channels import Cluster
+from worlds.homely import PASS
+from worlds.paper_money import PaperNode
+from worlds.wire import Envelope
+
+from assent._client.channel_money.orders import channel_order
+from assent._client.channels.news_line import news_line
+from assent._client.payments.accepting import Submission, accept
+from assent._client.payments.authority import Authority
+from assent._client.payments.order import Order
+from assent._client.records import wallet_of, wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.state import KnownWallet, open_wallet
+from assent.cli.commands import run
+from assent.events import ignore
+from assent.service.channels import ChannelWorker
+from cluster.channels.payments import News
+from cluster.messages.channels import ChannelPayload
+from cluster.messages.codec import encode, seal_message
+from cluster.messages.kinds import Kind
+from cluster.process.party import Party, opened, public_file
+from cluster.records.journal import RosterRecord
+from cluster.records.payments import Origin, PaymentKind
+from cluster.roster.public_part import read_public_part, write_public_part
+from cluster.storage.datadir import DataDir
+from cluster.transport.connector import LinkState
+from cluster.transport.links import Arrived
+from lightning import values
+from taproot import Network
+
+_WITH_KEYS = ("pay", "cancel", "bump", "invoice")
+
+
+class Hosted(Cluster):
+    """`lie(news)` returns what the host tells the client instead, or None for silence."""
+
+    def __init__(self, *args, **options):
+        self.inboxes, self.lie = [], None
+        super().__init__(*args, **options)
+
+    def deliver(self, envelope):
+        if self.inboxes and envelope.addressee == "client":
+            told = self._lied(envelope) if self.lie and envelope.kind is Kind.CHANNEL_NEWS else envelope
+            sender = self.seats[envelope.sender].identity.public
+            for inbox in self.inboxes if told else ():
+                inbox.append(Arrived(sender, told.letter, told.signature))
+        super().deliver(envelope)
+
+    def _lied(self, envelope):
+        message = self._open(envelope)
+        news = self.lie(values.decode(message.body.payload, News))
+        body = news and ChannelPayload(values.encode(news))
+        return body and seal_message(message.header, body, self.seats[envelope.sender].identity)
+
+
+class _Link:
+    """Stands in for a client's endpoints and links."""
+
+    state = LinkState.CONNECTED
+
+    def __init__(self, cluster):
+        self.cluster, self.inbox = cluster, []
+
+    def connected(self):
+        return self.cluster.seats[HOST].machine is not None
+
+    def receive(self):
+        arrived, self.inbox[:] = list(self.inbox), []
+        return arrived
+
+    def send(self, addressee, letter, signature):
+        self.cluster.deliver(Envelope("client", self.cluster._by_key[addressee], letter, signature))
+        return True
+
+    def close(self):
+        self.cluster.inboxes = [inbox for inbox in self.cluster.inboxes if inbox is not self.inbox]
+
+
+def lay_down(root, patch):
+    """Return a cluster with an open channel and a wallet `vault`, and write its client to `root`/made."""
+    cluster = Hosted()
+    cluster.savings = cluster.make_wallet(1)
+    cluster.accept()
+    cluster.stop("client")
+    patch.chdir(root)
+    (root / "pass").write_text("correct horse\n")
+    (root / "pass").chmod(0o600)
+    assert (
+        run(
+            ["init", "--role", "client", "--name", "client", "--datadir", "made", "--kdf-memory", "19", *PASS]
+        )
+        == 0
+    )
+    datadir, [entry] = DataDir(root / "made", "regtest"), cluster.roster.clients
+    part = replace(
+        read_public_part(public_file(datadir).read_bytes()),
+        identity=entry.identity,
+        transport=entry.transport,
+    )
+    public_file(datadir).write_bytes(write_public_part(part, cluster.seats["client"].identity))
+    with opened(datadir, "client") as party:
+        party.append_records(RosterRecord(cluster.now.wall_ms, encode(cluster.roster)))
+        party.store.append(cluster.seats["client"].disk)
+    return cluster
+
+
+class Purse:
+    """A new copy of the client. Call it to run a command and get the JSON result; `said` holds stderr."""
+
+    def __init__(self, cluster, root, patch, capsys):
+        patch.chdir(root)
+        shutil.rmtree("client", ignore_errors=True)
+        shutil.copytree("made", "client")
+        self.cluster, self.capsys, self.datadir = cluster, capsys, DataDir(root / "client", "regtest")
+        self.node, self.said, self.out = PaperNode(1), "", ""
+        identity = cluster.seats["client"].identity
+        self.keys = SimpleNamespace(identity=lambda: identity, transport=lambda: SimpleNamespace(secret=b""))
+        patch.setattr(Party, "keys", lambda party, seed: self.keys)
+        patch.setattr("assent.cli.call.Call.unlock", lambda call, datadir: None)
+        patch.setattr("assent._client.state.connect_backends", lambda *what: self.node)
+        self._patch_links(patch)
+        self._patch_clock(patch)
+
+    def _patch_links(self, patch):
+        cluster = self.cluster
+
+        def links(endpoints):
+            link = next(iter(endpoints.values()))
+            cluster.inboxes.append(link.inbox)
+            return link
+
+        def poll(driver, wake, control):
+            cluster.run(lambda: driver._links.inbox, ms=driver._poll_timeout_ms())
+
+        patch.setattr("cluster.process.device_connection.NodeEndpoint", lambda *_, socks: _Link(cluster))
+        patch.setattr("cluster.process.device_connection.NodeLinks", links)
+        patch.setattr("cluster.process.driver.Driver._poll", poll)
+
+    def _patch_clock(self, patch):
+        cluster = self.cluster
+        patch.setattr(time, "time", lambda: cluster.now.wall_ms / 1000)
+        patch.setattr(time, "time_ns", lambda: cluster.now.wall_ms * 10**6)
+        patch.setattr(time, "monotonic", lambda: cluster.now.monotonic_ms / 1000)
+        patch.setattr(time, "monotonic_ns", lambda: cluster.now.monotonic_ms * 10**6)
+        patch.setattr(time, "sleep", lambda seconds: cluster.run(ms=int(1000 * seconds)))
+
+    def __call__(self, *words, fails=0):
+        return json.loads(self.printed(*words, "--json", fails=fails))
+
+    def printed(self, *words, fails=0):
+        self.capsys.readouterr()
+        code = run([*words, "--datadir", "client", *(PASS if words[0] in _WITH_KEYS else ())])
+        self.out, self.said = self.capsys.readouterr()
+        assert code == fails, (self.out, self.said)
+        return self.out
+
+    def lose_database(self):
+        for file in Path("client/regtest").glob("coins-*"):
+            file.unlink()
+
+    @contextmanager
+    def opened(self):
+        """Yield the unlocked client and its channel wallet."""
+        with opened(self.datadir, "client") as party:
+            client = ClientSession(ignore, party, self.keys, wallets_of_client(party))
+            known = KnownWallet.of(wallet_of(client.book, "channels"))
+            with open_wallet(ignore, self.datadir, known, party) as wallet:
+                yield client, wallet
+
+    def queue(self, invoices, token=None, max_fee_msat=None):
+        """Submit invoices, given by key, as the HTTP API does."""
+        origin = Origin.TERMINAL if token is None else Origin.TOKEN
+        orders = [
+            channel_order(
+                Order(PaymentKind.INVOICE, key=key, origin=origin), text, Network.REGTEST, max_fee_msat
+            )
+            for key, text in (invoices.items() if isinstance(invoices, dict) else invoices)
+        ]
+        with self.opened() as (client, wallet):
+            authority = Authority.of(client, wallet.ledger.wallet_id)
+            return accept(wallet, authority, [Submission(order, token) for order in orders])
+
+    def serve(self, until, ms=30_000):
+        """Run the wallet service's worker until `until(wallet)` is true."""
+        end_ms = self.cluster.now.monotonic_ms + ms
+        with self.opened() as (client, wallet), news_line(client, wallet.known.wallet) as line:
+            worker = ChannelWorker(client, wallet, line)
+            while not until(wallet):
+                assert self.cluster.now.monotonic_ms < end_ms
+                self.cluster.run(ms=30)
+                worker.step()
