@@ -11,11 +11,13 @@ from worlds.channel_client import Purse, lay_down
 from worlds.channel_members import HOST
 from worlds.provider import Provider
 
-from assent._client.channel_money.invoices import InvoiceWish, create_invoices, find_invoice
+from assent._client.channel_money.invoices import InvoiceWish, create_invoices
 from assent._client.payment_state.event_log import EventLog
 from assent._client.payments.counting import count_payments
 from assent._client.payments.listing import find_payment
 from assent._client.tokens import TokenOrder, create_token
+from assent.events import ignore
+from assent.service.channels import drive_channels
 from assent.service.delivery.notices import event_notice
 from cluster.channels.orders import Refused
 from cluster.channels.payments import Progress
@@ -402,7 +404,10 @@ def test_the_service_learns_of_an_invoice_that_was_paid_while_it_was_off(purse, 
     assert [is_new for _, is_new in made].count(True) == 2
     assert made[1][0] == made[2][0]
     cluster.be_paid(made[0][0])
-    purse.serve(lambda wallet: find_invoice(wallet, "a").preimage)
+    end_ms = cluster.now.monotonic_ms + 3_000  # a new roster then ends the service's thread
+    drive_channels(
+        ignore, purse.datadir, purse.keys, cluster.wallet.wallet_id, lambda: cluster.now.monotonic_ms > end_ms
+    )
     assert [event.invoice.key for event in events(purse)] == ["a"]
 
 

@@ -15,7 +15,7 @@ from cluster.devices.host_news import HostNews
 from cluster.errors import Misbehaviour, PeerError, one_line
 from cluster.machine.turn import Topic
 from cluster.messages.kinds import NO_ID, Kind
-from cluster.process.device_connection import ClientConnection, now
+from cluster.process.device_connection import CONNECT_S, ClientConnection, now
 from cluster.wallets.wallet import Wallet
 from lightning.values import decode, encode
 
@@ -38,7 +38,7 @@ class NewsLine:
         self.host = host_of(wallet, connection.client.roster)
         self.inbox = connection.client.host_news = HostNews(wallet.wallet_id, self.host.identity)
         self.latest: News | None = None
-        self._heard_at = 0.0
+        self._heard_at, self._connected_at = 0.0, time.monotonic()
 
     @property
     def fresh(self) -> News | None:
@@ -95,8 +95,14 @@ class NewsLine:
         return taken
 
     def wait(self, timeout_s: float) -> None:
-        """Return when a message has arrived or the time is up. Raise PeerError if no coordinator is connected."""
-        self.connection.wait(lambda: bool(self.inbox.payloads) or self.inbox.has_verdicts, timeout_s)
+        """Return when a message has arrived or the time is up. Raise PeerError after long without a connection."""
+        try:
+            self.connection.wait(lambda: bool(self.inbox.payloads) or self.inbox.has_verdicts, timeout_s)
+        except PeerError:  # a short wait may end before the handshake, or while the host restarts
+            if time.monotonic() - self._connected_at > CONNECT_S:
+                raise self.silence() from None
+        else:
+            self._connected_at = time.monotonic()
 
     def _call(self, asks: Asks) -> HostCall:
         topic, payload = Topic(self.wallet.wallet_id, NO_ID), encode(PaymentRequest(asks))
@@ -113,6 +119,7 @@ class NewsLine:
                 code="channel-host-invalid",
             ) from None
         self.latest, self._heard_at = news, time.monotonic()
+        self._connected_at = self._heard_at
         return news
 
 
