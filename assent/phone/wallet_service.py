@@ -53,7 +53,6 @@ from cluster.requests.phone_requests import (
 )
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
-from cluster.wallets.channel_shape import PHONE_ROLE
 from taproot import RECEIVE, WalletPath
 
 __all__ = ["PhoneWalletService"]
@@ -171,6 +170,8 @@ class PhoneWalletService:
 
     def _lightning(self, sender: bytes, wallet_id: bytes, wish: InvoiceWishes) -> Result:
         """Let a channel wallet's members use it, and the owner's phone, which cannot be a member."""
+        from cluster.wallets.channel_shape import PHONE_ROLE  # imported late: it loads channel code
+
         name, may_look = self.roster.name_of(sender), self._may_look(sender)
         if isinstance(wish, GetLightning) and not may_look:
             return LightningShown(())

@@ -77,6 +77,11 @@ def test_programs_and_the_dashboard_pay_and_are_paid_between_the_demos_clusters(
         "both are connected", lambda: all(one.channels()[0].channels[0].is_connected for one in (till, own))
     )
 
+    page = Page(DataDir(customer.datadir(CLIENT), "regtest"))
+    quote = page("quote-invoice", wallet="channels", to=till.create_invoice(7_000, key="tea").invoice)
+    paid = page("pay", spend=quote["spend"], secret=page("prove", passphrase=PASSPHRASE)["secret"])
+    until("it is paid", lambda: page("channel-payment", wallet="channels", **paid)["fee_msat"] == 0)
+
     large = till.create_invoice(500_000_001, key="large", note="a bicycle")
     payment_id = api.post("invoice-payments", {"key": "large", "invoice": large.invoice})["payment"]["id"]
     for name in MEMBERS:
@@ -102,10 +107,6 @@ def test_programs_and_the_dashboard_pay_and_are_paid_between_the_demos_clusters(
     )
     assert (receipt.via, events[0]["invoice"]["preimage"]) == ("channel", receipt.preimage)
 
-    page = Page(DataDir(customer.datadir(CLIENT), "regtest"))
-    quote = page("quote-invoice", wallet="channels", to=till.create_invoice(7_000, key="tea").invoice)
-    paid = page("pay", spend=quote["spend"], secret=page("prove", passphrase=PASSPHRASE)["secret"])
-    until("it is paid", lambda: page("channel-payment", wallet="channels", **paid)["fee_msat"] == 0)
     moved = [entry["channel_sats"] for entry in page("history", wallet="channels")["entries"]]
     assert {-7, 1, -PAID_SATS} <= set(moved)
     [wallet] = page("lightning", wallet="channels", fresh=True)["wallets"]

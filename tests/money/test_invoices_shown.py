@@ -156,7 +156,7 @@ def test_only_the_owners_phone_and_members_pay_and_each_quote_once(tmp_path, mon
     home, counter, text = app.pocket.home, app.counter, an_invoice()
     ScriptedHost(home, home.channel_wallet, monkeypatch)
     assert app.act("quote-invoice", wallet="vault", to=text)["code"] == "not-a-payer"
-    monkeypatch.setattr("assent.phone.wallet_service.PHONE_ROLE", app.world.roster.nodes[1].role)
+    monkeypatch.setattr("cluster.wallets.channel_shape.PHONE_ROLE", app.world.roster.nodes[1].role)
     quote = app.act("quote-invoice", wallet="vault", to=text)
     assert "error" in app.act("pay", spend=quote["spend"])
     paid = app.act("pay", spend=quote["spend"], proven=True)
