@@ -341,7 +341,7 @@ class Coordinator:
 
     def _handle(self, message: Message, role: str, turn: Turn) -> None:
         kind = message.header.kind
-        if kind not in SIGNING:
+        if kind not in SIGNING and kind not in HOSTED_KINDS:
             self._rest.disturb()
         if isinstance(message.body, Hello):
             self._hello(message, message.body, turn)

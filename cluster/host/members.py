@@ -12,6 +12,7 @@ from cluster.channels.orders import Report, Wishes
 from cluster.host.context import Context
 from cluster.host.records import HostRecords
 from cluster.host.troubles import Trouble
+from cluster.machine.turn import Turn
 from lightning.group import Group
 from lightning.log.certificates import check_verdict
 from lightning.log.state import Bounds
@@ -32,6 +33,9 @@ class Members:
         self._reports: dict[int, tuple[Report, int]] = {}
         self._verdicts: dict[int, dict[Fact, Verdict]] = {}
         self._preferred = list(range(group.n))
+        self._reachable: tuple[Turn | None, list[int]] = None, []
+        self._views: dict[tuple[bytes, tuple[int, ...]], ChannelView | None] = {}
+        """The shared view by channel and reporting members, until one of them reports other views."""
 
     def take_report(self, member: int, report: Report) -> None:
         """Keep a member's report, and those of its verdicts that are valid."""
@@ -39,6 +43,8 @@ class Members:
         if self._is_too_old(self._group.members[member]):
             report = replace(report, trouble=_TOO_OLD)
         self._reports[member] = report, self._context.now_ms
+        if before is None or before[0].views != report.views:
+            self._views.clear()
         if before is None or before[0].facts != report.facts:
             self._verdicts[member] = {
                 fact: verdict for fact, verdict in report.facts if self.is_verdict(member, fact, verdict)
@@ -60,9 +66,12 @@ class Members:
 
     def reachable(self) -> list[int]:
         """Return the members to which orders can be sent."""
-        now_ms = self._context.now_ms
-        keys = enumerate(self._group.members)
-        return [i for i, key in keys if self._context.can_reach(key, now_ms) and not self._is_too_old(key)]
+        context = self._context
+        if self._reachable[0] is not context.turn:
+            keys, now_ms = enumerate(self._group.members), context.now_ms
+            found = [i for i, key in keys if context.can_reach(key, now_ms) and not self._is_too_old(key)]
+            self._reachable = context.turn, found
+        return self._reachable[1]
 
     def _is_too_old(self, identity: bytes) -> bool:
         return self._context.versions.lacks_channel_payments(identity) and self._records.is_upgrading
@@ -137,11 +146,15 @@ class Members:
 
     def view(self, channel_id: bytes) -> ChannelView | None:
         """Return the view of a channel that most members share, if they are more than f."""
-        views = Counter(
-            next((view for view in report.views if view.channel == channel_id), None)
-            for report in self.reports().values()
-        )
-        return next((view for view, count in views.most_common() if view and count > self._group.f), None)
+        reports = self.reports()
+        if (key := (channel_id, tuple(reports))) not in self._views:
+            views = Counter(
+                next((view for view in report.views if view.channel == channel_id), None)
+                for report in reports.values()
+            )
+            shared = (view for view, count in views.most_common() if view and count > self._group.f)
+            self._views[key] = next(shared, None)
+        return self._views[key]
 
     def exiting(self, channel_id: bytes) -> int:
         """Return how many members say that they approved a channel's exit and lack the transaction."""

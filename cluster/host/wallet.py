@@ -201,7 +201,7 @@ class HostedWallet:
         """Give workers to each channel of the log or the notes, and take them from those that have ended."""
         records = self.parts.records
         notes = [note for note in records.notes.values() if not note.ended]
-        for proposal in (channel.proposal for channel in records.state.channels):
+        for proposal in (each.proposal for each in records.state.channels if each.id not in self._channels):
             notes.append(Note(proposal.channel, proposal.peer, proposal.sats, proposal.we_fund))
         for note in notes:
             if note.channel not in self._channels:

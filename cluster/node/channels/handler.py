@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from functools import partial
 
+from msgspec.structs import replace
+
 from cluster.channels.orders import Replies, Report
 from cluster.judge.chain_report import Spent
 from cluster.judge.judgement import Judge
@@ -135,7 +137,8 @@ class ChannelHandler:
         now_ms = turn.now.monotonic_ms
         for coordinator in self._readers:
             last, due_ms = self._reported.get((coordinator, wallet_id), (None, now_ms))
-            if report != last or due_ms <= now_ms:
+            # The host knows the height that it has certified, and a report for each entry would only cost time.
+            if last is None or report != replace(last, height=report.height) or due_ms <= now_ms:
                 sent = readable_report(report) if self._is_older(coordinator) else report
                 body = ChannelPayload(encode(Replies(report=sent)))
                 turn.send(Kind.CHANNEL_REPLIES, coordinator, body, wallet_id=wallet_id)
