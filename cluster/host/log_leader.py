@@ -221,7 +221,12 @@ class LogLeader:
             else:
                 self._flying.append(self._queued.pop(0))
         self._is_woken = False
-        self.fill(building)
+        try:
+            self.fill(building)
+        finally:  # the next certificate tells the waiting jobs that their steps are in the log
+            self._keep(building)
+
+    def _keep(self, building: NextEntry) -> None:
         if self._flying or building.steps or self._is_empty_entry_due():
             entry = Entry(building.state.height, self._records.certificate, tuple(building.steps))
             self._built = entry, building.state

@@ -5,6 +5,7 @@ A decision is final only in the log, so one that a restart loses is made again.
 
 from __future__ import annotations
 
+import hmac
 from collections.abc import Sequence
 from typing import NamedTuple
 
@@ -135,7 +136,8 @@ class Receiver:
         asked = issued.asked
         is_expired = self._wallet.context.turn.now.wall_ms > 1_000 * (asked.made_s + asked.life_s)
         is_right = asked.lock.msat <= arrived.total_msat <= 2 * asked.lock.msat
-        return asked.lock if arrived.payment_secret == issued.secret and is_right and not is_expired else None
+        has_secret = hmac.compare_digest(arrived.payment_secret, issued.secret)
+        return asked.lock if has_secret and is_right and not is_expired else None
 
     # After any other code than these two, lnd avoids the payee for all payments.
 

@@ -25,8 +25,10 @@ POINTS = [
     (way, who, at) for way in ("in", "out", "failed") for who in MESSAGES for at in range(MESSAGES[who])
 ]
 if os.environ.get("ASSENT_STORIES") != "all":
-    cuts = [point for point in POINTS if point[1] == "peer" and point[0] != "failed" and point[2] < 10]
-    POINTS = cuts + Random(35).sample([point for point in POINTS if point[1] != "peer"], 10)
+    cuts = [point for point in POINTS if point[1] == "peer" and point[2] < 10]
+    POINTS = Random(35).sample(cuts, 8) + Random(35).sample(
+        [point for point in POINTS if point not in cuts], 5
+    )
 
 _shared = []
 
@@ -134,6 +136,22 @@ def test_a_preimage_counts_although_the_peer_never_signs_its_fulfil(cluster):
     cluster.wait(lambda: state(cluster).paying(order[0]).preimage == preimage)
     cluster.is_peer_up = True
     assert cluster.settle_orders(order)[0].sent_msat == MSAT
+
+
+def test_an_error_while_an_entry_is_built_loses_no_step_of_the_peer(cluster, monkeypatch):
+    invoice, payer = cluster.invoice(MSAT), cluster.hosted().payer
+
+    def fail_once(entry, usable):
+        if entry.steps:
+            monkeypatch.undo()
+            raise ZeroDivisionError
+        return ()
+
+    monkeypatch.setattr(payer, "fill", fail_once)
+    cluster.faults = faults = []
+    receive(cluster, invoice)
+    cluster.faults = None
+    assert len(faults) == 1 and wire.Warn not in map(type, cluster.peer.heard[-20:])
 
 
 def test_lost_onions_fail_payments_and_close_no_channel(cluster):
