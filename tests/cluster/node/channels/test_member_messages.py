@@ -195,7 +195,7 @@ def reports(member, act):
     return [(header.addressee, body.report.height) for header, body in sent if header.session_id == NO_ID]
 
 
-def test_reports_go_to_coordinators_that_read_them_after_a_greeting_a_change_and_a_pause():
+def test_reports_go_to_coordinators_that_read_them_after_a_greeting_and_a_pause_but_not_each_entry():
     world = World()
     member, nodes, host = world.members[0], world.nodes, world.nodes.seats[HOST].identity.public
     assert reports(member, lambda: nodes.greet(member.name, OTHER, (5).to_bytes(32))) == []
@@ -204,7 +204,8 @@ def test_reports_go_to_coordinators_that_read_them_after_a_greeting_a_change_and
     assert reports(member, lambda: nodes.tick(member.name, REPORT_EVERY_MS - 1)) == []
     assert member.seat.wake_at_ms == nodes.now.monotonic_ms + 1
     assert reports(member, lambda: nodes.tick(member.name, 1)) == [(host, 0)]
-    assert reports(member, world.commit) == [(host, 1)]
+    assert reports(member, world.commit) == []
+    assert reports(member, lambda: nodes.tick(member.name, REPORT_EVERY_MS)) == [(host, 1)]
     assert member.report().wishes.min_peer_delay == 1008
 
 
