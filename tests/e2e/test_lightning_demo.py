@@ -22,7 +22,10 @@ from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
 from taproot.invoices import read_invoice
 
-pytestmark = pytest.mark.slow
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif("ASSENT_LIGHTNING_DEMO" not in os.environ, reason="set ASSENT_LIGHTNING_DEMO=1"),
+]
 
 PASSPHRASE = f"the passphrase of {CLIENT}"
 
@@ -69,7 +72,6 @@ def restarted(ran):
         yield customer, shop, ApiClient(port, token, "channels")
 
 
-@pytest.mark.skipif("ASSENT_LIGHTNING_SCREENS" not in os.environ, reason="set ASSENT_LIGHTNING_SCREENS=1")
 def test_programs_and_the_dashboard_pay_and_are_paid_between_the_demos_clusters(restarted):
     customer, shop, api = restarted
     till, own = (assent.Wallet.open(one.datadir(CLIENT), passphrase=PASSPHRASE) for one in (shop, customer))
