@@ -28,6 +28,8 @@ PARTS = (
     "wallet",
     "swaps",
     "routes",
+    "channels",
+    "channel_growth",
     "oracles",
     "joining",
     "phone",

@@ -35,7 +35,6 @@ from cluster.storage.datadir import DataDir
 BAR = 0.06
 CALLERS, COINS, BLOCK_EVERY_S = 16, 400, 10.0
 ALONE, UNBATCHED, BATCHED = 100, int(os.environ.get("ASSENT_BENCH_WITHDRAWALS", "1000")), 10_000
-_PATH = "/v1/wallets/bench"
 
 
 def cpu_ms(pid: int) -> float:
@@ -55,24 +54,24 @@ class Run:
 
 
 @dataclass
-class Exchange:
-    """A program that pays withdrawals, and follows the events until each is broadcast."""
+class Program:
+    """A user of one wallet's HTTP API, with a connection for each thread."""
 
     port: int
     token: str
-    pids: dict[str, list[int]]
+    wallet: str
     cursor: str = ""
     numbers: Iterator[int] = field(default_factory=itertools.count)
     local: threading.local = field(default_factory=threading.local)
-    paid: set[str] = field(default_factory=set)
 
     def call(self, method: str, path: str, body: object = None) -> dict:
         if not hasattr(self.local, "connection"):
             self.local.connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=120)
         headers = {"Authorization": f"Bearer {self.token}", "Content-Type": "application/json"}
+        path = f"/v1/wallets/{self.wallet}{path}"
         while True:
             try:
-                self.local.connection.request(method, _PATH + path, body and json.dumps(body), headers)
+                self.local.connection.request(method, path, body and json.dumps(body), headers)
                 reply = self.local.connection.getresponse()
             except ConnectionError:  # the service closes idle connections
                 self.local.connection.close()
@@ -84,6 +83,20 @@ class Exchange:
                 raise RuntimeError(f"{method} {path}: {reply.status} {facts}")
             time.sleep(float(reply.headers["Retry-After"]))
 
+    def events(self) -> list[dict]:
+        """Wait for the next events."""
+        page = self.call("GET", f"/events?wait=20&limit=1000{self.cursor and '&after='}{self.cursor}")
+        self.cursor = page["cursor"]
+        return page["events"]
+
+
+@dataclass(kw_only=True)
+class Exchange(Program):
+    """A program that pays withdrawals, and follows the events until each is broadcast."""
+
+    pids: dict[str, list[int]]
+    paid: set[str] = field(default_factory=set)
+
     def withdraw(self, *, batch: bool) -> None:
         number = next(self.numbers)
         outputs = [{"address": FRIEND, "sats": 1_000 + number}]
@@ -92,9 +105,7 @@ class Exchange:
     def follow(self, total: int) -> None:
         """Read events until `total` withdrawals have been broadcast."""
         while len(self.paid) < total:
-            page = self.call("GET", f"/events?wait=20&limit=1000{self.cursor and '&after='}{self.cursor}")
-            self.cursor = page["cursor"]
-            for event in page["events"]:
+            for event in self.events():
                 if event["type"] == "payment.failed":
                     raise RuntimeError(f"a withdrawal failed: {event}")
                 if event["type"] in ("payment.broadcast", "payment.confirmed"):
@@ -162,7 +173,7 @@ def exchange(cluster: TreeCluster, node: btcd.Btcd) -> Iterator[Exchange]:
             "btcd": [node.process.pid],
             "callers": [os.getpid()],
         }
-        yield Exchange(port, str(token["token"]), pids)
+        yield Exchange(port, str(token["token"]), "bench", pids=pids)
     finally:
         cluster.run(CLIENT, "stop")
 
