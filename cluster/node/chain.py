@@ -46,6 +46,9 @@ _ALARM_LIFE_MS = 7 * 86_400_000
 _STARTUP_WAIT_MS = 10_000
 """How long after start-up new requests are deferred while the backend has not reported."""
 
+CATCH_UP_MS = 120_000
+"""How long a spend may stay unexplained if it can be the claim of a commitment that this node slept through."""
+
 _TEXTS = {
     SPLIT: "the chain backends disagree",
     WENT_BACK: "the chain backend reports an older tip than before",
@@ -73,6 +76,10 @@ class ChainHandler:
         self.has_backend = False
         self.is_claim: Callable[[bytes, Spent, Turn], bool] = lambda wallet_id, spent, turn: False
         """Returns True for a spend that pays the fee of a channel's forced close, which no client requests."""
+        self.may_be_claim: Callable[[bytes, Spent], bool] = lambda wallet_id, spent: False
+        """Returns True for a spend that has the form of such a claim."""
+        self._unexplained: dict[bytes, tuple[int, bytes, Spent, int]] = {}
+        """By txid, the monotonic time at which such a spend is judged again, its wallet, itself and the tip."""
         self.conflicts: dict[bytes, OracleConflict] = {}
         """The stored proof against each oracle that has lied, by its key."""
         self.followed_from: dict[bytes, int] = {}
@@ -123,6 +130,7 @@ class ChainHandler:
     def tick(self, turn: Turn) -> bool:
         """Recheck that the chain backend's last report is plausible. Return True if the result (`fault`) changed."""
         before = self.fault
+        self._count_unexplained(turn)
         if self.news is not None:
             self._evaluate(turn)
         return before != self.fault
@@ -135,16 +143,22 @@ class ChainHandler:
         self._judge.see_chain(None if fault else news)
         if not fault and not self._is_counted:  # includes spends reported while the backend was distrusted
             self.count_spends(news, turn)
-            self._is_counted, self.counted_to = True, news.height
+            self._is_counted = True
+        if not fault and not self._unexplained:  # otherwise a restart must bring those spends again
+            self.counted_to = news.height
         where = news.where[:500]
         if fault and fault != previous_fault:
             turn.notify(Notice(NO_ID, "", f"{_TEXTS[fault]}: {news.fault or where}"[:500], fault))
             if newest is not None:  # keep the last trusted tip as the baseline for later reports
                 turn.store(ChainSeen(now_ms, where, newest.height, newest.tip_ms, fault))
-        elif not fault and (
-            newest is None
-            or newest.fault
-            or (news.height != newest.height and now_ms - newest.at_ms >= _WRITTEN_EVERY_MS)
+        elif (
+            not fault
+            and not self._unexplained
+            and (
+                newest is None
+                or newest.fault
+                or (news.height != newest.height and now_ms - newest.at_ms >= _WRITTEN_EVERY_MS)
+            )
         ):
             turn.store(ChainSeen(now_ms, where, news.height, news.tip_ms, ""))
 
@@ -163,8 +177,20 @@ class ChainHandler:
         for wallet_id, known in news.wallets.items():
             for spent in known.spends:
                 is_known = spent.txid in self._unrequested or self._was_requested(wallet_id, spent)
-                if not is_known and not self.is_claim(wallet_id, spent, turn):
+                if is_known or spent.txid in self._unexplained or self.is_claim(wallet_id, spent, turn):
+                    continue
+                if self.may_be_claim(wallet_id, spent):
+                    due_ms = turn.now.monotonic_ms + CATCH_UP_MS
+                    self._unexplained[spent.txid] = due_ms, wallet_id, spent, news.height
+                else:
                     self._count(wallet_id, spent, news.height, turn)
+
+    def _count_unexplained(self, turn: Turn) -> None:
+        for due_ms, wallet_id, spent, height in list(self._unexplained.values()):
+            if due_ms <= turn.now.monotonic_ms:
+                del self._unexplained[spent.txid]
+                if not self.is_claim(wallet_id, spent, turn):
+                    self._count(wallet_id, spent, height, turn)
 
     def _was_requested(self, wallet_id: bytes, spent: Spent) -> bool:
         """Return True if this node received a request for the spend, whatever its verdict."""

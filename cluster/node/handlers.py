@@ -214,7 +214,7 @@ class Handlers:
             )
             self.listeners[Kind.CHANNEL_ORDERS] = self.channels.receive
             self.dealing.has_channels = self.channels.has_channels
-            self.chain.is_claim = self.channels.is_claim
+            self.chain.is_claim, self.chain.may_be_claim = self.channels.is_claim, self.channels.may_be_claim
         self.channels.join(wallet_id, is_new=self._last is not None)
 
     def _wallet_proofs(self) -> Iterator[WalletProof]:

@@ -32,7 +32,11 @@ from cluster.records.log import Body
 from cluster.records.past import RecordLog
 from cluster.records.snapshots import SnapshotRecord
 from cluster.roster.roster import Roster, digest
+from lightning.bolt3.tx import Tx
+from lightning.duties import our_commitment
 from lightning.values import encode
+from lightning.views import MAX_FEE_COINS
+from taproot import OutPoint
 
 REPORT_EVERY_MS = 5_000
 
@@ -80,6 +84,17 @@ class ChannelHandler:
     def is_claim(self, wallet_id: bytes, spent: Spent, turn: Turn) -> bool:
         """Return True if a confirmed spend of a wallet's coins only paid for one of our commitments."""
         return wallet_id in self.members and self.members[wallet_id].claiming.recognises(spent, turn)
+
+    def may_be_claim(self, wallet_id: bytes, spent: Spent) -> bool:
+        """Return True if a channel wallet's spend begins with an output that may be of an unknown commitment."""
+        try:
+            first = OutPoint(*Tx.parse(spent.unsigned_tx).inputs[0].outpoint)
+        except ValueError:
+            return False
+        member, coins = self.members.get(wallet_id), [point for point, *_ in spent.coins]
+        if member is None or len(coins) > MAX_FEE_COINS or first in coins:
+            return False
+        return not any(our_commitment(channel, first.txid) for channel in member.membership.channels)
 
     @property
     def needs_anchor(self) -> bool:

@@ -6,8 +6,12 @@ from worlds.channels import Cluster
 
 from cluster.channels.orders import AskPreimage
 from cluster.channels.payments import PayInvoices
+from cluster.judge.chain_report import ChainReport, Spent, WalletOnChain
+from cluster.node.chain import CATCH_UP_MS, UNREQUESTED_SPEND
+from lightning.claim_fees import PATIENCE_BLOCKS
 from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs
 from lightning.log.receiving import EXIT_BLOCKS
+from taproot import OutPoint
 
 pytestmark = pytest.mark.slow
 
@@ -92,6 +96,32 @@ def test_a_member_that_slept_through_a_settlement_opens_no_lock_when_it_wakes_af
     assert cluster.member(sleeper).claiming.is_overdue(cluster.channel_id)
     cluster.run(ms=15_000)
     assert (opened(cluster), cluster.member(sleeper).exits.is_wanted(cluster.channel_id)) == ([], False)
+
+
+@pytest.mark.parametrize("is_claim", [True, False])
+def test_a_member_that_slept_through_a_forced_close_raises_no_alarm_for_its_fee(is_claim):
+    cluster = Cluster(3, 4).accept()
+    sleeper = cluster.node_names[3]
+    cluster.stop(sleeper)
+    cluster.exchange()
+    cluster.close(force=True)
+    cluster.wait(lambda: cluster.blocks.mempool)
+    for _ in range(PATIENCE_BLOCKS):
+        cluster.blocks.mempool = {}
+        cluster.mine()
+    cluster.wait(lambda: len(cluster.blocks.mempool) == 2)
+    _, child = cluster.blocks.mempool.values()
+    cluster.mine()
+    cluster.restart(sleeper)
+    coins, node = ((OutPoint(*child.inputs[1].outpoint), 200_000, b""),), cluster.node(sleeper)
+    spent = Spent(child.txid(), child.to_bytes(witness=False), coins, 900 if is_claim else 190_000, 0, ())
+    wallets, tip = {cluster.wallet.wallet_id: WalletOnChain(spends=(spent,))}, cluster.blocks.tip
+    report = ChainReport("test", tip + 1, bytes(32), cluster.now.wall_ms, wallets)
+    cluster.perform(sleeper, node.receive_chain(report, cluster.now, cluster.entropy()))
+    assert node.chain.counted_to == tip
+    cluster.run(ms=5_000)
+    cluster.tick(sleeper, CATCH_UP_MS)
+    assert (UNREQUESTED_SPEND in node.chain.alarms(cluster.now.wall_ms)) != is_claim
 
 
 def test_members_find_the_htlcs_of_a_revoked_commitment_on_disk_after_a_snapshot_and_a_restart():
