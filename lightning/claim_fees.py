@@ -87,21 +87,36 @@ class Pricing:
         It never spends the `busy` coins of other claims. It spends the `reserved` coins of signed payments
         only if the rest cannot pay.
         """
+        return self._at_bid(busy, reserved) or self._with_all_coins(busy)
+
+    def _at_bid(self, busy: Container[Outpoint], reserved: Container[Outpoint]) -> Claim | None:
         duty = self.duty
         for coins in self._coin_choices(busy, reserved) if duty.kind.needs_coins else [()]:
             fee_sats = self._bid_sats(len(coins))
             if fee_sats is None:
                 return None
             if duty.free_sats + sum(coin.sats for coin in coins) - fee_sats >= DUST_SATS:
-                txid, outpoints = duty.source.spend.txid, tuple(coin.outpoint for coin in coins)
-                return Claim(
-                    duty.channel, duty.kind, txid, fee_sats, outpoints, duty.point, duty.vout, duty.clues
-                )
+                return self._claim(coins, fee_sats)
         return None
+
+    def _with_all_coins(self, busy: Container[Outpoint]) -> Claim | None:
+        """Return an HTLC-success for what the coins can pay. A fee below the bid may still confirm in time."""
+        if self.duty.kind is not ClaimKind.HTLC_SUCCESS:
+            return None
+        usable = (coin for coin in self._sight.coins if coin.outpoint not in busy)
+        coins = sorted(usable, key=lambda coin: (coin.sats, coin.outpoint))[-MAX_FEE_COINS:]
+        fee_sats, bid_sats = sum(coin.sats for coin in coins) - DUST_SATS, self._bid_sats(len(coins))
+        is_possible = bid_sats is not None and self._least_sats(len(coins)) <= fee_sats <= bid_sats
+        return self._claim(coins, fee_sats) if is_possible else None
+
+    def _claim(self, coins: Sequence[WalletCoin], fee_sats: int) -> Claim:
+        duty, outpoints = self.duty, tuple(coin.outpoint for coin in coins)
+        txid = duty.source.spend.txid
+        return Claim(duty.channel, duty.kind, txid, fee_sats, outpoints, duty.point, duty.vout, duty.clues)
 
     def lacks_coins(self) -> bool:
         """Return True if the claim needs wallet coins now, and all the confirmed ones cannot pay for it."""
-        return self.duty.kind.needs_coins and self._bid_sats(1) is not None and self.propose() is None
+        return self.duty.kind.needs_coins and self._bid_sats(1) is not None and self._at_bid((), ()) is None
 
     def _may_confirm(self, tx: Tx) -> bool:
         claimed, coins = claimed_outputs(tx), {coin.outpoint for coin in self._sight.coins}

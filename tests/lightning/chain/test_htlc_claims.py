@@ -238,6 +238,15 @@ def test_only_a_small_htlc_is_gone_while_its_timeout_is_not_mined(world):
     assert world.fates() == {0: False}
 
 
+def test_coins_that_cannot_pay_the_bid_for_an_htlc_success_pay_what_they_can(world):
+    world.feerate = 25_000
+    world.give(20_000)
+    world.open(htlc(False, 0, FAR, 500_000))
+    world.close_by(is_ours=True)
+    assert len(world.report().warnings) == 1
+    assert [tx.fee_sats() for tx in world.claim()] == [20_000 - claims.DUST_SATS]
+
+
 def test_the_owner_hears_when_no_coin_can_pay_for_the_second_level(world):
     world.open(htlc(False, 0, FAR))
     world.close_by(is_ours=True)
