@@ -387,6 +387,8 @@ class Report(Value, frozen=True):
     """Preimages from the chain that the log lacks."""
     unsettled: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_ORDERS)] = ()
     """The ids of booked payments whose end it has missed."""
+    channels_covered: U32 | None = None
+    """In how many channels at once the wallet's coins can pay for claiming HTLCs, if it sees the coins."""
 
 
 class Replies(Value, frozen=True):

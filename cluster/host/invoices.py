@@ -13,13 +13,17 @@ from cluster.host.hosted import WalletParts
 from cluster.host.news import blank_news, send_news
 from cluster.host.troubles import Trouble, shown
 from lightning import invoices
-from lightning.log import queries
+from lightning.log import queries, room
 from lightning.log.state import Accepted
 from lightning.preimages import check_invoice_lock
 from lightning.values import Refusal, Value
 
 _UNKNOWN = Refused(
     Trouble.UNKNOWN_INVOICE.value, "the host has no such invoice, so it cannot be paid; make a new one"
+)
+_NO_COINS = (
+    "the wallet's confirmed coins could not pay for claiming this payment on chain; send the channel wallet "
+    "another coin and let it confirm (it needs about 170_000sat at the default exit_rate)"
 )
 
 
@@ -94,6 +98,8 @@ class Invoices:
             raise Refusal(
                 Trouble.NO_CHANNEL, "the wallet has no open channel that could receive; open one first"
             )
+        if not room.is_small(lock.msat) and wallet.members.channels_covered() == 0:
+            raise Refusal(Trouble.NO_COINS, _NO_COINS)
         check_invoice_lock(wallet.group.key, lock)
         key, secret = wallet.context.key, wallet.context.turn.random()
         assert key is not None

@@ -122,6 +122,12 @@ class Members:
         """Return the recent blocks' fee rate in sat per 1,000 weight, or 0 if it is not known."""
         return self._middle(report.feerate for report in self.reports().values() if report.tip)
 
+    def channels_covered(self) -> int | None:
+        """Return in how many channels at once t members say that the coins can claim HTLCs, or None if fewer know."""
+        counts = (report.channels_covered for report in self.reports().values())
+        known, t = sorted(count for count in counts if count is not None), self._group.t
+        return known[-t] if len(known) >= t else None
+
     def change_index(self) -> int:
         """Return the index of the wallet's next change address."""
         return self._middle(report.change_index for report in self.reports().values())

@@ -13,8 +13,8 @@ from cluster.host.hosted import WalletParts
 from cluster.host.invoices import Invoices
 from cluster.host.next_entry import NextEntry
 from cluster.host.troubles import Trouble
-from lightning.log import queries
-from lightning.log.receiving import blocks_needed
+from lightning.log import queries, room
+from lightning.log.receiving import blocks_needed, channels_at_stake
 from lightning.log.state import InvoiceLock, State
 from lightning.log.steps import Accept
 from lightning.log.tags import Tag
@@ -74,9 +74,16 @@ class Receiver:
         if not self._open:
             return
         tip, paying = self._fresh_tip(), {}
+        at_stake, covered = channels_at_stake(entry.state.accepted), self._wallet.members.channels_covered()
         for parts in self._payments():
-            if (accept := self._judge(entry.state, parts, tip)) is not None:
+            if (accept := self._judge(entry.state, parts, tip)) is None:
+                continue
+            more = {part.key[0] for part in parts if not room.is_small(part.htlc.msat)}
+            if more and len(at_stake | more) > (covered or 0):
+                self._hold(parts)  # members would refuse its preimage, and its channel would have to close
+            else:
                 paying[accept] = parts
+                at_stake |= more
         for accept, refusal in entry.add_each(list(paying)):
             # Room comes back as soon as the HTLCs that are accepted now are settled.
             if refusal.tag == Trouble.ENTRY_FULL or (refusal.tag in _LACK_OF_ROOM and entry.state.accepted):

@@ -34,6 +34,7 @@ class Trouble(StrEnum):
     MUST_CLOSE = "channel-must-close"
     FAULT = "channel-host-fault"
     NO_CHANNEL = "channel-none"
+    NO_COINS = "channel-no-coins"
     UNKNOWN_INVOICE = "invoice-unknown"
     OLD_CLIENT = "channel-client-old"
     ENTRY_FULL = "channel-entry-full"

@@ -110,6 +110,11 @@ def without_finished(state: State) -> State:
     return replace(state, accepted=tuple(kept))
 
 
+def channels_at_stake(accepted: Iterable[Accepted]) -> set[bytes]:
+    """Return the ids of the channels that must exit, with wallet coins, unless their peers settle these invoices."""
+    return {part.channel for each in accepted for part in each.parts if not room.is_small(part.msat)}
+
+
 def blocks_needed(group: Group) -> int:
     """Return how many blocks an accepted HTLC must have left for a member to open its preimage."""
     return EXIT_BLOCKS + REACH_BLOCKS * group.t

@@ -40,6 +40,13 @@ def htlcs_cost_sats(incoming: int, outgoing: int, fee_rate: int) -> int:
     return -(-weight * fee_rate // 4_000)
 
 
+def channels_covered(profile: Profile | None, max_htlcs: int, coins_sats: Iterable[int]) -> int:
+    """Return for how many channels the coins can pay the exit, and the claim of all that their peers may add."""
+    fee_rate = exit_rate(profile)
+    each_sats = exit_cost_sats(max_htlcs, fee_rate) + htlcs_cost_sats(max_htlcs, 0, fee_rate)
+    return sum(nlargest(FEE_COINS, coins_sats)) // each_sats
+
+
 def exit_violations(
     profile: Profile | None,
     max_htlcs: Sequence[int],

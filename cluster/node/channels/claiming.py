@@ -146,6 +146,10 @@ class Claiming:
         """Return the preimages that this member has, and the certified state lacks."""
         return tuple(self._preimages.lacking_in_log()[:MAX_ORDERS])
 
+    def has_preimage(self, payment_hash: bytes) -> bool:
+        """Return True if the chain or a coordinator has shown this member a preimage that the log lacked."""
+        return self._preimages.is_stored(payment_hash)
+
     def is_overdue(self, channel_id: bytes) -> bool:
         """Return True if an HTLC forces the channel to exit, by this member's own view."""
         outlook = self._look()

@@ -16,10 +16,12 @@ from cluster.node.channels.membership import Membership
 from cluster.requests.subject import Subject
 from lightning.bolt3 import wire_channel_id
 from lightning.bolt3.commitment import funding_output
+from lightning.log.receiving import channels_at_stake
 from lightning.log.state import PAYMENT_RULES, Channel, Stage
+from lightning.values import MAX_CHANNELS, MAX_HTLCS
 from lightning.views import ChannelView
 from policy.judging import channel_tags as tags
-from policy.judging.exit_coins import exit_violations
+from policy.judging.exit_coins import channels_covered, exit_violations
 from policy.judging.tags import CHAIN_FRESH
 from policy.profile.wording import sats
 from policy.verdict import Outcome, Reason
@@ -55,6 +57,7 @@ class FundingGate:
         self._judge = judge
         self._decisions = decisions
         self._views = views
+        self._covered: tuple[object, int] = None, 0
 
     # What the judge calls.
 
@@ -150,6 +153,16 @@ class FundingGate:
             if spend.change is not None and rivals.isdisjoint(_coins(spend)):
                 coins[OutPoint(spend.txid, spend.change[0])] = spend.change[1]
         return [amount_sats for point, amount_sats in coins.items() if point not in used]
+
+    def channels_covered(self) -> int | None:
+        """Return in how many channels at once the free coins can claim HTLCs, or None without a view of them."""
+        wallet, profile = self.on_chain, self._judge.profiles.profile_for(self._membership.wallet_id)
+        if wallet is None:
+            return None
+        inputs = wallet, profile, tuple(self._decisions.signed)
+        if inputs != self._covered[0]:  # a member reports after every message
+            self._covered = inputs, channels_covered(profile, MAX_HTLCS, self.free_coins_sats(wallet))
+        return min(self._covered[1], MAX_CHANNELS)
 
     def _possible(self, wallet: WalletOnChain) -> list[SignedSpend]:
         """Return the signed spends that neither are mined nor conflict with a recent block."""
@@ -259,10 +272,11 @@ class FundingGate:
         """Return for how many incoming and outgoing HTLCs the wallet keeps coins.
 
         Money is accepted without asking anybody, so a payment on chain leaves enough for all that peers may add.
+        A funding does so for the channels that are being paid, since members open preimages only then.
         """
         state = self._membership.newest
-        accepted = sum(len(each.parts) for each in state.accepted)
-        incoming = accepted if is_funding or state.rules < PAYMENT_RULES else sum(limits)
+        at_stake = MAX_HTLCS * len(channels_at_stake(state.accepted))
+        incoming = at_stake if is_funding or state.rules < PAYMENT_RULES else sum(limits)
         return incoming, sum(len(paying.parts) for paying in state.payments)
 
     def _has_rival(self, wallet: WalletOnChain, spend: Spend) -> bool:

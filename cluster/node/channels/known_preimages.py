@@ -26,6 +26,10 @@ class KnownPreimages:
         logged = {key: preimage for state in states for key, preimage in _in_log(state) if preimage}
         return {**self._shown, **self._stored, **logged}
 
+    def is_stored(self, payment_hash: bytes) -> bool:
+        """Return True if the member has stored this preimage from outside the log."""
+        return payment_hash in self._stored
+
     def new_among(self, items: Iterable[bytes]) -> list[bytes]:
         """Return the items that are worth storing: preimages of HTLCs that are neither stored nor certified."""
         hashed = {key: item for item in items if (key := hash_of(item)) not in self._stored}

@@ -80,8 +80,10 @@ class Member:
         )
         self.exits = Exits(membership, secrets, self.claiming.is_overdue)
         self.judging = Judging(membership, judge, self.claiming.view)
-        self.preimages = PreimageOpener(membership, secrets, self.claiming.fresh_sight)
-        self.payments = Payments(membership, judge, signing)
+        self.preimages = PreimageOpener(
+            membership, secrets, self.claiming.fresh_sight, self.judging.gate.channels_covered
+        )
+        self.payments = Payments(membership, judge, signing, self.claiming.has_preimage)
         self.follower.listeners.append(self.payments.ends.certified)
         self.warnings: tuple[str, ...] = ()
 
@@ -123,6 +125,7 @@ class Member:
             unsettled=self.payments.ends.unsettled(),
             trouble=(_SUSPENDED if self._is_host_suspended() else "") if fault is None else fault.reason,
             preimages=self.claiming.preimages_for_log(),
+            channels_covered=self.judging.gate.channels_covered(),
         )
 
     def _given_up(self) -> Iterator[tuple[Fact, Verdict]]:

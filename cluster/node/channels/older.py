@@ -21,7 +21,7 @@ def readable_report(report: Report) -> Report:
     """Return a report without anything about payments and their HTLCs."""
     facts = tuple(stated for stated in report.facts if stated[0].htlc is None)
     claims = tuple(claim for claim in report.claims if claim.kind in _CLAIMS)
-    return replace(report, facts=facts, claims=claims, preimages=(), unsettled=())
+    return replace(report, facts=facts, claims=claims, preimages=(), unsettled=(), channels_covered=None)
 
 
 def obey_readably(obey: Callable[[Order], Reply], order: Order) -> Reply:

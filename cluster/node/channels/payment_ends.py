@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 
 from cluster.channels.orders import MAX_ORDERS, Done, ShowEnded
 from cluster.channels.subjects import payment_of
@@ -24,8 +24,15 @@ ENDED = "payment-ended"
 class PaymentEnds:
     """Follows one wallet's booked payments through the log."""
 
-    def __init__(self, membership: Membership, paid: PaidByChannel, signing: SigningHandler) -> None:
+    def __init__(
+        self,
+        membership: Membership,
+        paid: PaidByChannel,
+        signing: SigningHandler,
+        has_preimage: Callable[[bytes], bool],
+    ) -> None:
         self._membership, self._paid, self._signing = membership, paid, signing
+        self._has_preimage = has_preimage
         self._open = paid.open_of(membership.wallet_id)
         self._payments: dict[bytes, Payment] = {}
         self._held: tuple[State | None, frozenset[Payment]] = None, frozenset()
@@ -86,9 +93,7 @@ class PaymentEnds:
             payment, booked = end.payment, self._open.get(end.payment.id)
             # The host can enter and end any payment without verdicts, also another one under this id.
             if booked is not None and self.payment_in(booked) == payment:
-                has_failed = not end.sent_msat and end.preimage is None
-                leaving_sats = None if has_failed else -(-end.sent_msat // 1_000)
-                results[payment.id] = payment.id, payment.payment_hash, leaving_sats
+                results[payment.id] = payment.id, payment.payment_hash, self._leaving_sats(end)
             else:
                 self._close_request(payment, turn)
         if results:
@@ -96,6 +101,14 @@ class PaymentEnds:
             self._missed = None, ()
             for key in results:
                 del self._payments[key]
+
+    def _leaving_sats(self, end: End) -> int | None:
+        """Return what a payment has cost, or None if it has failed."""
+        payment = end.payment
+        # The host can hide from the log that a channel is closed, so that the peer fails an HTLC that it has taken.
+        if end.sent_msat < payment.msat and (end.preimage or self._has_preimage(payment.payment_hash)):
+            return -(-(payment.msat + payment.max_fee_msat) // 1_000)
+        return -(-end.sent_msat // 1_000) if end.sent_msat else None
 
     def _close_request(self, payment: Payment, turn: Turn) -> None:
         """Stop asking the owner about a payment that has ended without this member."""

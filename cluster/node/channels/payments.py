@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+
 from msgspec.structs import replace
 
 from cluster.channels.orders import BEHIND, NOT_READY, UNDECIDED, AskLapsed, AskPayment, Judged, PaymentJudged
@@ -32,11 +34,17 @@ MAX_OPEN = 4_096
 class Payments:
     """Judges and books one wallet's payments. `ends` corrects the bookings."""
 
-    def __init__(self, membership: Membership, judge: Judge, signing: SigningHandler) -> None:
+    def __init__(
+        self,
+        membership: Membership,
+        judge: Judge,
+        signing: SigningHandler,
+        has_preimage: Callable[[bytes], bool],
+    ) -> None:
         self._membership, self._judge, self._paid = membership, judge, judge.with_payments()
         self._tickets, self._verdicts = signing.tickets, signing.verdicts
         self._quorums = PaymentQuorums(membership, judge, signing.orders)
-        self.ends = PaymentEnds(membership, self._paid, signing)
+        self.ends = PaymentEnds(membership, self._paid, signing, has_preimage)
 
     def ask_payment(self, order: AskPayment, turn: Turn) -> PaymentJudged:
         """Book and approve a payment, or raise Refusal. A repeat gets the same verdict until the payment ends."""

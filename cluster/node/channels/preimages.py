@@ -16,18 +16,25 @@ from lightning.log.state import Accepted
 from lightning.log.tags import Tag
 from lightning.sightings import Sight
 from lightning.values import Refusal
+from policy.judging.channel_tags import EXIT_COIN
 
 
 class PreimageOpener:
     """Opens the preimages of one wallet's invoices. It asks no owner, and no freeze stops it.
 
-    `fresh_sight` returns the member's view of the chain, or None if that may be missing blocks.
+    `fresh_sight` returns the member's view of the chain, or None if that may be missing blocks. `channels_covered`
+    returns in how many channels the wallet's coins can pay for claiming HTLCs, or None if it does not see them.
     """
 
     def __init__(
-        self, membership: Membership, secrets: ChannelSecrets, fresh_sight: Callable[[Now], Sight | None]
+        self,
+        membership: Membership,
+        secrets: ChannelSecrets,
+        fresh_sight: Callable[[Now], Sight | None],
+        channels_covered: Callable[[], int | None],
     ) -> None:
         self._membership, self._secrets, self._fresh_sight = membership, secrets, fresh_sight
+        self._channels_covered = channels_covered
 
     def open(self, order: AskPreimage, turn: Turn) -> Opening:
         """Store and return the opening for an invoice that the certified state has accepted."""
@@ -38,6 +45,7 @@ class PreimageOpener:
         # Whoever got an opening may have the preimage, so the other coordinators must be able to get it too.
         if opened not in membership.preimages_opened:
             self._check_in_time(accepted, turn.now)
+            self._check_coins(accepted)
             membership.store(opened, turn)
         return Opening(self._secrets.preimage_opening(membership.group, accepted.invoice))
 
@@ -54,6 +62,17 @@ class PreimageOpener:
         if sight is None or not channel_ids <= sight.traces.keys():
             raise Refusal(NOT_READY, "this node has no fresh view of the channel on the chain")
         receiving.check_in_time(group, state, accepted, sight.tip, partial(self._is_unspent, sight))
+
+    def _check_coins(self, accepted: Accepted) -> None:
+        if not receiving.channels_at_stake((accepted,)):
+            return
+        if (covered := self._channels_covered()) is None:
+            raise Refusal(NOT_READY, "this node's chain backend has not reported the wallet's coins")
+        # If later invoices counted, a host could get some openings and then make the other members refuse theirs.
+        invoices = self._membership.state.accepted
+        if len(receiving.channels_at_stake(invoices[: invoices.index(accepted) + 1])) > covered:
+            reason = "the wallet's confirmed coins could not pay for claiming this payment on chain"
+            raise Refusal(EXIT_COIN, f"{reason}; send the channel wallet another coin")
 
     def _is_unspent(self, sight: Sight, channel_id: bytes) -> bool:
         trace, channel = sight.traces[channel_id], self._membership.state.channel(channel_id)

@@ -161,3 +161,18 @@ def test_a_wallet_without_a_channel_gets_no_invoice():
     cluster = Cluster()
     [news] = cluster.ask_news(AddInvoices((cluster.new_invoice(1_000),))).invoices
     assert news.refused.tag == "channel-none" and not news.invoice
+
+
+def test_a_wallet_that_could_not_claim_a_payment_on_chain_takes_only_dust(cluster, monkeypatch):
+    earlier = cluster.invoice(3_000_000)
+    with monkeypatch.context() as patch:
+        patch.setattr(cluster, "coins", list)
+        cluster.mine()
+        cluster.run(ms=500)
+        [news] = cluster.ask_news(AddInvoices((cluster.new_invoice(3_000_000),))).invoices
+        assert news.refused.tag == "channel-no-coins"
+        assert cluster.be_paid(earlier) == [Code.MPP_TIMEOUT]
+        small = cluster.invoice(2_999_999)
+        assert pays(cluster.be_paid(small)[0], small)
+    cluster.mine()
+    assert pays(cluster.be_paid(earlier)[0], earlier)

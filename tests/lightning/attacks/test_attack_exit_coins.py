@@ -10,6 +10,7 @@ from worlds.channel_gate import EXIT_SATS, FEE_SATS, SATS, GateWorld
 from cluster.judge.judgement import Gated
 from cluster.node.channels.funding_gate import FundingGate
 from cluster.node.channels.membership import Membership
+from lightning.log.state import Accepted, InvoiceLock, Part
 from policy.judging.exit_coins import htlcs_cost_sats
 
 pytestmark = pytest.mark.slow
@@ -69,3 +70,11 @@ def test_a_wallet_that_can_be_paid_also_keeps_the_coins_for_claiming_htlcs(monke
     assert not world.sign(world.psbt([spare]), world.node_names, owner=True)
     world.give(htlcs_cost_sats(30, 0, 25_000))
     assert world.sign(world.psbt([spare], fee_sats=501), world.node_names, owner=True)
+
+
+def test_a_funding_cannot_take_the_coins_for_which_a_preimage_was_opened(monkeypatch):
+    world = GateWorld(2, 3, coins=(SATS + FEE_SATS + 1_000, EXIT_SATS, 50_000))
+    funding, newest = world.pending(), Membership.newest.fget
+    paid = Accepted(InvoiceLock(bytes(32), 10**7, bytes(129)), (Part(bytes(32), 0, 10**7, 500),))
+    monkeypatch.setattr(Membership, "newest", property(lambda self: replace(newest(self), accepted=(paid,))))
+    assert not world.sign(funding)

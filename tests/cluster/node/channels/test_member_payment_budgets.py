@@ -5,8 +5,11 @@ from itertools import combinations, cycle
 import pytest
 from worlds.paying_members import DAY_MS, PAYEE, Payers, node_key, policy
 
-from cluster.channels.orders import UNDECIDED, AskPayment, PaymentJudged
+from cluster.channels.orders import UNDECIDED, AskPayment, PaymentJudged, ShowEnded, ShowPreimage
 from cluster.records.swaps import SwapLocked
+from lightning.invoices import InvoiceTerms, write_invoice
+from lightning.log.steps import End
+from lightning.preimages import hash_of
 from lightning.values import Refusal
 from policy.budget.bookings import Scope
 
@@ -79,6 +82,21 @@ def test_a_velocity_limit_counts_open_and_paid_payments_until_its_window_has_pas
     assert world.tags(world.order(1, cap=0)) == {"policy-velocity-sum"}
     world.nodes.advance(DAY_MS + 60_000)
     assert world.tags(world.order(995)) == {None}
+
+
+@pytest.mark.parametrize("is_logged", [True, False])
+def test_a_payment_whose_preimage_is_out_stays_booked_although_the_log_says_that_nothing_was_sent(is_logged):
+    """The peer took the HTLC on chain, the host kept the close out of the log, and the peer then failed the HTLC."""
+    world, preimage = Payers(text=policy(APPROVE)), b"p" * 32
+    terms = InvoiceTerms(900_000, hash_of(preimage), bytes(32), world.nodes.now.wall_ms // 1000, 3_600, "")
+    order, member = world.order(invoice=write_invoice(node_key(), "regtest", terms)), world.members[0]
+    world.commit(world.pay(order))
+    booked = world.used()
+    if not is_logged:
+        member.ask(ShowPreimage(preimage))
+    member.ask(ShowEnded(world.proof(End(order.payment, 0, preimage if is_logged else None))))
+    assert world.used() == booked
+    assert None not in world.tags(world.order(invoice=order.invoice), [0])
 
 
 def test_a_longer_window_finds_the_payments_that_snapshots_have_archived():

@@ -8,6 +8,7 @@ from worlds.paying_log import EXPIRY, Payments
 
 from cluster.channels import orders
 from cluster.channels.orders import NOT_READY, AskPreimage
+from cluster.judge.chain_report import WalletOnChain
 from cluster.node.channels import following, older
 from cluster.node.channels.claiming import FRESH_MS
 from cluster.records.channel_payloads import event_in, record_of
@@ -22,13 +23,17 @@ from lightning.preimages import unlock_preimage
 from lightning.sightings import Closing, Funding, Sight, Trace, watch_of
 from lightning.values import encode
 from lightning.views import Claim, ClaimKind
+from policy.judging.channel_tags import EXIT_COIN
+from taproot import OutPoint
 
+CLAIM_SATS = 170_218
 LAST_TIP = EXPIRY - 36 - 12 * 2
 
 
 class World(Payments, channel_members.World):
-    def see(self, member, tip=TIP, **changes):
-        channel = self.channel
+    def see(self, member, tip=TIP, sats=CLAIM_SATS, **changes):
+        channel, coins = self.channel, WalletOnChain(sats, outputs={OutPoint(bytes(32), 0): (b"", sats)})
+        self.nodes.see_chain(member.name, {self.wallet.wallet_id: coins})
         trace = Trace(watch_of(self.group, channel), Funding(90, funding_output(channel.terms), False))
         member.member.claiming.see(Sight(tip, 253, {channel.id: replace(trace, **changes)}), self.nodes.now)
 
@@ -58,6 +63,36 @@ def test_a_preimage_is_opened_only_when_its_htlcs_are_certified_and_can_be_claim
         world.see(each, LAST_TIP)
         openings[each.index] = each.ask(order, OTHER).point
     assert unlock_preimage(2, world.group.key, step.invoice, openings)
+
+
+def test_a_preimage_beyond_dust_is_opened_only_if_the_coins_can_pay_for_its_claim():
+    world = World().open()
+    member, steps = (
+        world.members[0],
+        [world.be_offered(world.invoice(msat)) for msat in (2_999_999, 3_000_000)],
+    )
+    world.commit(*steps)
+    small, large = (AskPreimage(step.invoice.payment_hash) for step in steps)
+    world.see(member, sats=CLAIM_SATS - 1)
+    assert (member.refusal(small), member.refusal(large), member.report().channels_covered) == (
+        None,
+        EXIT_COIN,
+        0,
+    )
+    world.see(member)
+    assert (member.refusal(large), member.report().channels_covered) == (None, 1)
+
+
+@pytest.mark.parametrize(("order", "tag"), [(1, None), (-1, EXIT_COIN)])
+def test_only_earlier_invoices_in_other_channels_can_make_a_member_refuse_for_lack_of_coins(order, tag):
+    world = World().open()
+    world.commit(world.be_offered(world.invoice()))
+    [accepted], member = world.state.accepted, world.members[0]
+    other = replace(accepted, invoice=world.invoice(), parts=(replace(accepted.parts[0], channel=bytes(32)),))
+    membership, state = member.member.membership, replace(world.state, accepted=(accepted, other)[::order])
+    membership.promises = replace(membership.promises, state=state)
+    world.see(member)
+    assert member.refusal(AskPreimage(accepted.invoice.payment_hash)) == tag
 
 
 def test_a_stored_opening_is_repeated_until_its_invoice_is_paid():
@@ -121,7 +156,14 @@ def test_a_coordinator_of_release_10_is_sent_nothing_that_it_cannot_read(monkeyp
         Claim(channel_id, kind, bytes(32), 1) for kind in (ClaimKind.JUSTICE, ClaimKind.HTLC_JUSTICE)
     )
     readable = replace(member.report(), facts=facts[:1], claims=claims[:1])
-    full = replace(readable, facts=facts, claims=claims, preimages=(bytes(32),), unsettled=(bytes(32),))
+    full = replace(
+        readable,
+        facts=facts,
+        claims=claims,
+        preimages=(bytes(32),),
+        unsettled=(bytes(32),),
+        channels_covered=1,
+    )
     monkeypatch.setattr(member.member, "report", lambda _: full)
     sent = world.nodes.greet(member.name, OTHER, (6).to_bytes(32)).send
     other = world.nodes.seats[OTHER].identity.public
