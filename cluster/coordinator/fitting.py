@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 from cluster.messages.codec import Message
-from cluster.messages.kinds import KINDS, Kind, Request
+from cluster.messages.kinds import KINDS, Kind
 from cluster.requests.bad_request import BadRequest
-from cluster.requests.payment_orders import is_order
 from cluster.requests.subject import parse_request
 from cluster.wallets.routes import Route
 from cluster.wallets.wallet import Wallet
@@ -21,11 +20,6 @@ _HEADER_BYTES = 1024
 
 COIN_BYTES = 80
 """A lower bound on the size of a PSBT input, with its outpoint, amount and script."""
-
-
-def carries_order(request: Message) -> bool:
-    """Return True if a request holds an order to pay through channels in place of a PSBT."""
-    return isinstance(request.body, Request) and is_order(request.body.psbt)
 
 
 def is_too_large(wallet: Wallet, route: Route, inputs: int) -> bool:

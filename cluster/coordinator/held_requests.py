@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.coordinator.fitting import carries_order, fault_of
+from cluster.coordinator.fitting import fault_of
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.sessions import Sessions
@@ -12,6 +12,7 @@ from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import HeldFinal, HeldParts, Kind, SignedMessage
 from cluster.records.journal import RequestRecord
+from cluster.requests.payment_orders import carries_order
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 

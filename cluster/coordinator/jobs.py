@@ -16,7 +16,7 @@ from dataclasses import dataclass, replace
 
 from cluster.coordinator.job import Job, State
 from cluster.messages.closing import PAYMENT_PAID
-from cluster.messages.codec import header_of, open_inner
+from cluster.messages.codec import header_of, open_inner, stored_message
 from cluster.messages.kinds import Final, Kind, SignedMessage, SignerPart
 from cluster.records.journal import (
     ApproverReplyRecord,
@@ -30,6 +30,7 @@ from cluster.records.journal import (
 from cluster.records.log import Body
 from cluster.records.past import RecordLog
 from cluster.records.snapshots import SnapshotRecord
+from cluster.requests.payment_orders import carries_order
 from cluster.requests.request_store import FAILED_WINDOW_MS, RequestStore, Trace
 from cluster.requests.subject import parse_request
 from cluster.wallets.wallet import Wallet
@@ -73,9 +74,9 @@ class Jobs(RequestStore[Job, JobTrace]):
         """Return the open signing requests, oldest first."""
         return [job for job in self.whole.values() if job.state == State.OPEN]
 
-    def has_capacity(self, client: bytes, wall_ms: int) -> bool:
+    def has_capacity(self, client: bytes, wall_ms: int, *, is_payment: bool = False) -> bool:
         """Return True if the global limit and the client's quota allow one more request."""
-        return len(self.open()) < MAX_OPEN and not self.crowded(client, wall_ms)
+        return len(self.open()) < MAX_OPEN and not self.crowded(client, wall_ms, is_payment=is_payment)
 
     def given_before(self, job: Job) -> tuple[SignerPart, ...]:
         """Return the nodes' partial signatures from an earlier request that `job` repeats, or () if there is
@@ -212,7 +213,8 @@ class Jobs(RequestStore[Job, JobTrace]):
             if is_new:
                 self.failed(item, at_ms + FAILED_WINDOW_MS)
         elif item.request is not None:
-            self.count_failure(item.client, request_id, item.made_at_ms, len(item.request.letter))
+            size, is_payment = len(item.request.letter), carries_order(stored_message(item.request))
+            self.count_failure(item.client, request_id, item.made_at_ms, size, is_payment=is_payment)
             self._close(request_id)
 
     def _item(self, request_id: bytes) -> Job | JobTrace:

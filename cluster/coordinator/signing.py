@@ -11,14 +11,7 @@ from collections.abc import Iterable, Mapping
 
 from cluster.coordinator.asking import ProposalFanout
 from cluster.coordinator.choice import QuorumSelector
-from cluster.coordinator.fitting import (
-    BEHIND,
-    COIN_BYTES,
-    MISPLACED_ORDER,
-    carries_order,
-    fault_of,
-    is_too_large,
-)
+from cluster.coordinator.fitting import BEHIND, COIN_BYTES, MISPLACED_ORDER, fault_of, is_too_large
 from cluster.coordinator.held_requests import HeldRequests
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import SENSELESS, Jobs
@@ -55,6 +48,7 @@ from cluster.records.journal import (
 from cluster.records.past import RecordLog
 from cluster.requests.approvals import CLOCK_SKEW_MS, read_verdict
 from cluster.requests.bad_request import BadRequest
+from cluster.requests.payment_orders import carries_order
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 
@@ -126,7 +120,7 @@ class SigningHandler:
     def adopt(self, message: Message, turn: Turn) -> bool:
         """Store and propose a valid request to pay through channels. Return False if its client is over its quota."""
         header = message.header
-        if not self.jobs.has_capacity(header.sender, turn.now.wall_ms):
+        if not self.jobs.has_capacity(header.sender, turn.now.wall_ms, is_payment=True):
             return False
         turn.store(RequestRecord(turn.now.wall_ms, message.signed), header.wallet_id)
         self.read(turn)

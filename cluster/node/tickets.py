@@ -51,6 +51,7 @@ from cluster.records.log import Body
 from cluster.records.past import RecordLog, coin_mark, request_mark, spend_mark, transfer_mark, transfer_of
 from cluster.records.snapshots import SnapshotRecord
 from cluster.requests.bad_request import BadRequest
+from cluster.requests.payment_orders import carries_order
 from cluster.requests.request_store import FAILED_WINDOW_MS, RequestStore
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
@@ -404,14 +405,19 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
 
     def _failed(self, ticket: Ticket, until_ms: int) -> None:
         """Count a refused or expired request against its client's quota, and stop the request's delay timer."""
-        size = len(ticket.request.letter)
-        self.count_failure(ticket.letter.header.sender, ticket.request_id, ticket.made_at_ms, size)
+        size, is_payment = len(ticket.request.letter), self._is_payment(ticket)
+        self.count_failure(
+            ticket.letter.header.sender, ticket.request_id, ticket.made_at_ms, size, is_payment=is_payment
+        )
         self.keep_until(ticket.request_id, until_ms)
         if ticket.judged is not None:
             self._waits.stop(ticket.judged.spend_id, ticket.request_id)
 
     def _client(self, item: Ticket) -> bytes:
         return item.letter.header.sender
+
+    def _is_payment(self, item: Ticket) -> bool:
+        return carries_order(item.letter)
 
     def end(self, item: Ticket) -> None:
         """Replace an ended request's full state with a short summary."""

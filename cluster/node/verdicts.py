@@ -45,6 +45,7 @@ from cluster.records.journal import (
 from cluster.requests.approvals import NONCE_LIFE_MS, VERDICT_LIFE_MS
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.offers import NONCES_USED
+from cluster.requests.payment_orders import carries_order
 from cluster.requests.subject import Subject, parse_request, request_number
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
@@ -117,7 +118,7 @@ class Verdicts:
         if inner.header.expires_at_ms < turn.now.wall_ms:
             self._send_unstored(inner, coordinator, ("request-expired",), turn)
             return
-        if self._tickets.crowded(inner.header.sender, turn.now.wall_ms):
+        if self._tickets.crowded(inner.header.sender, turn.now.wall_ms, is_payment=carries_order(inner)):
             self._busy(inner, coordinator, 60_000, turn)
             return
         try:

@@ -7,6 +7,8 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta, Struct
 
+from cluster.messages.codec import Message
+from cluster.messages.kinds import Request
 from cluster.requests.bad_request import BadRequest
 from cluster.wallets.channel_wallet import channel_spec
 from cluster.wallets.wallet import Wallet
@@ -33,6 +35,11 @@ class PaymentOrder(Struct, frozen=True, forbid_unknown_fields=True):
 def is_order(content: bytes) -> bool:
     """Return True if the `psbt` field of a request holds a payment order."""
     return content.startswith(MAGIC)
+
+
+def carries_order(request: Message) -> bool:
+    """Return True if a request holds an order to pay through channels in place of a PSBT."""
+    return isinstance(request.body, Request) and is_order(request.body.psbt)
 
 
 def write_order(order: PaymentOrder) -> bytes:

@@ -61,7 +61,7 @@ class Quota:
 
     Separate limits cover open requests, partly signed ones of the last 30 days (`halfway`), and failures of the
     last hour. They bound memory, which holds open and partly signed requests, and disk, which holds all for
-    ever.
+    ever. Payments through channels count apart, so that their failures never hold up a transaction, such as a rescue.
     """
 
     open: int = 1_000
@@ -124,6 +124,7 @@ class _Failure:
     request_id: bytes
     made_at_ms: int
     size: int
+    is_payment: bool
 
 
 class RequestStore(Generic[W, T]):
@@ -153,12 +154,15 @@ class RequestStore(Generic[W, T]):
     def failed(self, item: W, until_ms: int) -> None:
         """Count a failed request against its client, and keep it in full until `until_ms`."""
         subject = item.subject
-        self.count_failure(subject.client, subject.request_id, item.made_at_ms, len(item.request.letter))
+        size, is_payment = len(item.request.letter), self._is_payment(item)
+        self.count_failure(subject.client, subject.request_id, item.made_at_ms, size, is_payment=is_payment)
         self.keep_until(subject.request_id, until_ms)
 
-    def count_failure(self, client: bytes, request_id: bytes, made_at_ms: int, size: int) -> None:
+    def count_failure(
+        self, client: bytes, request_id: bytes, made_at_ms: int, size: int, *, is_payment: bool
+    ) -> None:
         """Count a failed request of `size` bytes against its client."""
-        self._failures.setdefault(client, []).append(_Failure(request_id, made_at_ms, size))
+        self._failures.setdefault(client, []).append(_Failure(request_id, made_at_ms, size, is_payment))
 
     def keep_until(self, request_id: bytes, until_ms: int) -> None:
         """Keep a failed request in full until `until_ms`."""
@@ -191,11 +195,14 @@ class RequestStore(Generic[W, T]):
             if item is not None and item.state not in {StatusState.OPEN, *HALFWAY}:
                 self.end(item)
 
-    def crowded(self, client: bytes, wall_ms: int) -> bool:
+    def crowded(self, client: bytes, wall_ms: int, *, is_payment: bool = False) -> bool:
         """Return True if a client has reached its quota of open, partly signed or recently failed requests."""
         failures = [f for f in self._failures.get(client, []) if f.made_at_ms > wall_ms - FAILED_WINDOW_MS]
         self._failures[client] = failures
-        mine = [item for item in self.whole.values() if self._client(item) == client]
+        failures = [failure for failure in failures if failure.is_payment == is_payment]
+        mine = [
+            i for i in self.whole.values() if self._client(i) == client and self._is_payment(i) == is_payment
+        ]
         since_ms = wall_ms - HALFWAY_WINDOW_MS
         halfway = [
             len(item.request.letter) for item in mine if item.state in HALFWAY and item.made_at_ms > since_ms
@@ -212,6 +219,9 @@ class RequestStore(Generic[W, T]):
 
     def _client(self, item: W) -> bytes:
         return item.subject.client
+
+    def _is_payment(self, item: W) -> bool:
+        return item.subject.is_channel_payment
 
     # Archived requests.
 

@@ -127,9 +127,9 @@ class Payments:
         subject = self._parse(message)
         self._check_place(payment_of(subject))
         self._check_able(payment_of(subject))
-        if self._tickets.crowded(header.sender, wall_ms):
+        if self._tickets.crowded(header.sender, wall_ms, is_payment=True):
             raise Refusal(
-                NOT_READY, "this client has too many open requests, or too many refused within an hour"
+                NOT_READY, "this client has too many open payments, or too many refused within an hour"
             )
         ticket = self._tickets.take(subject, message, turn)
         # No coordinator awaits an ordinary verdict yet, so there is none to renew.

@@ -14,6 +14,7 @@ from cluster.host.troubles import Trouble
 from cluster.messages.closing import PAYMENT_FAILED, PAYMENT_PAID, CloseRequest
 from cluster.messages.codec import open_message
 from cluster.messages.kinds import Kind
+from cluster.requests.request_store import Quota
 
 pytestmark = pytest.mark.slow
 
@@ -133,3 +134,17 @@ def test_a_release_without_channel_payments_is_shown_no_such_request(world):
     assert (listed(6), listed(7)) == ((False, False), (True, True))
     world.send_orders(order, are_withdrawn=True)
     world.settle_orders(order)
+
+
+def test_failed_payments_hold_up_payments_but_no_transaction(world, monkeypatch):
+    order = waiting(world)
+    world.owners_say(order, False)
+    world.failure(order)
+    client = world.seats["client"].identity.public
+    for _ in ("live", "replayed"):
+        for store in (world.coordinator.signing.jobs, world.node(world.node_names[0]).signing.tickets):
+            with monkeypatch.context() as patch:
+                patch.setattr(store, "quota", Quota(failed=1))
+                assert not store.crowded(client, world.now.wall_ms)
+                assert store.crowded(client, world.now.wall_ms, is_payment=True)
+        world.restart(HOST)
