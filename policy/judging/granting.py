@@ -16,7 +16,7 @@ from policy.budget.bookings import EVER_MS, Scope, Usage
 from policy.judging import tags
 from policy.judging.facts import Facts, WalletFacts
 from policy.judging.grants import Grant
-from policy.judging.velocity import as_counted, evil_nodes, fewest_signers, node_part
+from policy.judging.velocity import as_counted, evil_nodes, fewest_signers, node_part, payments_part
 from policy.profile.profile import Profile
 from policy.profile.setting import FEE_MAX, FEE_MAX_RATE
 from policy.profile.wording import sats
@@ -25,6 +25,9 @@ from taproot import Spend, node_of
 
 _NO_GRANT = (tags.GRANT, "there is no grant for this recipient")
 _NONE = Usage()
+
+LEAST_FEES_SATS = 1_000
+"""What routing may cost under even the smallest grant. Open payments count with their caps, so they need room."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -132,7 +135,7 @@ def until(at_ms: int) -> str:
 def has_ordinary_fee(spend: Spend) -> bool:
     """Return True if the fee is at most the amount sent, and within the defaults of `limits.fee`.
 
-    Fees do not count against a grant. So where the owner could be asked, a grant replaces them only for such a fee.
+    Fees do not use up a grant. So where the owner could be asked, a grant replaces them only for such a fee.
     """
     if (payment := spend.channel_payment) is not None:
         from policy.profile.channels import PaymentLimits  # imported late: most wallets have no channels
@@ -190,7 +193,23 @@ def _faults(grant: Grant, profile: Profile, facts: Facts) -> list[tuple[str, str
     if used.count > share.payments:
         what = "are used up" if share.payments else "round down to none"
         faults.append((tags.GRANT_COUNT, f"{named}: {share.of(f'{share.payments:_} payments')}, {what}"))
+    if facts.spend.channel_payment is not None:
+        # Each tiny invoice may have a fee many times its amount, so the limit on one fee does not bound their sum.
+        most_sats = _routing_part(grant, profile, facts.wallet)
+        spent_sats = facts.book.payments_usage(EVER_MS, Scope.grant(grant.id)).fees_sats
+        if spent_sats + facts.spend.fee_sats > most_sats:
+            text = (
+                f"{named}: routing may cost {sats(facts.spend.fee_sats)}, but only "
+                f"{sats(max(0, most_sats - spent_sats))} is left of this node's {sats(most_sats)} for fees"
+            )
+            faults.append((tags.GRANT_SUM, text))
     return faults
+
+
+def _routing_part(grant: Grant, profile: Profile, wallet: WalletFacts) -> int:
+    """Return this node's part of what routing may cost under a grant, which is the grant's sum once more."""
+    limit_sats = max(grant.sum_sats, LEAST_FEES_SATS)
+    return limit_sats if grant.must_sign else payments_part(limit_sats, profile, wallet)
 
 
 def _before_and_after(grant: Grant, profile: Profile, book: Book, facts: Facts) -> tuple[GrantLeft, Usage]:

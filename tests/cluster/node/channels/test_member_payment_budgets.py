@@ -50,6 +50,18 @@ def test_a_grant_stops_exactly_at_its_sum_across_failures_snapshots_and_restarts
     assert world.tags(world.order(0.001)) == {UNDECIDED if text == ASKS else "policy-grant-sum"}
 
 
+@pytest.mark.slow
+@pytest.mark.parametrize(("t", "n", "fees"), [(2, 3, 1_200), (3, 4, 800)])
+def test_the_fees_of_tiny_invoices_cannot_exceed_the_grant(t, n, fees):
+    world = Payers(t, n, BY_GRANT.replace("channels: {", "channels: {payments: {fee: 100sat}, "))
+    world.grant(1_200)
+    assert pay_all(world, [world.order(1, cap=100_000) for _ in range(14)], fee_msat=100_000) == fees // 100
+    world.nodes.snapshot(world.members[0].name)
+    world.restart(world.members[0])
+    assert world.tags(world.order(1, cap=1)) == {"policy-grant-sum"}
+    assert world.tags(world.order(1_200 - fees // 100, cap=0)) == {None}
+
+
 def test_alternating_quorums_with_a_hostile_member_get_no_more_than_the_grant():
     world, paid = Payers(3, 4, BY_GRANT), 0
     world.grant(900)
