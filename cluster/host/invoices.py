@@ -7,7 +7,8 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from cluster.channels.orders import Refused
-from cluster.channels.payments import MAX_BATCH, InvoiceNews, NewInvoice
+from cluster.channels.payments import MAX_BATCH, InvoiceNews, NewInvoice, PayTrouble
+from cluster.host.allowances import Allowances
 from cluster.host.hints import Hints
 from cluster.host.hosted import WalletParts
 from cluster.host.news import blank_news, send_news
@@ -17,6 +18,9 @@ from lightning.log import queries, room
 from lightning.log.state import Accepted
 from lightning.preimages import check_invoice_lock
 from lightning.values import Refusal, Value
+
+MAX_UNPAID, UNPAID_EVERY_MS = 20_000, 1_000
+"""A client's allowance of invoices, since each stays on disk for ever. One that is paid does not count."""
 
 _UNKNOWN = Refused(
     Trouble.UNKNOWN_INVOICE.value, "the host has no such invoice, so it cannot be paid; make a new one"
@@ -50,6 +54,7 @@ class Invoices:
     def __init__(self, wallet: WalletParts, hints: Hints) -> None:
         self._wallet, self._hints = wallet, hints
         self._shelf = wallet.shelves.add("invoices", Issued)
+        self._unpaid = Allowances(MAX_UNPAID, UNPAID_EVERY_MS)
         self._untold: dict[bytes, list[InvoiceNews]] = {}
 
     def find(self, payment_hash: bytes) -> Issued | None:
@@ -78,6 +83,7 @@ class Invoices:
             msat, now_ms = sum(part.msat for part in accepted.parts), self._wallet.context.turn.now.wall_ms
             paid = replace(issued, preimage=preimage, received_msat=msat, paid_at_ms=now_ms)
             self._shelf.put(paid, accepted.invoice.payment_hash, is_open=False)
+            self._unpaid.use(paid.client, -1, self._wallet.context.now_ms)
             self._untold.setdefault(paid.client, []).append(paid.news())
 
     def tell_clients(self) -> None:
@@ -100,6 +106,12 @@ class Invoices:
             )
         if not room.is_small(lock.msat) and wallet.members.channels_covered() == 0:
             raise Refusal(Trouble.NO_COINS, _NO_COINS)
+        if not self._unpaid.has_left(client, wallet.context.now_ms):
+            raise Refusal(
+                PayTrouble.BUSY,
+                "this client has made too many invoices that are unpaid; try again in a second",
+            )
+        self._unpaid.use(client, 1, wallet.context.now_ms)
         check_invoice_lock(wallet.group.key, lock)
         key, secret = wallet.context.key, wallet.context.turn.random()
         assert key is not None

@@ -8,7 +8,8 @@ from functools import cached_property, lru_cache
 from msgspec.structs import replace
 
 from cluster.channels.orders import Report, ShowEnded
-from cluster.channels.payments import AskQuote, PayInvoices, PaymentNews, PayTrouble, Progress
+from cluster.channels.payments import AskQuote, PayInvoices, PaymentNews, PayTrouble, Progress, Quote
+from cluster.host.allowances import Allowances
 from cluster.host.hosted import WalletParts
 from cluster.host.htlcs import Outgoing
 from cluster.host.news import blank_news, send_news
@@ -40,6 +41,9 @@ MAX_ANSWER_BYTES = 2 * 1024 * 1024
 MAX_SHOWN, SHOW_EVERY_MS = 8, 1_000
 """How many proofs a member that missed entries gets at once, and how often."""
 
+MAX_QUOTES, QUOTE_EVERY_MS, HARD_QUOTE = 1_000, 20, 40
+"""A client's allowance of quotes, since a search holds up all other work. A split or a refusal counts 40 times."""
+
 
 class Payer:
     """Its parts are made at first use, when the coordinator has replayed its records."""
@@ -48,6 +52,7 @@ class Payer:
         self._wallet, self._teller = wallet, Teller(wallet)
         self._review_at_ms = 0
         self._may_admit = False
+        self._quotes = Allowances(MAX_QUOTES, QUOTE_EVERY_MS)
         self._shown: dict[int, tuple[int, int]] = {}
         """By member, when it may be shown proofs again, and how many of its ids have been looked up."""
 
@@ -77,7 +82,7 @@ class Payer:
     def answer(self, asks: AskQuote | PayInvoices, message: Message) -> None:
         """Take a client's request, and answer it. Raise Refusal if a quote is refused, or a request has no id."""
         if isinstance(asks, AskQuote):
-            news = replace(blank_news(self._wallet), quote=quote(self._wallet, asks))
+            news = replace(blank_news(self._wallet), quote=self._quote(asks, message.header.sender))
             send_news(self._wallet, message, news)
             return
         known: list[Pending] = []
@@ -168,6 +173,16 @@ class Payer:
         self._sending.failed(htlc, reason, code)
 
     # Internals.
+
+    def _quote(self, asks: AskQuote, client: bytes) -> Quote:
+        now_ms = self._wallet.context.now_ms
+        if not self._quotes.has_left(client, now_ms):
+            raise Refusal(PayTrouble.BUSY, "this client has asked for too many quotes; try again in a second")
+        self._quotes.use(client, HARD_QUOTE, now_ms)
+        quoted = quote(self._wallet, asks)
+        if quoted.parts == 1:
+            self._quotes.use(client, 1 - HARD_QUOTE, now_ms)
+        return quoted
 
     def _take(self, payment_id: bytes, request: SignedMessage, message: Message) -> Pending | bytes:
         """Return the open payment with this id, which may be new, or the payload that ended it."""
