@@ -102,7 +102,8 @@ class ClosingHandler:
             raise BadMessage("close-stranger", "only the client that made a request may close it")
         elif not known.withdrawn:
             turn.store(ClosingRecord(turn.now.wall_ms, header.request_id, proof), known.wallet_id)
-            if job is not None and job.state in {State.OPEN, State.COSIGNING}:
+            # An HTLC that is out may still pay, so the host ends such a job.
+            if job is not None and job.state in {State.OPEN, State.COSIGNING} and not job.is_sending:
                 self._signing.sessions.close(job, WITHDRAWN, turn)
             self._signing.query(message, turn)  # ends the client's other commands that wait for this request
         turn.reply(message, Kind.CLOSE_RECEIPT, CloseReceipt(header.sender))

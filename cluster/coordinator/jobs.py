@@ -18,6 +18,7 @@ from cluster.coordinator.job import Job, State
 from cluster.messages.closing import PAYMENT_PAID
 from cluster.messages.codec import header_of, open_inner, stored_message
 from cluster.messages.kinds import Final, Kind, SignedMessage, SignerPart
+from cluster.records.channels import HostPaymentRecord
 from cluster.records.journal import (
     ApproverReplyRecord,
     ClosedRecord,
@@ -58,6 +59,7 @@ class JobTrace(Trace):
     final: Final | None = None
     parts: tuple[SignerPart, ...] = ()
     withdrawn: bool = False
+    is_sending: bool = False
 
 
 class Jobs(RequestStore[Job, JobTrace]):
@@ -153,7 +155,7 @@ class Jobs(RequestStore[Job, JobTrace]):
         subject = parse_request(wallet, open_inner(trace.request, Kind.REQUEST))
         del self.unread[trace.request_id]
         job = Job(subject, trace.request, trace.expires_at_ms, trace.made_at_ms, State(trace.state))
-        job.parts = trace.parts
+        job.parts, job.withdrawn, job.is_sending = trace.parts, trace.withdrawn, trace.is_sending
         self.add(job)
         return job
 
@@ -181,6 +183,8 @@ class Jobs(RequestStore[Job, JobTrace]):
                 self._fail(request_id, code, entry.at_ms)
             case ClosingRecord(request_id=request_id, proof=proof) if proof.close is not None:
                 self._item(request_id).withdrawn = True
+            case HostPaymentRecord(payload=b"", request_ids=[request_id]) if self.is_in_memory(request_id):
+                self._item(request_id).is_sending = True
             case SnapshotRecord():
                 self.put_away(entry)
             case _:

@@ -60,7 +60,7 @@ class PaymentRecords:
         """Yield the payloads of all payments that have not ended, each payment's oldest first."""
         for (owner, _), payloads in self._open.items():
             if owner == wallet_id:
-                yield from payloads
+                yield from filter(None, payloads)
 
     def ending(self, wallet_id: bytes, request_id: bytes) -> bytes | None:
         """Return the payload that ended a payment, however long ago, or None."""
@@ -119,10 +119,16 @@ class PaymentDesk:
         quorum = self._signing.choice.approvers(job, least, without, now)
         return tuple(job.verdicts[node][1] for node in quorum)
 
-    def mark_sending(self, request_id: bytes) -> None:
-        """Note that a payment is approved, so that its job, if it has one, no longer asks anybody or expires."""
-        if (job := self._open_job(request_id)) is not None:
-            job.is_sending = job.untold = True
+    def is_sending(self, request_id: bytes) -> bool:
+        """Return True if a payment has an open job that `mark_sending` was called for."""
+        job = self._open_job(request_id)
+        return job is not None and job.is_sending
+
+    def mark_sending(self, request_id: bytes, turn: Turn) -> None:
+        """Store that a payment is approved, so that its job, if it has one, no longer asks anybody or expires."""
+        if (job := self._open_job(request_id)) is not None and not job.is_sending:
+            self.records.store(turn, job.subject.wallet.wallet_id, [request_id], b"", has_ended=False)
+            job.untold = True
 
     def close_job(self, request_id: bytes, is_paid: bool, turn: Turn) -> None:
         """End the job of a payment that has ended, if it has an open one."""

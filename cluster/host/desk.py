@@ -55,8 +55,11 @@ class Desk(Protocol):
     ) -> tuple[SignedMessage, ...]:
         """Return the approvals of `least` or more nodes that meet each other's conditions, or ()."""
 
-    def mark_sending(self, request_id: bytes) -> None:
-        """Note that a payment is approved, so that its job, if it has one, no longer asks anybody or expires."""
+    def is_sending(self, request_id: bytes) -> bool:
+        """Return True if a payment has an open job that `mark_sending` was called for."""
+
+    def mark_sending(self, request_id: bytes, turn: Turn) -> None:
+        """Store that a payment is approved, so that its job, if it has one, no longer asks anybody or expires."""
 
     def close_job(self, request_id: bytes, is_paid: bool, turn: Turn) -> None:
         """End the job of a payment that has ended, if it has an open one."""

@@ -43,7 +43,10 @@ class ChannelHostRecord(ChannelRecord, frozen=True):
 
 
 class HostPaymentRecord(ChannelRecord, frozen=True):
-    """What the host must know about the payments with these request ids. If they have ended, it holds the proof."""
+    """What the host must know about the payments with these request ids. If they have ended, it holds the proof.
+
+    An empty payload says that the payment of a job is approved, so that only its end may close the job.
+    """
 
     request_ids: tuple[bytes, ...]
     has_ended: bool

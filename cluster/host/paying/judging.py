@@ -66,7 +66,7 @@ class Judging:
             self._ledger.stop(pending, reason)
         if pending.stop or pending.ask_at_ms is None or context.now_ms < pending.ask_at_ms:
             return None
-        if code is None:
+        if code is None or self._desk.is_sending(pending.id):  # then only a restart has lost its verdicts
             return AskPayment(pending.request.signed)
         approvals = self._desk.approvals(pending.id, self._wallet.group.w, pending.refusers, context.turn.now)
         if not approvals:
@@ -117,6 +117,8 @@ class Judging:
         pending.ask_at_ms = wallet.context.now_ms + RESEND_MS
         if pending.stop or self._ledger.open.get(pending.id) is not pending:
             return
+        if pending.progress is Progress.UNDECIDED and self._desk.closing_code(pending.id):
+            return  # people have been shown that its job is over, so the next review stops it
         final = {member: no for member, no in answers.refused.items() if member not in answers.waiting}
         refusals = {member: no for member, no in final.items() if no.tag != UNDECIDED}
         if verdicts := counting(answers.good, group.w):
@@ -147,7 +149,7 @@ class Judging:
             self._teller.note(pending)
         pending.progress, pending.trouble = Progress.SENDING, None
         pending.until_ms = self._wallet.context.now_ms + TRY_FOR_MS
-        self._desk.mark_sending(pending.id)
+        self._desk.mark_sending(pending.id, self._wallet.context.turn)
         self._wallet.log.wake()
 
     def _leave_to_people(self, pending: Pending) -> None:

@@ -148,3 +148,40 @@ def test_failed_payments_hold_up_payments_but_no_transaction(world, monkeypatch)
                 assert not store.crowded(client, world.now.wall_ms)
                 assert store.crowded(client, world.now.wall_ms, is_payment=True)
         world.restart(HOST)
+
+
+def test_a_job_stays_open_while_its_htlc_may_pay_also_after_a_restart(world):
+    order, world.network.is_holding = waiting(world, life_ms=20_000), True
+    world.owners_say(order, True)
+    world.wait(lambda: world.network.held)
+    world.from_client(Kind.CLOSE_REQUEST, CloseRequest(), order[0])
+    assert job_of(world, order).state_now(world.now) == "signing"
+    world.stop(HOST)
+    world.advance(21_000)
+    world.restart(HOST)
+    world.run(ms=3_000)
+    assert job_of(world, order).state_now(world.now) == "signing"
+    world.peer.release()
+    assert world.settle_orders(order)[0].preimage and job_of(world, order).codes == (PAYMENT_PAID,)
+
+
+def test_a_job_that_expires_while_members_answer_gets_no_htlc(world, monkeypatch):
+    order, conclude = waiting(world), judging.Judging._conclude
+
+    def late(self, pending, answers):
+        world.coordinator.signing.end(job_of(world, order), "request-expired", self._wallet.context.turn)
+        conclude(self, pending, answers)
+
+    monkeypatch.setattr(judging.Judging, "_conclude", late)
+    world.owners_say(order, True)
+    assert world.failure(order).tag == PayTrouble.EXPIRED
+
+
+def test_an_approved_job_is_paid_if_a_restart_loses_its_verdicts(world, monkeypatch):
+    order = waiting(world)
+    with monkeypatch.context() as patch:
+        patch.setattr("cluster.host.paying.payer.enter_payments", lambda ledger, entry: None)
+        world.owners_say(order, True)
+        world.wait(lambda: job_of(world, order).is_sending)
+        world.restart(HOST)
+    assert world.settle_orders(order)[0].preimage
