@@ -109,7 +109,6 @@ class InvoicePaymentRequest(_Strict, frozen=True):
     invoice: Annotated[str, Meta(min_length=1, max_length=8_192)]
     note: Annotated[str, Meta(max_length=MAX_NOTE_CHARS)] = ""
     max_fee_msat: Annotated[int, Meta(ge=0, le=_MAX_MSAT)] | None = None
-    replaces: _Key | None = None
 
 
 class InvoiceRequest(_Strict, frozen=True):

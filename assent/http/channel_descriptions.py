@@ -92,7 +92,6 @@ CHANNEL_SCHEMAS = {
         "invoice": "A BOLT 11 invoice with an amount, for the wallet's network.",
         "note": "Shown to the approvers, marked as unverified.",
         "max_fee_msat": "The most that routing may cost. The default is that of `assent pay`.",
-        "replaces": "The id or key of a stopped payment that this one retries.",
     },
     "InvoiceQuery": {
         "limit": "The most invoices to return.",

@@ -39,7 +39,6 @@ def invoice_order(wallet: SyncedWallet, token: TokenRecord, request: InvoicePaym
         PaymentKind.INVOICE,
         key=request.key,
         note=request.note,
-        replaces=request.replaces,
         origin=Origin.TOKEN,
         device=token.name,
     )
