@@ -52,7 +52,7 @@ def branch_scripts(text: str, indexes: range, network: Network) -> tuple[tuple[b
 
     if len(text) > MAX_DESCRIPTOR_CHARS or not text.isascii():
         raise ValueError("the descriptor is too long, or not plain text")
-    if _PRIVATE_KEY.search(text):
+    if _PRIVATE_KEY.search(re.sub(r"#[a-z0-9]{8}$", "", text)):  # a checksum can begin with `xprv`
         raise ValueError("the descriptor holds a private key")
     if "#" not in text:
         raise ValueError("the descriptor has no checksum (`#...` at its end)")

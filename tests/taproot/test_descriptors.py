@@ -71,6 +71,11 @@ def test_what_cannot_be_used_is_refused_with_a_reason(text: str, why: str) -> No
         branch_scripts(whole, range(1), Network.REGTEST)
 
 
+def test_a_checksum_that_begins_like_a_private_key_is_none() -> None:
+    with pytest.raises(ValueError, match="checksum"):
+        branch_scripts(f"tr({ORIGIN}/0/*)#xprvqqqq", range(1), Network.REGTEST)
+
+
 def test_a_wrong_checksum_is_refused() -> None:
     text = wallet("sum").descriptor()
     for wrong in (text[:-1] + ("q" if text[-1] != "q" else "p"), text.partition("#")[0]):
