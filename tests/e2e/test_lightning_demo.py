@@ -1,7 +1,6 @@
 """Run the Lightning demo once, and verify its claims from the invoices and the chain."""
 
 import hashlib
-import os
 import re
 
 import pytest
@@ -22,10 +21,7 @@ from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
 from taproot.invoices import read_invoice
 
-pytestmark = [
-    pytest.mark.slow,
-    pytest.mark.skipif("ASSENT_LIGHTNING_DEMO" not in os.environ, reason="set ASSENT_LIGHTNING_DEMO=1"),
-]
+pytestmark = pytest.mark.slow
 
 PASSPHRASE = f"the passphrase of {CLIENT}"
 
