@@ -1,6 +1,6 @@
 """The encoding of Lightning invoices (BOLT 11). Nodes read one for each payment, so it avoids loops over bits.
 
-The 5-bit words of bech32 are kept as text, one character each. A field is named by its letter.
+The 5-bit words of bech32 are kept as text, one character each. A field is named by its tag.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _TIME_WORDS, _SIGNATURE_WORDS, _CHECKSUM_WORDS, _MAX_FIELD_WORDS = 7, 104, 6, 10
 _FORM = re.compile(rf"(ln(bcrt|bc|tbs|tb)(?:([1-9][0-9]{{0,19}})([munp]?))?)1([{_ALPHABET}]{{117,}})")
 
 Fields = tuple[tuple[str, str], ...]
-"""Pairs of a letter and its words, in the invoice's order."""
+"""Pairs of a tag and its words, in the invoice's order."""
 
 
 class Decoded(NamedTuple):

@@ -53,7 +53,7 @@ def read_fields(typed: str, network: Network | None = None) -> tuple[Invoice, bo
 
 
 def first_field(fields: bolt11.Fields, letter: str) -> str | None:
-    """Return the words of the first field with this letter, or None."""
+    """Return the words of the first field with this tag, or None."""
     return next((words for other, words in fields if other == letter), None)
 
 
@@ -89,7 +89,7 @@ def _read(text: str) -> tuple[Invoice, bolt11.Fields]:
 
 
 def _checked(fields: bolt11.Fields) -> dict[str, str]:
-    """Return the first field of each letter. Raise ValueError if two readers could disagree on one."""
+    """Return the first field of each tag. Raise ValueError if two readers could disagree on one."""
     first: dict[str, str] = {}
     for letter, words in fields:
         if letter in first and letter in "psdhn":

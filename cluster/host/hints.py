@@ -43,7 +43,7 @@ class Hints:
             self._shelf.put(_Heard(hint, update.timestamp), channel_id, is_open=True)
 
     def paths(self) -> tuple[tuple[Hint, ...], ...]:
-        """Return the hints for an invoice: the channels with a connection first, and then those with the most room."""
+        """Return the hints for an invoice: the channels with a connection first, and then those that can take most."""
         wallet, heard = self._wallet, self._shelf.open
 
         def rank(channel: Channel) -> tuple[bool, int]:

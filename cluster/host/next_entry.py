@@ -13,7 +13,7 @@ from lightning.log.validator import MAX_ENTRY_BYTES, apply_steps
 from lightning.values import MAX_CHANNELS, Refusal, encode
 
 _MAX_BYTES, _SIGN_BYTES = MAX_ENTRY_BYTES // 2, MAX_ENTRY_BYTES // 4
-"""A `sign` comes last, and has room of its own: bytes, and a step for each channel."""
+"""A `sign` comes last, and has a reserve of its own: bytes, and a step for each channel."""
 
 _S = TypeVar("_S", bound=Step)
 

@@ -56,7 +56,7 @@ def is_book_low(channel: Channel) -> bool:
     return room.is_book_low(channel)
 
 
-# Room for new HTLCs.
+# Capacity for new HTLCs.
 
 
 def is_usable(channel: Channel) -> bool:
@@ -86,7 +86,7 @@ def free_slots(channel: Channel) -> int:
 
 
 def check_room(state: State, channel: Channel, amounts_msat: Sequence[int]) -> None:
-    """Raise Refusal unless the channel's next `sign` has room for new HTLCs of these amounts, one at least."""
+    """Raise Refusal unless the channel's next `sign` can take new HTLCs of these amounts, one at least."""
     room.check_adds(receiving.active_channel(state, channel.id), amounts_msat)
     room.check_dust(state, channel, amounts_msat)
     sizes.check_room(state, sizes.KEPT_FOR_PEERS_BYTES + sizes.HTLC_BYTES * len(amounts_msat))

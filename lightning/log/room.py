@@ -37,7 +37,7 @@ def check_adds(channel: Channel, amounts_msat: Sequence[int]) -> None:
     if is_book_low(channel):
         raise Refusal(Tag.BOOK_USED_UP, "the channel's book is nearly used up; close the channel")
     if len(amounts_msat) > (slots := free_slots(terms, balances, by_us=True)):
-        raise Refusal(Tag.HTLC_COUNT, f"the channel has room for {slots} more HTLCs of ours")
+        raise Refusal(Tag.HTLC_COUNT, f"the channel can take {slots} more HTLCs of ours")
     if min(amounts_msat) < (least_msat := max(1, limits.htlc_min_msat)):
         raise Refusal(Tag.HTLC_IN_FLIGHT, f"the peer takes no HTLC below {least_msat:,} msat")
     if total_msat > (most_msat := _below_in_flight_msat(limits, balances, by_us=True)):
@@ -68,7 +68,7 @@ def largest_htlc_msat(terms: Terms, balances: Balances, *, by_us: bool) -> int:
 
 
 def dust_cap_msat(channel: Channel) -> int:
-    """Return the most that a channel may hold in dust: a tenth of it, but room for one small HTLC at least."""
+    """Return the most that a channel may hold in dust: a tenth of it, but one small HTLC at least."""
     return 1000 * max(SMALL_HTLC_SATS, min(MAX_DUST_EXPOSURE_SATS, channel.proposal.sats // 10))
 
 

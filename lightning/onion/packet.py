@@ -16,7 +16,7 @@ from lightning.onion.codes import Code
 from lightning.wire.codec import Reader, WireError, bigsize
 
 ROOM_BYTES = 1300
-"""The room for all payloads, each with its length and its HMAC."""
+"""The bytes for all payloads, each with its length and its HMAC."""
 
 MAC_BYTES = 32
 _LAST = bytes(MAC_BYTES)
@@ -56,7 +56,7 @@ def mac_of(name: bytes, secret: bytes, data: bytes) -> bytes:
 
 
 def framed_size(payload: bytes) -> int:
-    """Return the room that a payload takes."""
+    """Return the bytes that a payload takes."""
     return len(bigsize(len(payload))) + len(payload) + MAC_BYTES
 
 

@@ -81,7 +81,7 @@ class Route(Value, frozen=True):
 
 
 def most_edges(payable: Payable) -> int:
-    """Return the number of edges for which an onion surely has room. It is negative if the metadata is too long."""
+    """Return the number of edges that surely fit an onion. It is negative if the metadata is too long."""
     last = final_payload(payable.msat, 2**32 - 1, payable.secret, payable.msat, payable.metadata)
     other = forward_payload(2**64 - 1, 2**32 - 1, 0)
     return min(MAX_EDGES, (ROOM_BYTES - framed_size(last)) // framed_size(other))

@@ -37,7 +37,7 @@ _EXPIRED = "it was not sent before its deadline, or before the invoice expired"
 
 
 def next_to_request(ledger: Ledger) -> list[bytes]:
-    """Return the ids of the waiting payments for which there is room. Tokens take turns, each within its limit."""
+    """Return the ids of the waiting payments that may start now. Tokens take turns, each within its limit."""
     index, tokens = ledger.index, list(ledger.index.channels.waiting_tokens())
     if not tokens:
         return []

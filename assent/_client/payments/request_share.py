@@ -40,7 +40,7 @@ class RequestShare:
         return self._used[token] < _ONE_TOKEN and sum(self._used.values()) < _ALL_TOKENS
 
     def take(self, token: bytes) -> bool:
-        """Count a request of a payment through channels that is not stored yet, or return False if there is no room."""
+        """Count a request of a payment through channels that is not stored yet, or return False at the limit."""
         if has_room := self.has_room(token):
             self._used[token] += _part(0, _QUOTA.failed)
         return has_room
