@@ -15,6 +15,7 @@ from assent._client.channel_money.invoices import InvoiceWish, create_invoices
 from assent._client.payment_state.event_log import EventLog
 from assent._client.payments.counting import count_payments
 from assent._client.payments.listing import find_payment
+from assent._client.payments.request_share import RequestShare
 from assent._client.tokens import TokenOrder, create_token
 from assent.events import ignore
 from assent.service.channels import drive_channels
@@ -316,6 +317,20 @@ def test_refused_payments_of_a_token_leave_the_client_its_quota(purse, cluster, 
     purse.serve(lambda wallet: find_payment(wallet, "own").final)
     statuses = [payment["status"] for payment in purse("payments", *CHANNELS)["payments"]]
     assert statuses == ["failed", "failed", "queued", "confirmed"]
+
+
+def test_refused_invoices_of_tokens_hold_up_neither_transactions_nor_the_owner(purse, cluster, monkeypatch):
+    monkeypatch.setattr("assent._client.payments.request_share._QUOTA", Quota(failed=4))
+    for name, keys in (("shop", "ab"), ("till", "c")):
+        with purse.opened() as (client, _):
+            token = create_token(client.party, purse.keys, TokenOrder(name, (Scope.PAY,))).record
+        purse.queue({key: cluster.peer_invoice(1_000)[0] for key in keys}, token, max_fee_msat=99_000)
+        purse.serve(is_idle)
+    with purse.opened() as (_, wallet):
+        assert not RequestShare(wallet.ledger, by_channel=True).has_room(token.id)
+        assert RequestShare(wallet.ledger).has_room(token.id)
+    purse.queue({"own": cluster.peer_invoice(1_000)[0]})
+    purse.serve(lambda wallet: find_payment(wallet, "own").status == "confirmed")
 
 
 def test_a_queued_payment_expires_with_its_invoice_if_the_host_never_answers(purse, cluster):

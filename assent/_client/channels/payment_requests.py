@@ -53,7 +53,7 @@ def next_to_request(ledger: Ledger) -> list[bytes]:
     ]
     if not (in_turn := [item for turn in zip_longest(*queues) for item in turn if item]):
         return []
-    share = RequestShare(ledger)
+    share = RequestShare(ledger, by_channel=True)
     return list(islice((payment_id for token, payment_id in in_turn if share.take(token)), room))
 
 
