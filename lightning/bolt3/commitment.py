@@ -102,14 +102,14 @@ def number_of(terms: Terms, tx: Tx) -> int | None:
 def trees(terms: Terms, point: bytes, *, is_ours: bool) -> Trees:
     """Return the outputs, other than HTLCs, of our or the peer's commitment with this per-commitment point."""
     owner, other = _sides(terms, is_ours)
-    per_commitment, payment = Point.from_bytes(point), Point.from_bytes(other.keys.payment)
+    per_commitment = Point.from_bytes(point)
     revocation = scripts.revocation_key(Point.from_bytes(other.keys.revocation), per_commitment)
     delayed = scripts.state_key(Point.from_bytes(owner.keys.delayed), per_commitment)
     return Trees(
         scripts.to_local(delayed, revocation, other.limits.delay),
-        scripts.to_remote(payment),
+        scripts.to_remote_of(other.keys.payment),
         scripts.anchor(delayed),
-        scripts.anchor(payment),
+        scripts.remote_anchor_of(other.keys.payment),
         scripts.second_level(delayed, revocation, other.limits.delay),
     )
 

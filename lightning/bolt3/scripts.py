@@ -79,6 +79,12 @@ def anchor(key: Point) -> Tree:
     return Tree(key, _number(16) + _CSV)
 
 
+@lru_cache(maxsize=128)
+def remote_anchor_of(payment: bytes) -> Tree:
+    """Return the other side's anchor for its encoded payment base point. It is the same in every commitment."""
+    return anchor(Point.from_bytes(payment))
+
+
 def offered(revocation: Point, owner: Point, other: Point, payment_hash: bytes) -> Tree:
     """Return an HTLC that the owner offered. Its leaves: both, for the timeout; the other side with the preimage."""
     return Tree(revocation, _both(owner, other), _hash_lock(payment_hash) + _after(other, 1))

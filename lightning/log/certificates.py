@@ -41,7 +41,26 @@ def entry_hash(group: Group, entry: Entry) -> bytes:
 
 def state_hash(group: Group, state: State) -> bytes:
     """Return the hash by which acknowledgements name a state."""
-    return digest("state", (group, state))
+    return _hash_of_state(group, _Identical(state))
+
+
+class _Identical:
+    """A cache key that equals only one for the very same object. Comparing states would cost as much as hashing."""
+
+    def __init__(self, state: State) -> None:
+        self.state = state
+
+    def __hash__(self) -> int:
+        return id(self.state)
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, _Identical) and other.state is self.state
+
+
+# A member compares each state with its certificate when that arrives, and again inside the next entry.
+@lru_cache(maxsize=4)
+def _hash_of_state(group: Group, key: _Identical) -> bytes:
+    return digest("state", (group, key.state))
 
 
 def sign_ack(

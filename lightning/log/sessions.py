@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from functools import lru_cache
 
 from msgspec import Struct
 
@@ -79,7 +80,7 @@ def funding_session(
 ) -> NestedSession:
     """Return a session of the funding key. Raise Refusal if a nonce is invalid."""
     try:
-        key = FundingKey(*(Point.from_bytes(side.keys.funding) for side in (terms.ours, terms.theirs)))
+        key = _funding_key(terms.ours.keys.funding, terms.theirs.keys.funding)
         exit_point = None if exit_lock is None else lock_point(exit_lock.data)
         return NestedSession(key, signers, sums, peer_nonce, msg, exit_point=exit_point, ahead=ahead)
     except ValueError:
@@ -128,6 +129,11 @@ def exit_tx(group: Group, channel: Channel, commitment: OurCommitment, secret: b
         raise ValueError("the channel is not of this wallet")
     signature = session.signature(session.complete(commitment.presignature, secret), commitment.peer_psig)
     return our_commitment(channel, commitment).tx.witnessed((signature,))
+
+
+@lru_cache(maxsize=128)
+def _funding_key(ours: bytes, theirs: bytes) -> FundingKey:
+    return FundingKey(Point.from_bytes(ours), Point.from_bytes(theirs))
 
 
 def _our_key(group: Group, channel: Channel) -> Point:

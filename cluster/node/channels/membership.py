@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
 from typing import TypeVar
 
 from msgspec.structs import replace
@@ -23,11 +24,12 @@ from cluster.records.channels import ChannelEntryRecord, ChannelStateRecord
 from cluster.records.log import Body
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
+from lightning.log.certificates import sign_verdict
 from lightning.log.events import Acknowledged, Certified
 from lightning.log.promises import Promises
 from lightning.log.state import Channel, State
-from lightning.log.steps import Certificate
-from lightning.values import Refusal
+from lightning.log.steps import Certificate, Fact, Verdict
+from lightning.values import MAX_CHANNELS, Refusal
 
 MAINNET = "channel-mainnet"
 
@@ -62,6 +64,8 @@ class Membership:
         """By channel, the record that names the last exit lock for which this member made a nonce."""
         self._storing: tuple[Body, Stored] | None = None
         self._channels: tuple[Channel, ...] | None = ()
+        self.verdict_on = lru_cache(2 * MAX_CHANNELS)(self._state_fact)
+        """Signs a fact. A report repeats its facts after every record."""
 
     @property
     def wallet(self) -> Wallet:
@@ -71,6 +75,9 @@ class Membership:
     def sign(self, message: bytes) -> bytes:
         """Sign an acknowledgement or a verdict with this node's identity key."""
         return self._identity.sign(message)
+
+    def _state_fact(self, fact: Fact) -> Verdict:
+        return sign_verdict(self.group, fact, self.index, self.sign)
 
     # Readiness.
 

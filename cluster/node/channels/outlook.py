@@ -13,7 +13,6 @@ from lightning.claims import Duty
 from lightning.duties import Standing
 from lightning.htlc_deadlines import htlc_facts, overdue
 from lightning.htlc_duties import HtlcOutputs, Knowledge
-from lightning.log.certificates import sign_verdict
 from lightning.log.steps import Fact, Verdict
 from lightning.sightings import Sight, watch_of
 from lightning.values import MAX_CHANNELS
@@ -127,7 +126,7 @@ class Outlook:
             if (htlcs := self.htlcs(channel.id)) is not None:
                 facts += htlc_facts(member.state, channel, htlcs, self.sight)
         del facts[2 * MAX_CHANNELS :]
-        return tuple((fact, sign_verdict(member.group, fact, member.index, member.sign)) for fact in facts)
+        return tuple((fact, member.verdict_on(fact)) for fact in facts)
 
     @cached_property
     def _claims(self) -> tuple[Claim, ...]:
