@@ -66,7 +66,17 @@ def _signable(wallet: WalletParts, entry: NextEntry) -> list[Hosted]:
         if queries.may_sign(channel) and (hosted := wallet.channels.get(channel.id)) is not None
         if (channel.their_next_point or hosted.note.second_point)
         and (channel.id in taking or hosted.is_talking)
+        and not _waits(hosted, entry.state, is_taking=channel.id in taking)
     ]
+
+
+def _waits(hosted: Hosted, state: State, *, is_taking: bool) -> bool:
+    talk, now_ms = hosted.talk, hosted.wallet.context.now_ms
+    if talk is None or state.rules < PAYMENT_RULES:
+        return False
+    if is_taking:
+        talk.pacing.note_taken(talk.inbox, now_ms)
+    return talk.pacing.waits(queries.open_parts(state, hosted.id), now_ms)
 
 
 def _sign(
@@ -86,6 +96,9 @@ def _sign(
         reasons = {htlc_id: failure.reason for htlc_id, failure in failures.items() if not failure.code}
         hosted.wallet.onions.keep_signed(hosted.id, onions, reasons)
         signing.ask_nonces_ahead(hosted, signed)
+        if (talk := hosted.talk) is not None:
+            added = range(channel.our_next_htlc_id, signed.our_next_htlc_id)
+            talk.pacing.note_added(added, hosted.wallet.context.now_ms)
     return dropped
 
 

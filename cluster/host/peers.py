@@ -6,6 +6,7 @@ from collections import deque
 from collections.abc import Collection
 from dataclasses import dataclass, field
 
+from cluster.host.pacing import Pacing
 from cluster.host.ports import (
     Connected,
     Disconnect,
@@ -85,6 +86,7 @@ class Talk:
     revoked: Revoked | None = None
     """The peer's revocation, until it is in the log."""
     enter_revoked_at_ms: int = 0
+    pacing: Pacing = field(default_factory=Pacing)
     close: CloseTalk = field(default_factory=CloseTalk)
     trouble: Refusal | None = None
     warning: Refusal | None = None

@@ -20,7 +20,7 @@ from lightning.terms import Htlc
 from lightning.values import MAX_HTLCS, Refusal
 from lightning.wire import messages as wire
 
-COMMITMENT_WAIT_MS = 50
+COMMITMENT_WAIT_MS = 500
 """How long a revocation waits for the commitment that the peer owes with it, so that one entry takes both."""
 
 Removal = wire.UpdateFulfillHtlc | wire.UpdateFailHtlc | wire.UpdateFailMalformedHtlc

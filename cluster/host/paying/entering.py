@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from cluster.channels.payments import Progress
 from cluster.host.next_entry import NextEntry
 from cluster.host.paying.arrivals import SPARE_ENTRIES
 from cluster.host.paying.ledger import Ledger
 from cluster.host.paying.pending import Pending
 from cluster.host.troubles import Trouble, shown
-from lightning.log.queries import end_of
+from lightning.log.queries import end_of, free_slots
+from lightning.log.state import Channel
 from lightning.log.steps import Pay, Preimage
 from lightning.log.tags import Tag
 
@@ -31,6 +34,14 @@ def enter_payments(ledger: Ledger, entry: NextEntry) -> None:
             ledger.drop(ledger.open[step.payment.id])
 
 
+def can_wait(ledger: Ledger, entry: NextEntry, usable: Sequence[Channel]) -> bool:
+    """Return True if no payment is worth an entry now: HTLCs are under way, and no further one could be added."""
+    if entry.steps or any(map(free_slots, usable)) or not any(held.parts for held in entry.state.payments):
+        return False
+    entered = {held.payment.id for held in entry.state.payments}
+    return not any(_is_due(p, entry.state.height) for p in ledger.open.values() if p.id not in entered)
+
+
 def end_payments(ledger: Ledger, entry: NextEntry) -> None:
     """End each payment without open HTLCs that is paid or stopped, or of which the host has no record."""
     idle = [(held, ledger.of(held.payment)) for held in entry.state.payments if not held.parts]
@@ -49,5 +60,8 @@ def end_payments(ledger: Ledger, entry: NextEntry) -> None:
 
 
 def _needs_place(pending: Pending, height: int) -> bool:
-    is_due = pending.payment.last_height - height < SPARE_ENTRIES
-    return is_due or pending.stop is not None or pending.progress is not Progress.JUDGING
+    return _is_due(pending, height) or pending.progress is not Progress.JUDGING
+
+
+def _is_due(pending: Pending, height: int) -> bool:
+    return pending.payment.last_height - height < SPARE_ENTRIES or pending.stop is not None

@@ -14,8 +14,9 @@ from cluster.host.hosted import WalletParts
 from cluster.host.htlcs import Outgoing
 from cluster.host.news import blank_news, send_news
 from cluster.host.next_entry import NextEntry
+from cluster.host.pacing import WAIT_MS
 from cluster.host.paying.arrivals import Arrivals
-from cluster.host.paying.entering import end_payments, enter_payments
+from cluster.host.paying.entering import can_wait, end_payments, enter_payments
 from cluster.host.paying.judging import WAS_WITHDRAWN, Judging
 from cluster.host.paying.ledger import Ended, Ledger, read_ended
 from cluster.host.paying.pending import Pending, read_pending
@@ -50,7 +51,7 @@ class Payer:
 
     def __init__(self, wallet: WalletParts) -> None:
         self._wallet, self._teller = wallet, Teller(wallet)
-        self._review_at_ms = 0
+        self._review_at_ms = self._enter_at_ms = 0
         self._may_admit = False
         self._quotes = Allowances(MAX_QUOTES, QUOTE_EVERY_MS)
         self._shown: dict[int, tuple[int, int]] = {}
@@ -142,7 +143,10 @@ class Payer:
         """Add `Pay` and `End` steps to the next entry, and return the HTLCs to add in it."""
         if not self._ledger.open and not entry.state.payments:
             return ()
-        enter_payments(self._ledger, entry)
+        now_ms = self._wallet.context.now_ms
+        if now_ms >= self._enter_at_ms or not can_wait(self._ledger, entry, usable):
+            self._enter_at_ms = now_ms + WAIT_MS
+            enter_payments(self._ledger, entry)
         htlcs = self._sending.fill(entry.state, usable)
         end_payments(self._ledger, entry)
         self._teller.flush()
