@@ -17,7 +17,7 @@ import msgspec
 
 from assent._client import holdings
 from assent._client.addresses import address_for_key
-from assent._client.channel_money.invoices import InvoiceWish, create_invoice, find_invoice, list_invoices
+from assent._client.channel_money.invoices import InvoiceWish, find_invoice, list_invoices
 from assent._client.channel_overview import channel_with_id
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.export import csv_lines
@@ -39,6 +39,7 @@ from assent.events import Progress
 from assent.http import bodies
 from assent.http.channels import ChannelReader
 from assent.http.intake import Intake
+from assent.http.invoice_intake import InvoiceIntake
 from assent.http.openapi import openapi_document
 from assent.http.orders import fee_of, preview_order
 from assent.http.sharing import Shared
@@ -111,6 +112,7 @@ class Handlers:
         self._exports = [WalletThread(progress, datadir, "export", _MOST_SLOW) for _ in range(_MOST_EXPORTS)]
         self._free_exports = list(self._exports)
         self._intake = Intake(self._writes, self._authority)
+        self._invoices = InvoiceIntake(self._host, self._session)
         self._channels = ChannelReader(datadir, keys)
         self._latest = Shared[str]()
         self._health, self._metrics = Shared[Health](_REUSE_READINGS_S), Shared[bytes](_REUSE_READINGS_S)
@@ -277,9 +279,7 @@ class Handlers:
     async def create_invoice(self, call: Call[bodies.InvoiceRequest]) -> Reply:
         """Return the invoice of a key."""
         wish = InvoiceWish(call.given.amount_msat, call.given.note, call.given.life_s, call.given.key)
-        invoice, is_new = await self._host.run(
-            call.wallet, call.token, lambda wallet: create_invoice(self._session(wallet), wallet, wish)
-        )
+        invoice, is_new = await self._invoices.submit(call.wallet, call.token, wish)
         return Reply(bodies.InvoiceReply(invoice), 201 if is_new else 200)
 
     async def list_invoices(self, call: Call[bodies.InvoiceQuery]) -> Reply:

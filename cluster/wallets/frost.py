@@ -299,12 +299,16 @@ class FrostGroup:
         return Blame(tuple(p for p, own in self._ids.items() if own in error.culprits))
 
 
+# A wallet service reads its wallets again for each commit of new payments.
+_verified_recovery = lru_cache(maxsize=64)(coordinator_recover)
+
+
 class FrostKey:
     """The public part of a finished FROST key, validated once so that signing sessions need not repeat the checks."""
 
     def __init__(self, charter: Charter, recovery_data: bytes) -> None:
         try:
-            public, params = coordinator_recover(recovery_data)
+            public, params = _verified_recovery(recovery_data)
             if (params.t, params.hostpubkeys) != (charter.t, _params(charter).hostpubkeys):
                 raise ValueError(
                     "the recovery data has different members or a different threshold than the charter"

@@ -4,6 +4,7 @@ import asyncio
 import os
 import time
 from functools import partialmethod
+from types import SimpleNamespace
 
 import pytest
 from handset.invoices import FirstDevice
@@ -20,11 +21,18 @@ from worlds.policed import PolicedWorld
 from worlds.shown_channels import ScriptedHost
 
 import assent
+from assent._client.invoice_wish import InvoiceWish
+from assent._client.records import wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.state import KnownWallet, open_wallet
+from assent.events import ignore
+from assent.http.invoice_intake import InvoiceIntake
 from assent.phone.lightning import answer_dashboard
 from assent.ui.history import entries_of
 from cluster.channels.orders import Refused
 from cluster.channels.payments import PayTrouble
 from cluster.messages.codec import encode
+from cluster.process.party import opened, unseal_seed
 from cluster.requests.draft_checks import read_draft
 from cluster.requests.invoice_payloads import PayQuoted, QuoteInvoice
 from cluster.requests.payment_orders import PaymentOrder, write_order
@@ -110,6 +118,43 @@ def test_an_invoice_is_created_once_for_its_key_and_listed_in_pages(pocket, host
         assert till.get(f"invoices/{'0' * 64}").error == (404, "unknown-invoice")
         host.status = None
         assert till.post("invoices", body | {"key": "new"}).error == (503, "channel-host-unreachable")
+
+
+class HeldThread:
+    """Runs the tasks only once all requests have arrived."""
+
+    def __init__(self, wallet):
+        self.wallet = wallet
+
+    async def run(self, _name, _token, task):
+        await asyncio.sleep(0)
+        return task(self.wallet)
+
+
+def test_invoices_that_wait_together_share_one_call_and_no_refusal(pocket, host):
+    async def ask(intake, *wishes):
+        token = SimpleNamespace(wallet_id=b"")
+        asked = (intake.submit("channels", token, InvoiceWish(msat, "", 3_600, key)) for key, msat in wishes)
+        results = await asyncio.gather(*asked, return_exceptions=True)
+        return [
+            getattr(each, "code", None) or (each[0].key, each[0].amount_msat, each[1]) for each in results
+        ]
+
+    with opened(pocket.datadir, "client") as party:
+        book = wallets_of_client(party)
+        session = ClientSession(ignore, party, party.keys(unseal_seed(pocket.datadir, SECRET.encode())), book)
+        with open_wallet(ignore, pocket.datadir, KnownWallet.of(book.wallets["channels"]), party) as wallet:
+            intake = InvoiceIntake(HeldThread(wallet), lambda _: session)
+            asyncio.run(ask(intake, ("first", 1_000)))
+            calls = host.calls
+            assert asyncio.run(ask(intake, ("a", 1), ("b", 2), ("a", 1), ("a", 3))) == [
+                ("a", 1, True),
+                ("b", 2, True),
+                ("a", 1, False),
+                "key-reused",
+            ]
+            assert host.calls == 2 * calls
+            assert asyncio.run(ask(intake, ("b", 9), ("c", 4))) == ["key-reused", ("c", 4, True)]
 
 
 def test_a_program_is_told_why_channels_cannot_pay(host):
