@@ -1,0 +1,138 @@
+"""Records a channel wallet with the code of the checkout in which it runs (README.md). It must run in release 10."""
+
+import lzma
+import sys
+import tomllib
+from itertools import count
+from pathlib import Path
+
+from msgspec import Struct, msgpack
+from worlds import nested
+from worlds.channels import Cluster
+
+from cluster.machine.step import Now
+from cluster.records.log import Anchored, Record
+from curve import SecretScalar, tagged_hash
+from lightning.log.certificates import state_hash
+from lightning.terms import Basepoints
+from lightning.values import encode
+from lightning.wire import messages as wire
+
+PUSH_MSAT, SENT_MSAT, RECEIVED_MSAT = 300_000_000, (4_000_123, 3_000_001), (5_000_007, 6_000_000)
+"""The amounts each way are those of the ended payment and of the open one."""
+
+
+class Peer(Struct):
+    """The peer's side of its quiet channel. Messages are as on the wire."""
+
+    offer: bytes
+    hello: bytes
+    funding: tuple[bytes, int]
+    sent: list[bytes]
+    received: list[bytes]
+    steps: list[tuple[int, int, int]]
+    last_signed: bytes
+    their_secrets: tuple[tuple[int, bytes], ...]
+    their_points: tuple[bytes, bytes]
+
+
+class Sent(Struct):
+    """A payment to the peer. `request` is the letter and the signature of the client's order."""
+
+    id: bytes
+    request: tuple[bytes, bytes]
+    invoice: str
+    preimage: bytes
+
+
+class Sample(Struct):
+    """Each machine's records and anchor, the world around them, and the state that the release reported."""
+
+    seats: dict[str, tuple[list[Record], Anchored]]
+    book: bytes
+    now: Now
+    mined: list[tuple[int, bytes]]
+    tip: int
+    peer: Peer
+    state: bytes
+    state_hash: bytes
+    sent: list[Sent]
+    invoices: list[str]
+
+
+def peer_secret(label):
+    return SecretScalar.from_bytes(tagged_hash("test/stored peer", label.encode()))
+
+
+def fix_keys(peer):
+    """Give a new peer the keys that it has in every sample."""
+    peer._secrets, peer._seed = [peer_secret(str(i)) for i in range(5)], tagged_hash("test/stored seed")
+    peer.keys = Basepoints(*(secret.point().to_bytes() for secret in peer._secrets))
+    peer.node_id = peer_secret("node").point().to_bytes()
+    if hasattr(peer, "network"):
+        peer.network = type(peer.network)(type(peer.network.first)(peer_secret("node")))
+
+
+def make_payments(cluster):
+    """End a payment each way. Then leave one held by its payee, and an invoice with half of its amount."""
+    sent, invoices = [], [cluster.invoice(msat) for msat in RECEIVED_MSAT]
+    orders = []
+    for invoice, preimage in map(cluster.peer_invoice, SENT_MSAT):
+        orders.append(cluster.order(invoice))
+        payment_id, request = orders[-1]
+        sent.append(Sent(payment_id, (request.letter, request.signature), invoice, preimage))
+    assert cluster.settle_orders(orders[0])[0].preimage
+    assert isinstance(cluster.be_paid(invoices[0])[0], bytes)
+
+    from cluster.channels.payments import PayInvoices
+
+    cluster.peer.network.is_holding = True
+    cluster.ask_news(PayInvoices((orders[1][1],)))
+    cluster.wait(lambda: cluster.peer.network.held)
+    cluster.peer.pay(invoices[1].invoice, cluster.blocks.tip + 147, RECEIVED_MSAT[1] // 2)
+    return sent, [news.invoice for news in invoices]
+
+
+def peer_of(peer):
+    assert peer.local[1:] == peer.remote[1:] == (len(peer.sent), len(peer.received)) and not peer.remote_next
+    signed = [message for message in peer.heard if isinstance(message, wire.CommitmentSigned)]
+    return Peer(
+        wire.encode_message(peer._offer),
+        wire.encode_message(peer._hello),
+        (peer.terms.txid, peer.terms.vout),
+        list(map(wire.encode_message, peer.sent)),
+        list(map(wire.encode_message, peer.received)),
+        [tuple(peer.local), tuple(peer.remote)],
+        wire.encode_message(signed[-1]),
+        peer._their_secrets,
+        (peer._their_point, peer._their_next_point),
+    )
+
+
+def record(release):
+    nested._drawn = count(10**12)  # so that no test draws an id or a preimage of the sample
+    cluster = Cluster()
+    fix_keys(cluster.peer)
+    cluster.accept(push_msat=PUSH_MSAT).exchange()
+    sent, invoices = make_payments(cluster) if release > 10 else ([], [])
+    cluster.run(ms=5_000)
+    state = cluster.status().state
+    return Sample(
+        {name: (seat.disk, seat.anchor) for name, seat in cluster.seats.items()},
+        cluster.book_file(0)[0],
+        cluster.now,
+        [(height, mined.stripped) for height, mined in cluster.blocks.mined],
+        cluster.blocks.tip,
+        peer_of(cluster.peer),
+        encode(state),
+        state_hash(cluster.group, state),
+        sent,
+        invoices,
+    )
+
+
+if __name__ == "__main__":
+    number = int(tomllib.loads(Path("pyproject.toml").read_text())["project"]["version"].split(".")[1])
+    file = Path(__file__).with_name(f"release-{number}.msgpack.xz")
+    file.write_bytes(lzma.compress(msgpack.encode(record(number))))
+    sys.stdout.write(f"{file}: {file.stat().st_size:,} bytes\n")

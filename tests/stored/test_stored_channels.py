@@ -1,0 +1,84 @@
+"""Today's program opens the channel wallets that releases stored, and goes on with their channels."""
+
+from hashlib import sha256
+
+import pytest
+from stored.archives import RELEASE
+from stored.channels.record import PUSH_MSAT, RECEIVED_MSAT, SENT_MSAT
+from stored.stored_channels import Reopened
+from worlds.channel_members import HOST, OTHER
+
+from cluster.channels.payments import AskInvoices, PayInvoices, Progress
+from cluster.node.owner_commands import Answer
+from lightning.invoices import read_payable
+from lightning.log.certificates import state_hash
+from lightning.values import encode
+from lightning.views import Ending
+from policy.budget.bookings import EVER_MS, WALLET
+
+pytestmark = pytest.mark.slow
+
+RELEASES = range(10, RELEASE + 1)
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_every_machine_has_the_stored_state_and_two_members_exit_without_the_host(release):
+    cluster = Reopened(release)
+    members = (cluster.member(name).follower.log().state for name in cluster.node_names)
+    for state in (cluster.status().state, *members):
+        assert encode(state) == cluster.sample.state
+        assert state_hash(cluster.group, state) == cluster.sample.state_hash
+
+    before_sats = cluster.balance_sats()
+    cluster.stop(HOST)
+    cluster.stop("node1")
+    cluster.restart(OTHER)
+    assert cluster.close(force=True, to=OTHER).refused is None
+    cluster.wait(lambda: cluster.blocks.mempool)
+    cluster.mine()
+    view = cluster.wait_for(lambda shown: shown.view.sweep_height, OTHER).view
+    assert view.ending is Ending.OURS
+    cluster.mine(view.sweep_height - cluster.blocks.tip)
+    cluster.wait(lambda: cluster.blocks.mempool)
+    cluster.mine()
+    assert cluster.balance_sats() > before_sats + PUSH_MSAT // 1_000 - 15_000
+
+
+def test_a_channel_of_release_10_goes_on_as_it_was_and_then_pays_and_is_paid():
+    cluster = Reopened(10).meet_peer()
+    cluster.exchange()
+    assert cluster.status().state.rules == 1
+
+    invoice, preimage = cluster.peer_invoice(SENT_MSAT[0])
+    payment_id, request = order = cluster.order(invoice)
+    cluster.ask_news(PayInvoices((request,)))
+    # The wallet keeps its policy, which asks about every payment.
+    cluster.wait(lambda: cluster.payments[payment_id].progress is Progress.UNDECIDED)
+    for name in cluster.node_names:
+        cluster.answer(name, Answer(payment_id, True))
+    assert cluster.settle_orders(order)[0].preimage == preimage
+
+    ours = cluster.invoice(RECEIVED_MSAT[0])
+    assert sha256(*cluster.be_paid(ours)).digest() == ours.payment_hash
+    assert cluster.status().state.rules == 2
+    assert cluster.peer.balances.theirs_msat == PUSH_MSAT - SENT_MSAT[0] + RECEIVED_MSAT[0]
+
+
+@pytest.mark.parametrize("release", RELEASES[1:])
+def test_ended_payments_keep_their_receipts_and_open_ones_end(release):
+    cluster = Reopened(release)
+    sample, (ended, held) = cluster.sample, cluster.orders
+    hashes = tuple(read_payable(text, "regtest").payment_hash for text in sample.invoices)
+    [end] = cluster.settle_orders(ended)
+    assert (end.preimage, end.sent_msat) == (sample.sent[0].preimage, SENT_MSAT[0])
+    paid, half_paid = cluster.ask_news(AskInvoices(hashes)).invoices
+    assert (sha256(paid.preimage).digest(), paid.received_msat) == (hashes[0], RECEIVED_MSAT[0])
+    assert half_paid.preimage is None
+
+    cluster.meet_peer().peer.release()
+    assert cluster.settle_orders(held)[0].preimage == sample.sent[1].preimage
+    cluster.peer.pay(sample.invoices[1], cluster.blocks.tip + 147, RECEIVED_MSAT[1] // 2)
+    cluster.wait(lambda: cluster.peer.is_quiet)
+    assert cluster.peer.balances.theirs_msat == PUSH_MSAT - sum(SENT_MSAT) + sum(RECEIVED_MSAT)
+    books = (cluster.node(name)._judge.book_of(cluster.wallet.wallet_id) for name in cluster.node_names)
+    assert {book.usage(EVER_MS, WALLET).count for book in books} == {2}
