@@ -102,7 +102,7 @@ def unreachable(hosted: Hosted) -> Refusal:
             Trouble.PEER_UNREACHABLE, "the peer has not connected, and the host has no address for it"
         )
     reason = hosted.wallet.peers.failures.get(note.peer, "no answer")
-    advice = "" if reason.endswith("?") else "; check its address and its node id"
+    advice = "" if reason.endswith("?") else "; check that it runs, and its address and node id"
     return Refusal(Trouble.PEER_UNREACHABLE, f"cannot reach the peer at {note.address}: {reason}{advice}")
 
 

@@ -6,12 +6,13 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 
 from cluster.channels.orders import UNDECIDED, AskPayment, PaymentJudged, Refused
-from cluster.channels.payments import PayTrouble, Progress
+from cluster.channels.payments import AskQuote, PayTrouble, Progress
 from cluster.host.hosted import WalletParts
 from cluster.host.jobs import Job
 from cluster.host.paying.arrivals import MAX_UNDECIDED
 from cluster.host.paying.ledger import Ledger
 from cluster.host.paying.pending import TRY_FOR_MS, Pending, trouble
+from cluster.host.paying.planning import quote
 from cluster.host.paying.telling import Teller
 from cluster.host.rounds import RESEND_MS, Answers
 from cluster.host.troubles import shown
@@ -25,6 +26,9 @@ MAX_UNDECIDED_EACH = 3 * MAX_UNDECIDED // 4
 
 WAS_WITHDRAWN = trouble(PayTrouble.WITHDRAWN, "the payment was withdrawn")
 _EXPIRED = trouble(PayTrouble.EXPIRED, "the request expired before the payment was approved")
+_UNPAYABLE = frozenset({PayTrouble.INVOICE, PayTrouble.NO_CHANNEL, PayTrouble.NO_CAPACITY})
+"""A missing route is not among these, since the graph may gain one while people decide."""
+
 _INVOICE_EXPIRED = trouble(PayTrouble.INVOICE, "the invoice expired before the payment was approved")
 _TOO_MANY = trouble(
     PayTrouble.BUSY, "too many requests of this client wait for approval or have failed; answer those first"
@@ -140,7 +144,8 @@ class Judging:
         ((tag, _),) = Counter(refused.tag for refused in refusals.values()).most_common(1)
         members = sorted(member for member, refused in refusals.items() if refused.tag == tag)
         names = ", ".join(map(self._wallet.members.name, members))
-        return trouble(tag, f"{refusals[members[0]].reason[:400]} ({names})")
+        advice = f"; `assent policy explain {tag}` says what to do" if tag.startswith("policy-") else ""
+        return trouble(tag, f"{refusals[members[0]].reason[:300]} ({names}){advice}")
 
     def _approve(self, pending: Pending) -> None:
         if pending.progress is Progress.SENDING:
@@ -157,12 +162,22 @@ class Judging:
             other.client for other in self._ledger.open.values() if other.progress is Progress.UNDECIDED
         ]
         has_room = len(waiting) < MAX_UNDECIDED and waiting.count(pending.client) < MAX_UNDECIDED_EACH
-        if has_room and self._desk.open_job(pending.request, self._wallet.context.turn):
+        if has_room and (reason := self._why_unpayable(pending)) is not None:
+            self._ledger.stop(pending, reason)
+        elif has_room and self._desk.open_job(pending.request, self._wallet.context.turn):
             pending.progress, pending.trouble, pending.ask_at_ms = Progress.UNDECIDED, None, 0
             self._teller.note(pending)
             self._wallet.log.wake()
         else:
             self._ledger.stop(pending, _TOO_MANY)
+
+    def _why_unpayable(self, pending: Pending) -> Refused | None:
+        """Return why a payment would fail even if people approved it, so that they are not asked in vain."""
+        try:
+            quote(self._wallet, AskQuote(pending.invoice.text, pending.payment.max_fee_msat))
+        except Refusal as refusal:
+            return shown(refusal) if refusal.tag in _UNPAYABLE else None
+        return None
 
 
 def counting(replies: Mapping[int, PaymentJudged], w: int) -> tuple[PaymentVerdict, ...]:

@@ -55,7 +55,9 @@ def payable_of(wallet: WalletParts, invoice: str) -> Payable:
     except NotProven as fault:
         raise Refusal(PayTrouble.INVOICE, str(fault)) from None
     if payable.payee == wallet.context.node_id:
-        raise Refusal(PayTrouble.INVOICE, "the invoice is this host's own")
+        raise Refusal(
+            PayTrouble.INVOICE, "it is one of this wallet's own invoices; give it to the payer instead"
+        )
     return payable
 
 

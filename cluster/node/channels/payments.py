@@ -188,4 +188,4 @@ class Payments:
 
 def _refusal(codes: tuple[str, ...]) -> Refusal:
     """Return a refusal with a verdict's codes. Its reasons stay at the node, since they would reveal the policy."""
-    return Refusal(codes[0], f"this member refuses the payment: {', '.join(codes[:4])}")
+    return Refusal(codes[0], f"the policy refuses the payment: {', '.join(codes[:4])}")
