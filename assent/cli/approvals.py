@@ -16,7 +16,7 @@ from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.member.screens import change_text
 from assent.cli.output import Output, words_table
 from assent.cli.owner import confirm, owner_signer
-from assent.cli.prompts import AFTER_APPROVAL, confirmed_by_user
+from assent.cli.prompts import after_approval, confirmed_by_user
 from assent.cli.request_rows import after_rejection, approval_rows, people_in, spend_rows_of, status_rows
 from assent.events import Level
 from assent.node import Node
@@ -102,7 +102,7 @@ def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) 
     _print_result(call.output, reply, _approvals_now(node, matter), "approved", Level.APPROVAL)
     check_approval(reply)
     if isinstance(matter, RequestShown):
-        call.output.talk(AFTER_APPROVAL)
+        call.output.talk(after_approval(matter.wallet, by_channel=matter.channel_payment is not None))
 
 
 @click.command()

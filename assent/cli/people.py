@@ -13,7 +13,7 @@ from assent._client.approver import OpenRequest, WalletFirstSeen
 from assent._client.verdicts import Verdicts
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import Facts, Output, words_table
-from assent.cli.prompts import AFTER_APPROVAL, confirmed_by_user
+from assent.cli.prompts import after_approval, confirmed_by_user
 from assent.cli.request_rows import after_rejection, approval_rows, spend_rows
 from assent.events import Event, Level
 from cluster.admin.app_views import channel_payment_of
@@ -83,7 +83,9 @@ def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> 
         answered = OpenRequest.of(connection, view)
     _print_reply(call.output, answered, roster, verdicts, approve=yes)
     approver.check_delivered(view, roster, approve=yes)
-    outlook = AFTER_APPROVAL if yes else after_rejection(answered.approvals)
+    subject = answered.view.subject
+    approved = after_approval(subject.wallet.charter.name, by_channel=subject.is_channel_payment)
+    outlook = approved if yes else after_rejection(answered.approvals)
     people = [person.name for person in roster.people]
     call.output.talk("\n".join([*approval_rows(answered.approvals, people), outlook]))
 

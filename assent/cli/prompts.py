@@ -4,12 +4,17 @@ from __future__ import annotations
 
 import click
 
-__all__ = ["AFTER_APPROVAL", "confirmed_by_user"]
+__all__ = ["after_approval", "confirmed_by_user"]
 
-AFTER_APPROVAL = (
-    "once enough nodes approve, the requesting device broadcasts the payment by itself, "
-    "as long as `assent run` is running there; `assent payments` shows its status"
-)
+
+def after_approval(wallet: str | None, *, by_channel: bool) -> str:
+    """Return what happens to a payment of `wallet` that has just been approved, and where to follow it."""
+    listing = f"assent payments --wallet {wallet}" if wallet and by_channel else "assent payments"
+    action = "sends the payment through the channels" if by_channel else "broadcasts the payment"
+    return (
+        f"once enough nodes approve, the requesting device {action} by itself, "
+        f"as long as `assent run` is running there; `{listing}` shows its status"
+    )
 
 
 def confirmed_by_user(question: str) -> bool:

@@ -133,7 +133,7 @@ def _client_lines(cluster: ClusterStatus, clock_warning: str) -> list[str]:
     rows += [_node_line(node) for node in cluster.nodes]
     for wallet in cluster.wallets:
         rows.append(f"  wallet {wallet.name}: {wallet.stage}")
-        rows += _drill_lines(wallet.drill_passed_ms) if wallet.drill_due else []
+        rows += _drill_lines(wallet.name, wallet.drill_passed_ms) if wallet.drill_due else []
     if cluster.wallets_to_take:
         rows.append(
             f"  wallets of the cluster that are not here: {cluster.wallets_to_take} (assent wallet take)"
@@ -190,7 +190,7 @@ def _lines(facts: NodeStatus) -> list[str]:
     rows += [f"  link {name}: {state}" for name, state in facts.links.items()]
     for wallet in facts.wallets:
         rows.append(f"  wallet {wallet.name}: {wallet.stage}")
-        rows += _drill_lines(wallet.drill_passed_ms) if wallet.stage == Stage.COMPLETE else []
+        rows += _drill_lines(wallet.name, wallet.drill_passed_ms) if wallet.stage == Stage.COMPLETE else []
         rows += _channel_lines(facts, wallet.name)
         rows += [f"    FROZEN: {wallet.frozen}"] if wallet.frozen else []
         everywhere = wallet.frozen_everywhere
@@ -256,10 +256,12 @@ def _store_state(store: StoreShown) -> str:
     return "is being looked at" if store.state == StoreState.LOOKING else lag
 
 
-def _drill_lines(passed_ms: int | None) -> list[str]:
+def _drill_lines(wallet: str, passed_ms: int | None) -> list[str]:
     if not is_drill_due(passed_ms, now().wall_ms):
         return []
     last = "the present shares have not been tested yet"
     if passed_ms is not None:
         last = f"the last one was on {datetime.fromtimestamp(passed_ms / 1000, UTC):%Y-%m-%d}"
-    return [f"    a drill is due: {last}; run `assent drill` on a client, which moves no coins"]
+    return [
+        f"    a drill is due: {last}; run `assent drill --wallet {wallet}` on a client, which moves no coins"
+    ]

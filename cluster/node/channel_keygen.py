@@ -29,7 +29,8 @@ def check_proposal(charter: Charter, spec: ChannelSpec, roster: Roster, fitness:
         )
     if not fitness.has_backend:
         raise BadMessage(
-            "channel-no-backend", "a member of a channel wallet needs a chain backend; see `assent chain use`"
+            "channel-no-backend",
+            "a member of a channel wallet needs a chain backend; see `assent chain use --node`",
         )
 
 

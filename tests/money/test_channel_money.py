@@ -245,6 +245,35 @@ def test_a_large_payment_waits_for_the_owners_and_can_be_withdrawn(purse, cluste
     assert (paid["payment"]["id"], paid["preimage"]) == (asked["id"], preimage.hex())
 
 
+def test_nobody_is_asked_to_approve_what_the_channels_cannot_pay(purse, cluster):
+    own = purse("invoice", "create", "60,000 sat")["invoice"]
+    purse.queue({"own": own, "huge": cluster.peer_invoice(5_000_000_000)[0]})
+    purse.serve(is_idle)
+    said = {payment["key"]: payment["explanation"] for payment in purse("payments", *CHANNELS)["payments"]}
+    assert ("own invoices" in said["own"], "payment-no-capacity" in said["huge"]) == (True, True)
+    assert "payment.approval" not in [event.type for event in events(purse)]
+
+
+def test_a_refusal_names_the_command_that_explains_it(purse, cluster):
+    purse.printed("pay", cluster.peer_invoice(5_000)[0], "--max-fee", "60 sat", fails=4)
+    assert "the policy refuses" in purse.said and "`assent policy explain policy-payment-fee`" in purse.said
+
+
+def test_a_held_payment_says_once_what_it_waits_for_and_ctrl_c_names_it(purse, cluster, monkeypatch):
+    def interrupt(*_):
+        raise KeyboardInterrupt
+
+    (text, _), cluster.peer.network.is_holding = cluster.peer_invoice(5_000), True
+    name = purse("pay", text, "--wait", "0s", fails=5)["payment"]["id"][:12]
+    assert purse.said.count(f"waiting for payment {name}: its HTLCs are on their way") == 1
+    with monkeypatch.context() as patch:
+        patch.setattr("assent._client.channels.paying._follow", interrupt)
+        purse.printed("pay", text, fails=130)
+    assert f"payment {name} goes on" in purse.said
+    cluster.peer.release()
+    assert purse("pay", text)["outcome"] == "paid"
+
+
 def test_a_swap_is_offered_and_then_keeps_the_channels_from_paying(purse, cluster, provider, monkeypatch):
     def away(*_, **__):
         raise NoQuorum("away")

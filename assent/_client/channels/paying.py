@@ -20,6 +20,7 @@ from assent._client.payments.errors import trouble_error
 from assent._client.payments.plan import Plan
 from assent._client.payments.results import PaymentResult, payment_result
 from assent._client.payments.waiting import has_service
+from assent._client.payments.wording import explain_channel
 from assent._client.state import SyncedWallet
 from assent.events import Event, Level
 from cluster.channels.payments import AskQuote, Quote
@@ -38,6 +39,9 @@ _VERDICTS_S = 3.0
 FEE_S = 3.0
 """How long a command stays after the receipt for the certificate of the fee."""
 
+_SLOW_S = 3.0
+"""After how long without progress a command says what its payment waits for."""
+
 _LOOK_EVERY_S = 0.25
 
 
@@ -49,6 +53,17 @@ class HtlcsSent(Event, frozen=True):
     def describe(self) -> str:
         """Return a message that the payment is being sent."""
         return "approved; sending it through the channels"
+
+
+class StillPending(Event, frozen=True):
+    """A payment that waits for no person takes longer than usual. `reason` is escaped."""
+
+    payment: str
+    reason: str
+
+    def describe(self) -> str:
+        """Return what the payment waits for."""
+        return f"waiting for payment {self.payment}: {self.reason}"
 
 
 def ask_quote(line: NewsLine, invoice: Invoice, max_fee_msat: int) -> Quote:
@@ -102,6 +117,7 @@ def _drive(command: PaymentCommand, plan: Plan, quoted: NewsLine | None) -> None
 def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: PaymentDriver) -> bool:
     """Run the driver until the wait is over. Return True if the payment has its final result."""
     since: dict[object, float] = {}
+    explained: set[object] = set()
     while True:
         driver.step(line.take())
         state, payment = _load(command.wallet, plan)
@@ -112,11 +128,22 @@ def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: Payment
         if status is Status.BROADCAST and stage not in since:
             command.wallet.progress(HtlcsSent())
         first_s = since.setdefault(stage, now_s)
+        if now_s - first_s >= _SLOW_S and stage not in explained and (reason := _delay(payment)):
+            explained.add(stage)
+            command.wallet.progress(StillPending(payment.short_id, reason))
         if status is Status.QUEUED and driver.obstacle is not None and now_s >= command.deadline:
             raise _pending(command, payment, driver.obstacle)
         if _is_over(payment, plan.role, now_s - first_s, is_late=now_s >= command.deadline):
             return False
         line.wait(_LOOK_EVERY_S)
+
+
+def _delay(payment: Payment) -> str:
+    """Return what an unpaid payment waits for, or "" if the nodes' verdicts say that."""
+    channel = payment.channel
+    if channel is None or (channel.progress == UNDECIDED and payment.stop is None):
+        return ""
+    return explain_channel(channel, payment.stop)
 
 
 def _is_over(payment: Payment, role: Role, unchanged_s: float, *, is_late: bool) -> bool:

@@ -31,7 +31,8 @@ _MIN_MEMBERS = 3
 _ADVICE = {
     "channel-device": "a phone or an air-gapped signer cannot be a member, so name other nodes with --members",
     "channel-no-anchor": "each member needs an anchor, so add one as `assent doctor` there says, and restart twice",
-    "channel-no-backend": "each member needs its own chain backend, so run `assent chain use` there and restart it",
+    "channel-no-backend": "each member needs its own chain backend, so run `assent chain use URL --node` there "
+    "and restart it",
     "keygen-charter": "a member may run a release without channels, so upgrade it, or the name is taken there",
 }
 

@@ -92,7 +92,7 @@ def offer_for(wallet: SyncedWallet, invoice: Invoice, provider: str) -> StoredSw
     provider, height = provider or wallet.swaps.last_provider(), wallet.book.height
     if not provider:
         raise UsageError(
-            "this wallet has no swap provider yet; choose one by paying an invoice with `assent pay`",
+            "this wallet has no swap provider yet, and pays an invoice only by a swap, not through a channel",
             code="no-provider",
         )
     for offer in wallet.swaps.of(invoice):

@@ -111,6 +111,7 @@ def _print_wallet(output: Output, wallet: Wallet, roster: Roster, charter_id: by
         f"dealing key, for an air-gapped dealer: {dealing_key(wallet)}",
         "Next:",
         f"  1. `assent receive --wallet {name}`: send the channel's amount, and 50,000 sat more for a forced close",
+        "     (170,000 sat more if you also want to be paid through it)",
         "  2. `assent channel deal`: make one book for each channel",
         "  3. `assent channel open NODE@HOST:PORT AMOUNT`",
     )

@@ -96,8 +96,11 @@ def _by_channel(call: Call, command: PaymentCommand, order: Order, *, dry_run: b
     try:
         _print_receipt(call.output, pay_by_channel(command, order))
     except KeyboardInterrupt:
-        if command.is_stored and not call.output.given:
-            call.output.interruption_advice = f"nothing was undone; {command.advice()}"
+        if command.payment_id is not None and command.is_stored and not call.output.given:
+            name = command.payment_id.hex()[:12]
+            call.output.interruption_advice = (
+                f"nothing was undone, and payment {name} goes on; {command.advice()}"
+            )
         raise
 
 

@@ -179,7 +179,7 @@ def test_the_line_about_a_spare_says_when_it_must_be_on(replaced):
 
 
 def test_untested_shares_come_with_the_command_that_tests_them():
-    assert "have not been tested yet; run `assent drill`" in status._drill_lines(None)[0]
+    assert "tested yet; run `assent drill --wallet channels`" in status._drill_lines("channels", None)[0]
 
 
 def test_a_command_states_the_limit_once(proposed, capsys):
