@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -40,6 +40,7 @@ class ChannelCluster:
     cluster: WarmCluster
     btcd: Btcd
     listens: str
+    gateway: str = ""
 
     # Commands.
 
@@ -55,6 +56,27 @@ class ChannelCluster:
 
     def deal(self, count: int) -> None:
         self.run("deal", "--bits", "9", "--count", str(count)).need()
+
+    def pay(self, invoice: str, *options: str, wait_s: int = PATIENCE_S // 2) -> Done:
+        """Run `assent pay INVOICE` on the client."""
+        words = ("pay", invoice, "--yes", "--wait", f"{wait_s}s", *options)
+        return self.cluster.run(CLIENT, *words, passphrase=True, timeout_s=PATIENCE_S)
+
+    def invoice(self, sats: int) -> str:
+        """Run `assent invoice create`, and return the invoice."""
+        return self.cluster.run(CLIENT, "invoice", "create", f"{sats}sat", passphrase=True).need()["invoice"]
+
+    def receipt(self, invoice: str) -> str:
+        """Wait until the client knows that its invoice is paid, and return the preimage."""
+        words = ("invoice", "status", invoice, "--wait", f"{PATIENCE_S // 2}s")
+        return self.cluster.run(CLIENT, *words, passphrase=True).need()["preimage"]
+
+    def budgets_sats(self) -> list[int]:
+        """Return what each member has booked of the daily sum for small invoices."""
+        reports = (self.cluster.node(name).budgets(WALLET)[0] for name in self.cluster.nodes)
+        return [
+            each.used for report in reports for each in report.budgets if each.whose == "through channels"
+        ]
 
     def balance_sats(self) -> int:
         """Return what a payment could spend, as the client finds it on the chain."""
@@ -102,6 +124,12 @@ class ChannelCluster:
         """Wait until lnd can use a channel again, after its connection has ended."""
         self.called_by(lnd)
         self.until("lnd can use the channel again", lambda: lnd.channel(channel["funding_txid"]))
+
+    def budgets_reach(self, sats: int) -> None:
+        """Wait until every member has booked this much for small invoices. A member may hear of an end late."""
+        self.until(
+            f"the budgets are at {sats}", lambda: self.budgets_sats() == [sats] * len(self.cluster.nodes)
+        )
 
     def fail_htlc(self, lnd: Lnd, channel: Mapping[str, Any]) -> None:
         """Have lnd offer an HTLC, and wait until it has failed. That revokes two commitments of each side."""
@@ -174,15 +202,19 @@ def channel_cluster(
     members: int = 3,
     socks: str = "",
     kind: type[AnchoredCluster] = AnchoredCluster,
+    policy: str = "",
+    people: Mapping[str, Sequence[str]] | None = None,
 ) -> Iterator[ChannelCluster]:
     """Run a cluster with a funded channel wallet and no books. Its host listens on loopback."""
-    profiles = dict.fromkeys(MEMBERS[:members], (REPOSITORY / "configs" / "home.yaml").read_text())
-    with kind(root, profiles, kdf_memory_mib=19) as cluster:
-        world = ChannelCluster(cluster, btcd, f"127.0.0.1:{free_port()}")
+    profiles = dict.fromkeys(MEMBERS[:members], policy or (REPOSITORY / "configs" / "home.yaml").read_text())
+    with kind(root, profiles, kdf_memory_mib=19, people=people or {}) as cluster:
+        gateway = f"127.0.0.1:{free_port()}" if people else ""
+        world = ChannelCluster(cluster, btcd, f"127.0.0.1:{free_port()}", gateway)
         cluster.create()
         cluster.accept_roster()
         _configure(cluster, CLIENT, chain=btcd.where)
         _configure(cluster, COORDINATOR, lightning_listen=world.listens, socks=socks)
+        _configure(cluster, COORDINATOR, door=gateway and f"{{listen: '{gateway}'}}")
         for name in cluster.nodes:
             _configure(cluster, name, chain=btcd.where)
         cluster.start(COORDINATOR, *cluster.nodes)

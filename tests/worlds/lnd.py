@@ -10,10 +10,12 @@ import http.client
 import json
 import os
 import re
+import signal
 import subprocess
 import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing, contextmanager
+from hashlib import sha256
 from pathlib import Path
 from typing import Any, Self, TypeVar
 
@@ -140,17 +142,52 @@ class Lnd:
         """Return lnd's decoding of an invoice: `destination`, `payment_hash`, `num_satoshis` and more."""
         return self("GET", f"/v1/payreq/{invoice}")
 
+    def lookup(self, invoice: str) -> Any:
+        """Return this node's record of an invoice that it issued: `state`, `amt_paid_msat`, `htlcs` and more."""
+        return self("GET", f"/v1/invoice/{self.decode(invoice)['payment_hash']}")
+
     def is_settled(self, invoice: str) -> bool:
         """Return True if an invoice that this node issued has been paid."""
-        return bool(self("GET", f"/v1/invoice/{self.decode(invoice)['payment_hash']}")["state"] == "SETTLED")
+        return bool(self.lookup(invoice)["state"] == "SETTLED")
+
+    def hold_invoice(self, sats: int, preimage: bytes) -> str:
+        """Create an invoice whose HTLCs stay open until `settle` or `cancel`."""
+        made = self("POST", "/v2/invoices/hodl", value=sats, hash=sha256(preimage).digest())
+        return str(made["payment_request"])
+
+    def settle(self, preimage: bytes) -> None:
+        self("POST", "/v2/invoices/settle", preimage=preimage)
+
+    def cancel(self, invoice: str) -> None:
+        self("POST", "/v2/invoices/cancel", payment_hash=bytes.fromhex(self.decode(invoice)["payment_hash"]))
 
     def pay(self, invoice: str) -> bytes:
         """Pay a peer's invoice and return the preimage. Raise LndError if it fails or was already paid."""
         self.catch_up()  # a payer that is behind the chain offers a timeout that the payee refuses
-        *_, last = self.stream("POST", "/v2/router/send", payment_request=invoice, timeout_seconds=PATIENCE_S)
+        return bytes.fromhex(self.send(invoice)["payment_preimage"])
+
+    def send(self, invoice: str, **more: object) -> Any:
+        """Pay as `pay` does, with further lnd fields and no wait for the chain. Return lnd's record of the payment."""
+        *_, last = self._sending(invoice, more)
         if last["status"] != "SUCCEEDED":
-            raise LndError(f"not paid: {last['failure_reason']}")
-        return bytes.fromhex(last["payment_preimage"])
+            raise LndError(f"not paid: {last['failure_reason']}, {[h['failure'] for h in last['htlcs']]}")
+        return last
+
+    def begin_payment(self, invoice: str) -> None:
+        """Return once an HTLC for the invoice is on its way. `payment` tells what becomes of it."""
+        self.catch_up()
+        with closing(self._sending(invoice, {})) as updates:
+            next(update for update in updates if update["htlcs"])
+
+    def payment(self, invoice: str) -> Any:
+        """Return lnd's record of its payment of an invoice: `status`, `payment_preimage`, `htlcs` and more."""
+        payments = self("GET", "/v1/payments?include_incomplete=true&reversed=true&max_payments=20")
+        return next(each for each in payments["payments"] if each["payment_request"] == invoice)
+
+    def _sending(self, invoice: str, more: dict[str, object]) -> Generator[Any, None, None]:
+        return self.stream(
+            "POST", "/v2/router/send", payment_request=invoice, timeout_seconds=PATIENCE_S, **more
+        )
 
     # Chain and channels.
 
@@ -207,7 +244,8 @@ class Lnd:
 
     def close_channel(self, funding_txid: str, *, force: bool = False) -> None:
         """Begin to close a channel, and wait until lnd has published a transaction for that."""
-        point = self.channel(funding_txid)["channel_point"].replace(":", "/")
+        points = (channel["channel_point"] for channel in self.channels())
+        point = next(point for point in points if point.startswith(funding_txid)).replace(":", "/")
         options = "force=true" if force else "sat_per_vbyte=3"
         with closing(self.stream("DELETE", f"/v1/channels/{point}?{options}")) as updates:
             next(update for update in updates if "close_pending" in update)
@@ -249,6 +287,16 @@ class Lnd:
         self.process.wait(PATIENCE_S)
         yield
         self.__enter__()
+
+    @contextmanager
+    def frozen(self) -> Iterator[None]:
+        """Suspend lnd for this block, so that its files can be copied. That is much cheaper than a restart."""
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitpid(self.process.pid, os.WUNTRACED)
+        try:
+            yield
+        finally:
+            self.process.send_signal(signal.SIGCONT)
 
     def _start(self) -> None:
         self.port, self.rest_port = free_port(), free_port()
