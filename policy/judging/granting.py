@@ -27,7 +27,7 @@ _NO_GRANT = (tags.GRANT, "there is no grant for this recipient")
 _NONE = Usage()
 
 LEAST_FEES_SATS = 1_000
-"""What routing may cost under even the smallest grant. Open payments count with their caps, so they need room."""
+"""What routing may cost under even the smallest grant. Open payments count with their whole caps."""
 
 
 @dataclass(frozen=True, slots=True)
