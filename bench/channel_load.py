@@ -16,6 +16,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 from worlds import btcd, lnd
 from worlds.channel_cluster import WALLET, AnchoredCluster, ChannelCluster, channel_cluster
@@ -98,17 +99,19 @@ class Shop(Program):
                     self.successes, end_s = self.successes + 1, time.monotonic() + lnd.PATIENCE_S
 
 
-@dataclass
+def _policy() -> str:
+    """Return the ready policy, with a daily sum that no run reaches."""
+    rules = (ROOT / "configs" / "channels.yaml").read_text().partition("\ntests:")[0]
+    raised, count = re.subn(r"window: 24h, sum: \w+", "window: 24h, sum: 100btc", rules)
+    assert count == 1
+    return raised
+
+
 class _Cluster(AnchoredCluster):
-    """Starts its processes as a user does, and has the ready policy with a daily sum that no run reaches."""
-
-    popen: Callable[..., Any] = subprocess.Popen
-
-    def __post_init__(self) -> None:
-        rules = (ROOT / "configs" / "channels.yaml").read_text().partition("\ntests:")[0]
-        raised, count = re.subn(r"window: 24h, sum: \w+", "window: 24h, sum: 100btc", rules)
-        assert count == 1
-        self.profiles = dict.fromkeys(self.profiles, raised)
+    def start(self, *names: str, more: Sequence[str] = ()) -> None:
+        """Start the measured processes as a user does. Only short commands are forked with their modules loaded."""
+        with patch.object(self, "popen", subprocess.Popen):
+            super().start(*names, more=more)
 
 
 @dataclass
@@ -182,7 +185,9 @@ def loaded(threshold: int, members: int, book_bits: int) -> Iterator[Load]:
         node = stack.enter_context(btcd.Btcd(root / "btcd", btcd.FAUCET, tls=True))
         node.mine(432)
         peer = stack.enter_context(KeptLnd(root / "lnd", node))
-        world = stack.enter_context(channel_cluster(root / "ours", node, threshold, members, kind=_Cluster))
+        world = stack.enter_context(
+            channel_cluster(root / "ours", node, threshold, members, kind=_Cluster, policy=_policy())
+        )
         peer.fund(2 * CHANNEL_SATS)
         world.run("deal", "--bits", str(book_bits)).need()
         channel = world.accept_from(peer, CHANNEL_SATS, CHANNEL_SATS // 2)
