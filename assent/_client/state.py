@@ -92,6 +92,8 @@ class SyncedWallet:
     trouble: str = ""
     tip: Tip | None = None
     others: tuple[ListedRequest, ...] = ()
+    has_channel_wallets: bool = False
+    """True if `named_wallet` found any in the cluster. Without them, no command loads the record log again."""
     _rate: tuple[str, float] | None = None
 
     def sync(self) -> None:

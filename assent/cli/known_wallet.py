@@ -12,6 +12,7 @@ from assent.events import Progress
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
+from cluster.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["known_wallet", "named_wallet"]
 
@@ -33,6 +34,9 @@ def named_wallet(progress: Progress, datadir: DataDir, name: str) -> Iterator[Sy
             yield wallet
         return
     with opened(datadir, "client") as party:
-        known = KnownWallet.of(wallet_of(wallets_of_client(party), name))
-        with synced_wallet(progress, datadir, known, party) as wallet:
+        book = wallets_of_client(party)
+        with synced_wallet(progress, datadir, KnownWallet.of(wallet_of(book, name)), party) as wallet:
+            wallet.has_channel_wallets = any(
+                is_channel_wallet(each.charter) for each in book.wallets.values()
+            )
             yield wallet

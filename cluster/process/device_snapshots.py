@@ -91,7 +91,7 @@ def snapshot_if_due(store: Store, needs: Needs) -> None:
 def _needs_early_snapshot(store: Store) -> bool:
     """Return True for a log without a snapshot that channels are filling, since each command would read all of it."""
     is_long = not store.snapshot.height and store.height >= LATER_EVERY
-    return is_long and store.at(store.height - 1)[0].kind in CHANNEL_KINDS
+    return is_long and store.last_appended_kind in CHANNEL_KINDS
 
 
 def _due_for_verification(previous: int, height: int) -> Iterator[tuple[int, int]]:

@@ -84,11 +84,22 @@ class Store:
     committed. Every later call raises StorageFault, and the process must exit and reload the log.
     """
 
-    __slots__ = ("_connection", "_fault", "_head", "_known", "_witness", "path", "rest", "snapshot")
+    __slots__ = (
+        "_connection",
+        "_fault",
+        "_head",
+        "_known",
+        "_witness",
+        "path",
+        "last_appended_kind",
+        "rest",
+        "snapshot",
+    )
 
     def __init__(self, path: Path, connection: sqlite3.Connection, witness: Witness, found: Verified) -> None:
         """Wrap an open, verified database. Do not call this directly; use `create` or `open`."""
         self.snapshot = found.snapshot
+        self.last_appended_kind = ""
         self.rest = found.rest
         self._known = found.known
         self._witness = witness
@@ -202,7 +213,7 @@ class Store:
                     f"{self.path}: writing failed ({error}); check the disk and restart"
                 ) from None
             raise
-        first, self._head = self._head.height, head
+        first, self._head, self.last_appended_kind = self._head.height, head, records[-1].kind
         for height, record in enumerate(records, first):
             if record.kind == "snapshot":
                 self.snapshot = Snapshot.of(height, record)

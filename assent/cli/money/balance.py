@@ -51,7 +51,9 @@ def balance(call: Call, *, wallet: str) -> None:
     with watching(call, wallet) as synced:
         holdings.resend(synced)
         funds, freshness = holdings.balance(synced), holdings.freshness(synced)
-    _print_balance(call.output, funds, freshness, capacities(call, wallet))
+    _print_balance(
+        call.output, funds, freshness, capacities(call, wallet) if synced.has_channel_wallets else {}
+    )
 
 
 def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:

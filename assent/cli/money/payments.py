@@ -75,8 +75,6 @@ def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
         listed, trouble = _read_payments(
             call, wallet_with_payment(call, wallet, name) if name else wallet, name, most
         )
-        for other in () if name or wallet else wallets_with_payments(call):
-            call.output.talk(f"`assent payments --wallet {other}` lists the payments through channels")
     facts = {"online": not trouble, "trouble": trouble}
     if trouble:
         call.output.talk(
@@ -92,7 +90,10 @@ def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
 def _read_payments(call: Call, wallet: str, name: str, most: int) -> tuple[list[PaymentInfo], str]:
     with named_wallet(call.output.report, client_datadir(call), wallet) as synced:
         holdings.resend(synced)
-        return [find_payment(synced, name)] if name else list(list_payments(synced, most)), synced.trouble
+        listed = [find_payment(synced, name)] if name else list(list_payments(synced, most))
+    for other in wallets_with_payments(call) if synced.has_channel_wallets and not (name or wallet) else ():
+        call.output.talk(f"`assent payments --wallet {other}` lists the payments through channels")
+    return listed, synced.trouble
 
 
 def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
