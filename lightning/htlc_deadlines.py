@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from lightning.bolt3 import commitment, shachain
 from lightning.duties import SETTLED_DEPTH, our_commitment
 from lightning.htlc_duties import HtlcOutputs
+from lightning.log.capacity import is_small
 from lightning.log.paying import open_ids
 from lightning.log.receiving import EXIT_BLOCKS
-from lightning.log.room import is_small
 from lightning.log.state import Channel, Settle, State
 from lightning.log.steps import Fact, FactKind
 from lightning.sightings import Sight

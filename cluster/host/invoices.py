@@ -14,7 +14,7 @@ from cluster.host.hosted import WalletParts
 from cluster.host.news import blank_news, send_news
 from cluster.host.troubles import Trouble, shown
 from lightning import invoices
-from lightning.log import queries, room
+from lightning.log import capacity, queries
 from lightning.log.state import Accepted
 from lightning.preimages import check_invoice_lock
 from lightning.values import Refusal, Value
@@ -104,7 +104,7 @@ class Invoices:
             raise Refusal(
                 Trouble.NO_CHANNEL, "the wallet has no open channel that could receive; open one first"
             )
-        if not room.is_small(lock.msat) and wallet.members.channels_covered() == 0:
+        if not capacity.is_small(lock.msat) and wallet.members.channels_covered() == 0:
             raise Refusal(Trouble.NO_COINS, _NO_COINS)
         if not self._unpaid.has_left(client, wallet.context.now_ms):
             raise Refusal(

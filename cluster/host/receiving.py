@@ -13,7 +13,7 @@ from cluster.host.hosted import WalletParts
 from cluster.host.invoices import Invoices
 from cluster.host.next_entry import NextEntry
 from cluster.host.troubles import Trouble
-from lightning.log import queries, room
+from lightning.log import capacity, queries
 from lightning.log.receiving import blocks_needed, channels_at_stake
 from lightning.log.state import InvoiceLock, State
 from lightning.log.steps import Accept
@@ -78,7 +78,7 @@ class Receiver:
         for parts in self._payments():
             if (accept := self._judge(entry.state, parts, tip)) is None:
                 continue
-            more = {part.key[0] for part in parts if not room.is_small(part.htlc.msat)}
+            more = {part.key[0] for part in parts if not capacity.is_small(part.htlc.msat)}
             if more and len(at_stake | more) > (covered or 0):
                 self._hold(parts)  # members would refuse its preimage, and its channel would have to close
             else:

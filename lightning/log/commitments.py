@@ -13,7 +13,7 @@ from lightning.bolt3.scripts import state_key
 from lightning.book import Lock, Purpose, check_proven
 from lightning.group import Group
 from lightning.keys import revealed_point
-from lightning.log import room, updates
+from lightning.log import capacity, updates
 from lightning.log.certificates import vouches
 from lightning.log.opening import check_point, first_balances
 from lightning.log.sessions import our_commitment, our_session, terms_of
@@ -194,7 +194,7 @@ def _their_next_balances(channel: Channel, step: Sign) -> Balances:
         raise Refusal(Tag.COMMITMENT, "the peer's commitment would have no new update")
     updates.check_ours(channel, step.updates)
     if amounts_msat := [update.htlc.msat for update in step.updates if isinstance(update, Add)]:
-        room.check_adds(channel, amounts_msat)
+        capacity.check_adds(channel, amounts_msat)
     terms = terms_of(channel)
     balances = updates.updated(channel.theirs[-1].balances, ours=step.updates, theirs=channel.taken)
     updates.check_fee_paid(terms, balances, terms.theirs.limits.dust_sats)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from lightning.group import Group
-from lightning.log import commitments, paying, receiving, room, sizes
+from lightning.log import capacity, commitments, paying, receiving, sizes
 from lightning.log.state import PAYMENT_RULES, Add, Channel, Fail, Settle, State
 from lightning.log.steps import Revoked, Sign, Take
 from lightning.log.tags import Tag
@@ -38,7 +38,7 @@ def sign(state: State, channel: Channel, step: Sign) -> State:
     if not adds:
         return state.with_channel(signed)
     after = paying.with_adds(state, channel.id, adds).with_channel(signed)
-    room.check_dust(state, channel, [add.htlc.msat for add in adds])
+    capacity.check_dust(state, channel, [add.htlc.msat for add in adds])
     sizes.check_room(after, sizes.KEPT_FOR_PEERS_BYTES)
     return after
 

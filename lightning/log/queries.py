@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from enum import StrEnum
 
-from lightning.log import receiving, room, sizes
+from lightning.log import capacity, receiving, sizes
 from lightning.log.sessions import terms_of
 from lightning.log.state import Channel, Fail, Paying, Settle, Stage, State
 from lightning.log.steps import End
@@ -53,7 +53,7 @@ def has_uncounted_revocation(state: State) -> bool:
 
 def is_book_low(channel: Channel) -> bool:
     """Return True if the channel should close before its book is used up."""
-    return room.is_book_low(channel)
+    return capacity.is_book_low(channel)
 
 
 # Capacity for new HTLCs.
@@ -68,27 +68,27 @@ def spendable_msat(channel: Channel) -> int:
     """Return the largest HTLC that we can add, once the channel has a free slot and may be signed."""
     if not is_usable(channel):
         return 0
-    return room.largest_htlc_msat(terms_of(channel), room.their_next_balances(channel), by_us=True)
+    return capacity.largest_htlc_msat(terms_of(channel), capacity.their_next_balances(channel), by_us=True)
 
 
 def receivable_msat(channel: Channel) -> int:
     """Return the largest HTLC that a peer which follows BOLT 2 can add, once it has a free slot."""
     if not is_usable(channel):
         return 0
-    return room.largest_htlc_msat(terms_of(channel), room.their_next_balances(channel), by_us=False)
+    return capacity.largest_htlc_msat(terms_of(channel), capacity.their_next_balances(channel), by_us=False)
 
 
 def free_slots(channel: Channel) -> int:
     """Return how many more HTLCs we can add."""
     if not is_usable(channel):
         return 0
-    return room.free_slots(terms_of(channel), room.their_next_balances(channel), by_us=True)
+    return capacity.free_slots(terms_of(channel), capacity.their_next_balances(channel), by_us=True)
 
 
 def check_room(state: State, channel: Channel, amounts_msat: Sequence[int]) -> None:
     """Raise Refusal unless the channel's next `sign` can take new HTLCs of these amounts, one at least."""
-    room.check_adds(receiving.active_channel(state, channel.id), amounts_msat)
-    room.check_dust(state, channel, amounts_msat)
+    capacity.check_adds(receiving.active_channel(state, channel.id), amounts_msat)
+    capacity.check_dust(state, channel, amounts_msat)
     sizes.check_room(state, sizes.KEPT_FOR_PEERS_BYTES + sizes.HTLC_BYTES * len(amounts_msat))
 
 

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Sequence
 from msgspec.structs import replace
 
 from lightning.group import Group
-from lightning.log import room
+from lightning.log import capacity
 from lightning.log.commitments import check_may_continue
 from lightning.log.sizes import MAX_ACCEPTED_PARTS
 from lightning.log.state import Accepted, Channel, Fail, InvoiceLock, Part, Settle, Stage, State, Update
@@ -37,7 +37,7 @@ def accept(group: Group, state: State, step: Accept) -> State:
     for channel_id in dict.fromkeys(channel_id for channel_id, _ in step.htlcs):
         channel = active_channel(state, channel_id)
         found = acceptable(channel, [htlc_id for each, htlc_id in step.htlcs if each == channel_id])
-        room.check_dust(state, channel, [htlc.msat for htlc in found])
+        capacity.check_dust(state, channel, [htlc.msat for htlc in found])
         parts += [Part(channel_id, htlc.id, htlc.msat, htlc.expiry) for htlc in found]
         htlcs += found
     check_paid(invoice, htlcs)
@@ -112,7 +112,7 @@ def without_finished(state: State) -> State:
 
 def channels_at_stake(accepted: Iterable[Accepted]) -> set[bytes]:
     """Return the ids of the channels that must exit, with wallet coins, unless their peers settle these invoices."""
-    return {part.channel for each in accepted for part in each.parts if not room.is_small(part.msat)}
+    return {part.channel for each in accepted for part in each.parts if not capacity.is_small(part.msat)}
 
 
 def blocks_needed(group: Group) -> int:

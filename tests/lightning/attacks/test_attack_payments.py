@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from worlds.channel_log import tag_of
 from worlds.paying_log import EXPIRY, FEE_MSAT, MSAT, World
 
-from lightning.log import exchange, paying, room, updates
+from lightning.log import capacity, exchange, paying, updates
 from lightning.log.state import Settle
 from lightning.log.steps import End, FactKind, Pay, Preimage
 from lightning.log.tags import Tag
@@ -201,8 +201,8 @@ ATTACKS = [
         exchange,
         "check_sign_certified",
     ),
-    (burn_by_adding_dust, Tag.DUST, room, "check_dust"),
-    (add_beyond_the_reserve, Tag.RESERVE, room, "check_adds"),
+    (burn_by_adding_dust, Tag.DUST, capacity, "check_dust"),
+    (add_beyond_the_reserve, Tag.RESERVE, capacity, "check_adds"),
 ]
 
 

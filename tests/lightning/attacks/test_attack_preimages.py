@@ -7,7 +7,7 @@ from worlds.channel_log import tag_of
 from worlds.paying_log import EXPIRY, MSAT, World
 
 from frost.locks import opening
-from lightning.log import exchange, receiving, room
+from lightning.log import capacity, exchange, receiving
 from lightning.log.state import Fail, Settle
 from lightning.log.steps import FactKind, Upgrade
 from lightning.log.tags import Tag
@@ -204,7 +204,7 @@ ATTACKS = [
     (get_the_preimage_when_the_htlc_is_about_to_expire, *ANY_TIME),
     (get_the_preimage_when_the_funding_coin_is_spent, *ANY_TIME),
     (get_the_preimage_when_the_channel_of_one_part_closed_long_ago, *ANY_TIME),
-    (pay_in_dust, Tag.DUST, room, "check_dust", nothing),
+    (pay_in_dust, Tag.DUST, capacity, "check_dust", nothing),
 ]
 
 
