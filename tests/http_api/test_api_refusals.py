@@ -103,7 +103,7 @@ def test_each_route_needs_a_valid_token_with_its_own_scope(
     assert {route.path for route in ROUTES if not route.needs_token} == {"/healthz", "/openapi.json"}
     assert {route.path for route in ROUTES if route.needs_token and not route.scope} == {"/v1/wallets"}
     for route in (route for route in ROUTES if route.needs_token):
-        path = route.path.format(name=valid.wallet, id=UNKNOWN, channel=UNKNOWN * 2)
+        path = route.path.format(name=valid.wallet, id=UNKNOWN, channel=UNKNOWN * 2, hash=UNKNOWN * 2)
         for token, code in (
             ("", "missing-token"),
             (forged, "invalid-token"),
