@@ -75,7 +75,7 @@ Its fee is its fee cap, and fractions of a sat are rounded up.
 - Budgets count payments and transactions together, by the minute.
   One with `per: kind` counts each apart, and a member allows (w-f)/(n-f) of it for payments:
   all in a 2-of-3, two thirds in a 3-of-4.
-- Fees do not count against a grant's sum, but together they may be at most that sum again, or 1,000sat if that is more.
+- Fees do not count against a grant's sum, but may total at most that sum again, or 1,000sat if that is more.
   A member allows (w-f)/(n-f) of that.
 - A grant replaces an owner's approval only for a cap of at most 10sat plus 3%.
   It can be used up exactly while every member approves.

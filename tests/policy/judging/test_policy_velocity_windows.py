@@ -262,7 +262,7 @@ def test_the_profiles_own_zone_holds_unless_another_is_named() -> None:
         ({"window": "24h", "recipients": 3, "per": "recipient"}, 4, ".recipients",
          "cannot be counted per recipient; remove `per: recipient`, or use"),
         ({"window": "24h", "count": 3, "per": "person"}, 5, ".per",
-         "`person` is not a valid value; write recipient or initiator, or leave it out"),
+         "`person` is not a valid value; write recipient, initiator or kind, or leave it out"),
         ({"window": "24h", "fees": "1h"}, 4, ".fees", "`h` is not a unit here"),
         ({"window": "24h", "recipients": 0}, 4, ".recipients", "zero is not a limit"),
         ({"window": "24h", "fee": "1sat"}, 4, ".fee", "unknown key; did you mean `fees`?"),
