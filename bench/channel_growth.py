@@ -43,9 +43,12 @@ def exchange(load: Load, count: int) -> None:
     """Make `count` payments. One in ten has an output in the commitments, since those take twice the time."""
     for done in range(0, count // 2, AT_ONCE):
         each_way = min(AT_ONCE, count // 2 - done)
-        for payee, pay in ((load.peer, load.pay), (load.shop, load.be_paid)):
-            large = each_way // 10
-            pay([*load.bills(payee, each_way - large, DUST_SATS), *load.bills(payee, large)])
+        large = each_way // 10
+        theirs, ours = (
+            [*load.bills(payee, each_way - large, DUST_SATS), *load.bills(payee, large)]
+            for payee in (load.peer, load.shop)
+        )
+        load.trade(theirs, ours)
         print(f"  {2 * (done + each_way):,} of {count:,}", file=sys.stderr, flush=True)
     load.check_balance()
 

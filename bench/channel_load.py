@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import json
 import os
 import re
@@ -10,7 +11,7 @@ import sys
 import tempfile
 import threading
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
@@ -139,16 +140,17 @@ class Load:
 
     def pay(self, invoices: Sequence[str]) -> None:
         """Pay lnd's invoices at once, and wait for the events."""
-        self._carry(self.shop.order, invoices)
+        self.trade(invoices, ())
 
     def be_paid(self, invoices: Sequence[str]) -> None:
         """Have lnd pay our invoices at once, and wait for the events."""
-        self._carry(self.peer.settle, invoices)
+        self.trade((), invoices)
 
-    def _carry(self, start: Callable[[str], None], invoices: Sequence[str]) -> None:
-        started = self.pool.map(start, invoices)
-        self.shop.follow(len(invoices))
-        list(started)
+    def trade(self, theirs: Sequence[str], ours: Sequence[str]) -> None:
+        """Do both at the same time."""
+        started = self.pool.map(self.shop.order, theirs), self.pool.map(self.peer.settle, ours)
+        self.shop.follow(len(theirs) + len(ours))
+        list(itertools.chain(*started))  # raises what a caller raised
 
     def rest(self) -> None:
         """Wait until the last HTLC has left both commitments."""
