@@ -52,7 +52,8 @@ def test_the_states_cover_all_that_a_first_device_can_report():
     }
     early = {InvoiceStage.UNFUNDED, InvoiceStage.LOCKUP_BROADCAST}  # shown like a waiting and a locked one
     stages = {payment.with_json_stage().invoice.stage for payment in payments if payment.invoice}
-    assert stages == set(InvoiceStage) - early
+    by_channel = {InvoiceStage.SENDING}  # those payments have reports and pages of their own
+    assert stages == set(InvoiceStage) - early - by_channel
 
 
 @pytest.mark.parametrize("name", STATES)
