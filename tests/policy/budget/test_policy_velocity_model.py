@@ -141,6 +141,7 @@ class Budgets(RuleBasedStateMachine):
     def fits(self, one: Velocity, slow: SlowBook, made: Facts) -> list[bool]:
         scopes = {
             None: [WALLET],
+            Per.KIND: [WALLET],  # every spend here is a transaction
             Per.INITIATOR: [Scope.initiator(made.initiator)],
             Per.RECIPIENT: [Scope.recipient(output.script_pubkey) for output in made.spend.outputs],
         }[one.per]
