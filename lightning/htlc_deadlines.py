@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 
 from lightning.bolt3 import commitment, shachain
 from lightning.duties import SETTLED_DEPTH, our_commitment
@@ -60,6 +60,23 @@ def htlc_facts(certified: State, channel: Channel, outputs: HtlcOutputs, sight: 
     for htlc in sorted(live_htlcs(channel), key=lambda htlc: htlc.id):
         if htlc.is_ours and htlc.id in ids and (kind := _fate(channel, htlc, outputs, sight)):
             yield Fact(channel.id, kind, htlc.id)
+
+
+def is_held_by_peer(outputs: HtlcOutputs, hashes: Container[bytes], tip: int) -> bool:
+    """Return True if the peer may have taken our HTLC of such a hash, and justice is not 6 blocks deep."""
+    delay = outputs.trace.watch.terms.ours.limits.delay
+    for vout in filter(lambda vout: outputs.trace.taker(vout) is not None, outputs.vouts):
+        clue, second = outputs.clues.get(vout), outputs.trace.second(vout)
+        if clue is not None and not (clue.is_ours and clue.payment_hash in hashes):
+            continue
+        if not outputs.is_followed:
+            return True
+        # Only the revocation key can spend a second level before its delay. Anybody can pay to our address.
+        if second is not None and not (
+            second.taken and second.taken.height < min(second.height + delay, tip + 2 - SETTLED_DEPTH)
+        ):
+            return True
+    return False
 
 
 def _fate(channel: Channel, htlc: Htlc, outputs: HtlcOutputs, sight: Sight) -> FactKind | None:

@@ -62,7 +62,7 @@ class HtlcOutputs:
     ) -> None:
         assert trace.closing is not None  # its point was read from it
         self._group, self._channel, self._knowledge = group, channel, knowledge
-        self.point, self.is_ours, self._secret = point, is_ours, secret
+        self.point, self.is_ours, self.secret = point, is_ours, secret
         self.trace, self.tx, self.height = trace, trace.closing.tx, trace.closing.height
         self.txid, self._terms = self.tx.txid(), trace.watch.terms
         trees = commitment.trees(self._terms, point, is_ours=is_ours)
@@ -73,7 +73,7 @@ class HtlcOutputs:
     @property
     def is_revoked(self) -> bool:
         """True if the peer has revealed the commitment's secret."""
-        return self._secret is not None
+        return self.secret is not None
 
     @property
     def second_script(self) -> bytes:
@@ -107,7 +107,7 @@ class HtlcOutputs:
     def duties(self) -> list[Duty]:
         """Return a duty for each output that is worth taking, now or later, whether or not it is spent."""
         duties = [duty for _, clue in sorted(self.clues.items()) if (duty := self._first_level(clue))]
-        if self.is_followed and (self.is_ours or self._secret is not None):
+        if self.is_followed and (self.is_ours or self.secret is not None):
             duties += map(self._sweep, self.trace.seconds)
         return [duty for duty in duties if is_worth_claiming(duty)]
 
@@ -135,7 +135,7 @@ class HtlcOutputs:
                     yield HtlcClue(out.vout, htlc.is_ours, htlc.payment_hash, htlc.expiry, signature)
                 return
         number = commitment.number_of(self._terms, self.tx)
-        for past in self._knowledge.past(number) if self._secret is not None and number is not None else ():
+        for past in self._knowledge.past(number) if self.secret is not None and number is not None else ():
             script = self._tree(HtlcClue(0, *past)).script
             yield from (HtlcClue(n, *past) for n in self.vouts if self.tx.outputs[n].script == script)
 
@@ -157,14 +157,14 @@ class HtlcOutputs:
     def _path(self) -> keys.KeyPath:
         """The path of our key in the HTLC outputs: the revocation key if we have it, and else the HTLC key."""
         index = self._channel.proposal.index
-        if self._secret is not None:
-            return keys.revocation_path(self._group, index, self._secret)
+        if self.secret is not None:
+            return keys.revocation_path(self._group, index, self.secret)
         return keys.state_path(self._group, Role.HTLC, index, self.point)
 
     def _first_level(self, clue: HtlcClue) -> Duty | None:
         tree, output, vout = self._tree(clue), self.tx.outputs[clue.vout], clue.vout
         channel_id, first = self._channel.id, self.height + 1
-        if self._secret is not None:
+        if self.secret is not None:
             # There is no deadline: the peer can only move the output to the second level, which we can take too.
             source = Source(Input(self.txid, vout, REPLACEABLE), output, self._path.then(tree.tweak))
             return Duty(

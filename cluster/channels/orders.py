@@ -223,7 +223,7 @@ class AskPreimage(Value, frozen=True, tag="ask-preimage"):
 
 
 class ShowPreimage(Value, frozen=True, tag="show-preimage"):
-    """A preimage that a claim needs, for when the log cannot bring it. Answered by `Done`."""
+    """A preimage or a peer's revocation secret that a claim needs, and the log does not bring. Answered by `Done`."""
 
     preimage: Bytes32
 
@@ -384,7 +384,7 @@ class Report(Value, frozen=True):
     exiting: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
     trouble: Text = ""
     preimages: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_ORDERS)] = ()
-    """Preimages from the chain that the log lacks."""
+    """Preimages from the chain, and secrets of the peers' mined commitments, that the log lacks."""
     unsettled: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_ORDERS)] = ()
     """The ids of booked payments whose end it has missed."""
     channels_covered: U32 | None = None

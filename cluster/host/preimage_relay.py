@@ -1,6 +1,7 @@
 """Gets the preimage of an accepted invoice to the members when the log does not bring it. Any coordinator does so.
 
 A host could settle with the payer and then stop. The members must then claim the HTLCs on chain, with the preimage.
+It could also show the peer's revocation to fewer members than justice needs, so that secret is passed on too.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from cluster.channels.orders import MAX_ORDERS, AskPreimage, Opening, ShowPreima
 from cluster.host.hosted import WalletParts
 from cluster.host.jobs import Action, Job, Worker
 from cluster.host.rounds import Answers
+from lightning.log.commitments import point_of_secret
 from lightning.log.state import InvoiceLock
 from lightning.preimages import hash_of, unlock_preimage
 
@@ -32,9 +34,18 @@ class PreimageRelay:
         now_ms = self._parts.context.now_ms
         if now_ms < self._look_at_ms:
             return None
+        self._relay_secrets()
         lacking = {each.invoice for each in self._parts.records.state.accepted if each.preimage is None}
         late, self._lacking, self._look_at_ms = lacking & self._lacking, lacking, now_ms + PATIENCE_MS
         return partial(self._relay, sorted(late, key=lambda invoice: invoice.payment_hash)) if late else None
+
+    def _relay_secrets(self) -> None:
+        parts, reports = self._parts, self._parts.members.reports()
+        points = {theirs.point for channel in parts.records.state.channels for theirs in channel.theirs[:-1]}
+        reported = {item for report in reports.values() for item in report.preimages} if points else ()
+        for secret in sorted(item for item in reported if point_of_secret(item) in points):
+            lacking = [member for member, report in reports.items() if secret not in report.preimages]
+            parts.rounds.tell(lacking, ShowPreimage(secret))
 
     def _relay(self, invoices: Sequence[InvoiceLock]) -> Job[None]:
         parts = self._parts

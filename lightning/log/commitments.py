@@ -130,10 +130,15 @@ def revoked(channel: Channel, step: Revoked) -> Channel:
 
 def is_secret_of(secret: bytes, point: bytes) -> bool:
     """Return True if a revealed secret belongs to this per-commitment point."""
+    return point_of_secret(secret) == point
+
+
+def point_of_secret(secret: bytes) -> bytes | None:
+    """Return the per-commitment point of a revealed secret, or None if it is no valid scalar."""
     try:
-        return revealed_point(secret).to_bytes() == point
+        return revealed_point(secret).to_bytes()
     except ValueError:
-        return False
+        return None
 
 
 def check_may_continue(channel: Channel) -> None:

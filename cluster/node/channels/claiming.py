@@ -112,7 +112,7 @@ class Claiming:
             watches = (watch_of(self._membership.group, channel) for channel in self._channels)
             inputs = {channel.id: channel.funding_inputs for channel in self._channels}
             self._work = ChainWork(tuple(watch for watch in watches if watch), inputs, dict(self._held))
-        outlook = self._look()
+        outlook = self.look()
         if outlook is not None and outlook.second_scripts != self._work.second_scripts:
             self._work = replace(self._work, second_scripts=outlook.second_scripts)
         return self._work
@@ -143,8 +143,9 @@ class Claiming:
             )
 
     def preimages_for_log(self) -> tuple[bytes, ...]:
-        """Return the preimages that this member has, and the certified state lacks."""
-        return tuple(self._preimages.lacking_in_log()[:MAX_ORDERS])
+        """Return the preimages and mined commitments' secrets that this member has, and the certified state lacks."""
+        secrets = outlook.uncertified_secrets if (outlook := self.look()) else []
+        return (*secrets, *self._preimages.lacking_in_log())[:MAX_ORDERS]
 
     def has_preimage(self, payment_hash: bytes) -> bool:
         """Return True if the chain or a coordinator has shown this member a preimage that the log lacked."""
@@ -152,12 +153,12 @@ class Claiming:
 
     def is_overdue(self, channel_id: bytes) -> bool:
         """Return True if an HTLC forces the channel to exit, by this member's own view."""
-        outlook = self._look()
+        outlook = self.look()
         return outlook is not None and channel_id in outlook.overdue
 
     def report(self, now: Now) -> OnChainReport:
         """Return the member's views and claims, and with a fresh view also its tip and facts."""
-        outlook = self._look()
+        outlook = self.look()
         if outlook is None:
             return OnChainReport()
         is_fresh = self.fresh_sight(now) is not None
@@ -165,7 +166,7 @@ class Claiming:
 
     def view(self, channel_id: bytes) -> ChannelView | None:
         """Return the member's latest view of a channel, fresh or not, or None if it has none."""
-        outlook = self._look()
+        outlook = self.look()
         return None if outlook is None else outlook.view(channel_id)
 
     def has_commitment(self, channel_id: bytes) -> bool:
@@ -238,7 +239,8 @@ class Claiming:
         return Done()
 
     def show_preimage(self, order: ShowPreimage, turn: Turn) -> Done:
-        """Store a preimage if an HTLC has its hash."""
+        """Store a preimage if an HTLC has its hash, or note the secret of a commitment that the peer has revoked."""
+        self._membership.learn_secret(order.preimage)
         self._keep_preimages((order.preimage,), turn)
         return Done()
 
@@ -314,12 +316,13 @@ class Claiming:
     def _outlook_of(self, channel_id: bytes) -> Outlook:
         if self._membership.channel(channel_id) is None:
             raise Refusal(ClaimTag.DUTY, "this member knows no such channel")
-        outlook = self._look()
+        outlook = self.look()
         if outlook is None or not outlook.covers(channel_id):
             raise Refusal(NOT_READY, _NO_VIEW)
         return outlook
 
-    def _look(self) -> Outlook | None:
+    def look(self) -> Outlook | None:
+        """Return what follows from the member's latest view, fresh or not, or None if it has none."""
         self._refresh()
         if self._outlook is None and self._sight is not None:
             self._outlook = Outlook(

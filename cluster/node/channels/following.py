@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from cluster.channels.orders import NOT_READY, Acked, CatchUp, Certified, Done, Log, Place, Propose
-from cluster.machine.step import Notice
+from cluster.machine.step import Notice, Now
 from cluster.machine.turn import Turn
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.secrets import ChannelSecrets
@@ -28,13 +28,16 @@ Listener = Callable[[State, Entry | None, Turn], None]
 """Hears of a new certified state, which the membership then has. It gets the certified state before, and the entry
 that leads from that to the new one, or None if the member has missed entries. A replay of records calls none."""
 
+Check = Callable[[Entry, Now], None]
+"""Raises Refusal if the member must not yet acknowledge a valid entry on top of its certified state."""
+
 
 class Follower:
     """Acknowledges entries and takes certified states, for one wallet."""
 
-    def __init__(self, membership: Membership, secrets: ChannelSecrets) -> None:
+    def __init__(self, membership: Membership, secrets: ChannelSecrets, check: Check) -> None:
         self._membership = membership
-        self._secrets = secrets
+        self._secrets, self._check = secrets, check
         self.listeners: list[Listener] = []
         self._free_entries = MAX_FREE_ENTRIES
         self._paid_until_ms = 0
@@ -74,9 +77,11 @@ class Follower:
             membership.sign,
         )
         if new:
+            for certified in new[:-1]:
+                self._keep(certified, turn)
+            self._check(order.entry, turn.now)
             self._charge(acknowledged, turn.now.monotonic_ms)
-            for event in new:
-                self._keep(event, turn)
+            self._keep(acknowledged, turn)
             self._make_exit_nonces(acknowledged, turn)
         return Acked(acknowledged.ack)
 

@@ -15,6 +15,7 @@ from cluster.node.channels.exits import Exits
 from cluster.node.channels.following import Follower
 from cluster.node.channels.judging import Judging
 from cluster.node.channels.membership import Membership
+from cluster.node.channels.payment_failures import FailureCheck
 from cluster.node.channels.payments import Payments
 from cluster.node.channels.preimages import PreimageOpener
 from cluster.node.channels.secrets import ChannelSecrets
@@ -73,11 +74,11 @@ class Member:
     ) -> None:
         self.membership = membership
         self._judge = judge
-        self.follower = Follower(membership, secrets)
         self.signer = ChannelSigner(membership, secrets)
         self.claiming = Claiming(
             membership, secrets, self._is_reserved, lambda: bool(chain.fault), records.find
         )
+        self.follower = Follower(membership, secrets, FailureCheck(membership, judge, self.claiming).check)
         self.exits = Exits(membership, secrets, self.claiming.is_overdue)
         self.judging = Judging(membership, judge, self.claiming.view)
         self.preimages = PreimageOpener(

@@ -1,4 +1,4 @@
-"""What one node knows and has promised as a member of one channel wallet. Only records change it."""
+"""What one node knows and has promised as a member of one channel wallet. Only records change its promises."""
 
 from __future__ import annotations
 
@@ -25,6 +25,7 @@ from cluster.records.log import Body
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from lightning.log.certificates import sign_verdict
+from lightning.log.commitments import point_of_secret
 from lightning.log.events import Acknowledged, Certified
 from lightning.log.promises import Promises
 from lightning.log.state import Channel, State
@@ -62,6 +63,8 @@ class Membership:
         self._state_records: tuple[Body | None, ...] = ()
         self._nonce_records: dict[bytes, Body] = {}
         """By channel, the record that names the last exit lock for which this member made a nonce."""
+        self._secrets: dict[bytes, tuple[int, bytes]] = {}
+        """By channel, the number and secret of a commitment that the peer has revoked outside this member's log."""
         self._storing: tuple[Body, Stored] | None = None
         self._channels: tuple[Channel, ...] | None = ()
         self.verdict_on = lru_cache(2 * MAX_CHANNELS)(self._state_fact)
@@ -140,12 +143,25 @@ class Membership:
             versions: dict[bytes, list[Channel]] = {}
             for channel in (*self.state.channels, *self.newest.channels):
                 versions.setdefault(channel.id, []).append(channel)
-            self._channels = tuple(_merged(known, self.opened(key)) for key, known in versions.items())
+            self._channels = tuple(
+                _merged(known, self.opened(key), self._secrets.get(key)) for key, known in versions.items()
+            )
         return self._channels
 
     def channel(self, channel_id: bytes) -> Channel | None:
         """Return the channel with this id as duties must read it, or None."""
         return next((channel for channel in self.channels if channel.id == channel_id), None)
+
+    def learn_secret(self, secret: bytes) -> None:
+        """Note the secret of a commitment that the peer is due to revoke, and ignore anything else.
+
+        It is not stored: it proves itself, and whoever has shown it does so again.
+        """
+        point = point_of_secret(secret)
+        for channel in self.state.channels:
+            for theirs in channel.theirs[:-1]:
+                if theirs.point == point and self._secrets.get(channel.id) != (theirs.number, secret):
+                    self._secrets[channel.id], self._channels = (theirs.number, secret), None
 
     # Records.
 
@@ -188,8 +204,8 @@ class Membership:
         return not isinstance(event, PreimageOpened) or event in self.preimages_opened
 
 
-def _merged(known: Sequence[Channel], opened: Sequence[Channel]) -> Channel:
-    """Join the certified and the pending version of a channel, and add the commitments that were opened."""
+def _merged(known: Sequence[Channel], opened: Sequence[Channel], secret: tuple[int, bytes] | None) -> Channel:
+    """Join the certified and the pending version of a channel, and add the opened commitments and a shown secret."""
     versions = (*known, *opened)
     funded = next(
         (version for version in (*reversed(known), *opened) if version.terms is not None), known[-1]
@@ -201,6 +217,7 @@ def _merged(known: Sequence[Channel], opened: Sequence[Channel]) -> Channel:
         stage=known[0].stage,
         ours=tuple(sorted(ours, key=lambda commitment: commitment.signers.exit_lock.number)),
         theirs=theirs,
+        their_secrets=(*funded.their_secrets, secret) if secret else funded.their_secrets,
     )
 
 

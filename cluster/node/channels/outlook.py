@@ -92,6 +92,13 @@ class Outlook:
         return {htlcs.txid: htlcs.second_script for htlcs in mined if htlcs and htlcs.second_script}
 
     @cached_property
+    def uncertified_secrets(self) -> list[bytes]:
+        """The secrets of the peers' mined commitments that are live in the certified state. Others may lack them."""
+        channels = self._membership.state.channels
+        mined = ((self.htlcs(channel.id), channel.theirs[:1]) for channel in channels)
+        return [it.secret for it, live in mined if it and it.secret and live and it.point == live[0].point]
+
+    @cached_property
     def overdue(self) -> set[bytes]:
         """The channels that an HTLC forces to exit. A view that is old has a lower tip, so it is safe to use."""
         member, tip = self._membership, self.sight.tip

@@ -105,7 +105,7 @@ class PaymentEnds:
     def _leaving_sats(self, end: End) -> int | None:
         """Return what a payment has cost, or None if it has failed."""
         payment = end.payment
-        # The host can hide from the log that a channel is closed, so that the peer fails an HTLC that it has taken.
+        # Whoever has the preimage has paid the payee, even if the peer has failed the HTLC or justice took it back.
         if end.sent_msat < payment.msat and (end.preimage or self._has_preimage(payment.payment_hash)):
             return -(-(payment.msat + payment.max_fee_msat) // 1_000)
         return -(-end.sent_msat // 1_000) if end.sent_msat else None

@@ -1,0 +1,168 @@
+"""Have a payment end as failed although the peer takes its HTLC on chain.
+
+The peer fails the HTLC, gets every signature for that, and keeps back only its revocation. It publishes the commitment
+that still has the HTLC, and the host keeps that close out of the log.
+"""
+
+import pytest
+from msgspec.structs import replace
+from worlds.channel_members import HOST
+from worlds.channels import Cluster
+from worlds.nested import fresh
+
+from cluster.channels.orders import NOT_READY, Refused, Report, ShowPreimage
+from cluster.channels.payments import PayInvoices
+from cluster.host.preimage_relay import PreimageRelay
+from cluster.node.channels import payment_failures
+from lightning.bolt3.tx import Input, Output, Tx
+from lightning.log.steps import End
+from lightning.log.tags import Tag
+from lightning.views import Ending
+
+pytestmark = pytest.mark.slow
+
+MSAT = 4_000_000
+
+
+class Hiding(Cluster):
+    """A payment that lacks only the peer's revocation to have failed. `refusals` has the tags of members' refusals."""
+
+    def __init__(self, t=2, n=3, **more):
+        super().__init__(t, n, **more)
+        self.accept()
+        peer, self.refusals, self.held = self.peer, set(), []
+        invoice, self.preimage = self.peer_invoice(MSAT)
+        self.id, self.request = self.order(invoice)
+        peer.network.is_holding = True
+        self.ask_news(PayInvoices((self.request,)))
+        self.wait(lambda: peer.network.held)
+        self.ask_news(PayInvoices((self.request,), are_withdrawn=True))  # so that the host does not retry
+        self.commitment, self.success = peer.commitment_tx(), peer.success_tx(self.preimage)
+        peer._on_CommitmentSigned = self.held.append
+        peer.release(fail=True)
+        self.wait(lambda: self.held)
+        del peer._on_CommitmentSigned
+        self.tamper = self.hide
+
+    def hide(self, member, order, reply):
+        """Keep the chain from the host, except for the claims that any honest coordinator would lead."""
+        if isinstance(reply, Refused):
+            self.refusals.add(reply.tag)
+        is_report = isinstance(reply, Report)
+        return replace(reply, views=(), facts=(), exiting=(), preimages=()) if is_report else reply
+
+    def confirm_all(self, *txs):
+        for tx in txs:
+            self.blocks.offer(tx)
+            self.mine()
+            self.run(ms=100)
+
+    def take_and_sweep(self):
+        """Let the peer sweep the HTLC as early as it can, and pay the wallet a little so that it looks like justice."""
+        self.confirm_all(self.commitment, self.success)
+        delay = self.channel.terms.ours.limits.delay
+        self.mine(delay - 1)
+        spend = Input(self.success.txid(), 0, delay, (bytes(64), b"script", b"proof"))
+        decoy = Output(400, self.member("node0").claiming.chain_work().watches[0].wallet_script)
+        self.confirm_all(Tx((spend,), (Output(MSAT // 1000 - 600, b"\x51\x20" + fresh()), decoy)))
+        self.mine(6)
+
+    def revoke(self):
+        self.peer.receive(self.held.pop())
+
+    def has_failed(self, ms=3_000):
+        self.run(lambda: self.id in self.ends, ms=ms)
+        return self.id in self.ends and self.ends[self.id] == End(self.ends[self.id].payment)
+
+    def is_punished(self):
+        """Return True if a transaction in the mempool takes the peer's second level for the wallet."""
+        return any(
+            tx.inputs[0].outpoint == (self.success.txid(), 0) and tx.outputs[0].script in self._paths
+            for tx in self.blocks.mempool.values()
+        )
+
+    def lose_views(self):
+        self._look = lambda name: self._work.update({name: self.member(name).claiming.chain_work()})
+        for name in self.node_names:
+            self.member(name).claiming._confirmed = None
+
+
+def test_an_htlc_that_the_peer_has_swept_never_fails_and_is_paid_once_the_close_comes_out():
+    world = Hiding()
+    world.take_and_sweep()
+    world.revoke()
+    assert not world.has_failed() and Tag.PAYMENT_ENDED in world.refusals
+    assert all(world.member(name).membership.newest.paying(world.id).parts for name in world.node_names)
+    world.tamper = None
+    world.run(ms=6_000)
+    assert world.ask_news(PayInvoices((world.request,))).payments[0].preimage == world.preimage
+
+
+def test_it_fails_without_the_rule(monkeypatch):
+    monkeypatch.setattr(payment_failures, "is_held_by_peer", lambda *_: False)
+    world = Hiding()
+    world.take_and_sweep()
+    world.revoke()
+    assert world.has_failed() and not world.is_punished()
+
+
+def test_an_htlc_that_the_peer_has_taken_fails_only_when_justice_has_brought_it_back():
+    world = Hiding()
+    world.confirm_all(world.commitment, world.success)
+    world.revoke()
+    assert not world.has_failed() and world.is_punished()
+    world.mine(5)
+    assert not world.has_failed()
+    world.mine()
+    assert world.has_failed(ms=60_000)
+
+
+def test_a_close_with_the_newest_commitment_does_not_hold_up_the_failure():
+    world = Hiding()
+    world.revoke()
+    world.blocks.offer(world.peer.commitment_tx())
+    world.mine(200)
+    assert world.has_failed() and not world.refusals
+
+
+def test_a_recent_payment_fails_without_a_view_of_the_chain():
+    world = Hiding()
+    world.lose_views()
+    world.revoke()
+    assert world.has_failed() and not world.refusals
+
+
+def test_an_older_payment_fails_only_with_a_fresh_view(monkeypatch):
+    world = Hiding()
+    monkeypatch.setattr(payment_failures, "RECENT_MS", 1_000)
+    world.run(ms=1_500)
+    world.lose_views()
+    world.revoke()
+    assert not world.has_failed() and world.refusals == {NOT_READY}
+    del world._look
+    world.mine()
+    assert world.has_failed()
+
+
+@pytest.mark.parametrize("has_relay", [True, False])
+def test_a_failure_whose_certificate_only_the_client_gets_is_still_defended(monkeypatch, has_relay):
+    """Member 2 is hostile, and member 3 never hears of the revocation. Justice needs it."""
+    if not has_relay:
+        monkeypatch.setattr(PreimageRelay, "_relay_secrets", lambda relay: None)
+    world = Hiding(3, 4, spare=True)
+    world.tamper, (*_, hostile, dark) = None, world.node_names
+    world.stop(dark)
+    records, deliver = world.hosted().parts.records, world.deliver
+    world.deliver = lambda sent: (records.state.payments or sent.addressee == "client") and deliver(sent)
+    world.revoke()
+    assert world.has_failed()
+    world.stop(HOST)
+    del world.deliver
+    world.stop(hostile)
+    world.restart(dark)
+    assert all(world.member(name).membership.state.payments for name in world._running_nodes())
+    world.confirm_all(world.commitment, world.success)
+    claiming = world.member(dark).claiming
+    claiming.show_preimage(ShowPreimage(fresh()), None)
+    assert claiming.view(world.channel_id).ending is Ending.THEIRS
+    assert world.run(world.is_punished, ms=25_000) == has_relay
