@@ -44,12 +44,13 @@ def find_routes(
     search = Search(PaymentGraph(graph, wish.payable, failed, wish.our_id))
     usable = [hop for hop in hops if hop.channel_id not in failed.channels]
     # An edge that lacked funds is first trusted with half as much, and only then with nearly as much.
+    known: list[Route] = []
     for eighths, spreads in ((4, True), (7, False)):
-        guess = Guess({key: msat * eighths // 8 for key, msat in failed.too_much.items()}, spreads)
+        guess = Guess({key: msat * eighths // 8 for key, msat in failed.too_much.items()}, spreads, known)
         split = Split(search, wish, usable, guess, _usual_weights(wish))
         if split.run():
-            return _within_limits(split.routes, search, wish, usable, guess)
-        if not split.routes and not any(failed.too_much.values()):
+            return _within_limits(split.routes, search, wish, usable, guess._replace(known=()))
+        if not (known := split.routes) and not any(failed.too_much.values()):
             break
     _check_capacity(wish, hops, split.needed_msat)
     raise NoRoute(Lack.ROUTE, f"no known route to the payee can carry {_sats(wish.msat)}")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
@@ -30,6 +31,8 @@ class Failed:
     """The least msat that an edge has failed to carry. It is 0 for an edge that carries nothing."""
     corrected: dict[EdgeId, Edge] = field(default_factory=dict)
     """Edges with the terms that their sources gave in a failure. Each gets one such chance."""
+    suspects: Counter[bytes] = field(default_factory=Counter)
+    """How many failed HTLCs each node has or may have handled. One that lies can blame ever new edges behind it."""
 
 
 class Lesson(NamedTuple):
@@ -55,6 +58,7 @@ def learn(
     if failure.hop == len(route.edges):
         return Lesson(not _may_retry(failed, route, failure), True, f"the payee answered {name}")
     edge = route.edges[failure.hop]
+    failed.suspects.update(route.nodes[: failure.hop + 1])
     if failure.code & NODE and not failure.code & BAD_ONION:
         failed.nodes.add(edge.source)
         graph.doubt(edge, 0, now_s)
@@ -69,12 +73,14 @@ def _may_retry(failed: Failed, route: Route, failure: Failure) -> bool:
     """Return True if the payee blames the last hop, or gave up waiting for other parts."""
     if failure.code in {Code.FINAL_INCORRECT_CLTV_EXPIRY, Code.FINAL_INCORRECT_HTLC_AMOUNT} and route.edges:
         failed.too_much[route.edges[-1].source, route.edges[-1].scid] = 0
+        failed.suspects.update(route.nodes[:-1])
         return True
     return failure.code == Code.MPP_TIMEOUT
 
 
 def _avoid_route(graph: Graph, failed: Failed, route: Route, now_s: int) -> None:
     """Any hop may be to blame. Doubt all edges, but rule out only one, since the ends often have no alternative."""
+    failed.suspects.update(route.nodes[:-1])
     for edge in route.edges:
         graph.doubt(edge, 0, now_s)
     if route.edges:

@@ -11,6 +11,9 @@ from lightning.routing.learning import EdgeId, Failed
 Room = Mapping[EdgeId, int]
 """The msat that some edges can still take."""
 
+SUSPECT_AFTER = 4
+"""A node costs as much as one more doubted edge for every so many failed HTLCs that it has handled."""
+
 
 class PaymentGraph:
     """Copies nothing of the graph, so it costs the same in a graph of any size."""
@@ -19,6 +22,7 @@ class PaymentGraph:
         self._graph, self._corrected = graph, failed.corrected
         self.payee = payable.payee
         self.avoided = (failed.nodes | {our_id}) - {payable.payee}
+        self.suspicion = {node: count // SUSPECT_AFTER for node, count in failed.suspects.items()}
         self._hints_out_of: dict[bytes, list[Edge]] = {}
         self._hints_into: dict[bytes, list[Edge]] = {}
         for edge in _hinted_edges(payable):

@@ -13,6 +13,7 @@ from typing import NamedTuple
 
 from lightning.gossip.graph import Edge
 from lightning.routing.payment_graph import PaymentGraph, Room
+from lightning.routing.routes import MAX_EDGES
 
 MAX_WORK = 200_000
 """Bounds all searches for one set of routes, whatever the graph. A breadth-first look at an edge counts 1."""
@@ -77,11 +78,14 @@ class Search:
         self.work_left -= _PRICED_LOOK * run.looks
         if not is_decided:
             self._most_priced //= 2
-        if not is_decided and is_thorough:
+        path = run.path()
+        # A chain of free channels is the cheapest path, but fits no onion, and the fees on a long one have no bound.
+        if (not is_decided and is_thorough) or len(path or ()) > MAX_EDGES:
             run = _Run(self._graph, starts, msat, room)
             run.shortest(self.work_left)
             self.work_left -= run.looks
-        return run.path()
+            path = run.path()
+        return path
 
 
 class _Run:
@@ -115,7 +119,9 @@ class _Run:
 
     def shortest(self, most_looks: int) -> None:
         forward, backward = self._forward, self._backward
-        while forward.frontier and backward.frontier and self._meeting is None and self.looks < most_looks:
+        for _ in range(MAX_EDGES):
+            if not (forward.frontier and backward.frontier) or self._meeting or self.looks >= most_looks:
+                return
             side, other = sorted((forward, backward), key=lambda side: len(side.via))
             if len(side.via) > _WIDE:
                 side, other = other, side
@@ -131,7 +137,7 @@ class _Run:
             side.costs,
             side.is_forward,
         )
-        per_fee, per_block, per_edge, per_doubt = weights
+        (per_fee, per_block, per_edge, per_doubt), suspicion = weights, graph.suspicion
         per_ppm, least = per_fee * msat / 1e6, costs[node] + per_edge
         edges = graph.out_of(node) if is_forward else graph.into(node)
         side.looks += len(edges) + 4
@@ -146,6 +152,8 @@ class _Run:
             else:
                 continue
             total += edge.base_msat * per_fee + edge.ppm * per_ppm + edge.delta * per_block
+            if suspicion:
+                total += per_doubt * suspicion.get(edge.source, 0)
             if total < known and edge.min_msat <= msat <= edge.max_msat and far not in graph.avoided:
                 costs[far], side.via[far] = total, edge
                 heappush(side.heap, (total, far))

@@ -22,11 +22,13 @@ _REPAIRS = 4
 class Guess(NamedTuple):
     """What we assume that edges can carry. An edge's largest HTLC is usually close to its capacity.
 
-    With `spreads`, all parts together stay within it; otherwise each part does.
+    With `spreads`, all parts together stay within it; otherwise each part does. `known` are the routes of an earlier
+    try, which need no search.
     """
 
     room: dict[EdgeId, int]
     spreads: bool
+    known: Sequence[Route] = ()
 
 
 class Split:
@@ -38,6 +40,7 @@ class Split:
         self._search, self._wish, self._weights = search, wish, weights
         self._hops = {hop.channel_id: hop for hop in hops}
         self._room, self._spreads = dict(guess.room), guess.spreads
+        self._known = sorted(guess.known, key=lambda route: route.fee_msat / route.msat)
         self._too_much = NO_LIMIT_MSAT
         self.routes: list[Route] = []
         self.needed_msat = wish.msat
@@ -74,8 +77,8 @@ class Split:
         return route
 
     def _again(self, msat: int) -> Route | None:
-        route = replace(self.routes[-1], msat=msat) if self.routes else None
-        return route if route is not None and self._fits(route) else None
+        routes = (replace(route, msat=msat) for route in (*self.routes[-1:], *self._known))
+        return next(filter(self._fits, routes), None)
 
     def _route(self, msat: int, *, is_thorough: bool) -> Route | None:
         """Search, and again without whatever could carry `msat` but not the fees on top."""

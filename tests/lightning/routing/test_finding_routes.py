@@ -3,6 +3,7 @@
 import random
 
 import pytest
+from msgspec.structs import replace
 from worlds.graphs import NOW_S, generated, link, node, payable
 
 from lightning.gossip.graph import DOUBT_S, Edge, Graph
@@ -10,6 +11,7 @@ from lightning.invoices import Hint
 from lightning.routing import search
 from lightning.routing.finding import FirstHop, Lack, NoRoute, Wish, find_routes
 from lightning.routing.learning import Failed
+from lightning.routing.payment_graph import PaymentGraph
 from lightning.routing.splitting import MAX_PARTS, MIN_PART_MSAT
 
 TIP, MSAT = 1_000, 10_000_000
@@ -159,6 +161,23 @@ def test_a_route_must_fit_into_an_onion():
         link(graph, source, target)
     assert len(find(graph)[0].edges) == 19
     assert lack(graph, metadata=bytes(300)) is Lack.ROUTE
+
+
+def test_a_long_chain_of_free_channels_neither_hides_a_route_nor_is_followed_to_its_end():
+    graph, names = fork(a={}), ["peer", *map(str, range(19)), "shop"]
+    for source, target in zip(names, names[1:], strict=False):  # noqa: RUF007
+        link(graph, source, target, 0, delta=0)
+    graph.set_edge(replace(graph.edge(node("a"), 2), base_msat=50_000))
+    assert vias(find(graph)) == ["a"]
+    graph.remove_channel(2)
+    seen = PaymentGraph(graph, payable(node("shop"), MSAT), Failed(), node("us"))
+    weights = search.Weights(1, 1, 1, 1)
+    assert search.Search(seen).path({node("peer")}, MSAT, {}, weights, is_thorough=True) is None
+
+
+def test_parts_share_a_path_that_was_found_when_no_work_is_left_for_another(monkeypatch):
+    monkeypatch.setattr(search, "MAX_WORK", 50)
+    assert vias(find(fork(a={"max_msat": 4_000_000}))) == ["a"] * 3
 
 
 def least_fees(graph, payee, msat):

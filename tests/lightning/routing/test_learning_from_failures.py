@@ -1,6 +1,7 @@
 """Each failure changes the next attempt, so that a payment finds a way or ends."""
 
 import pytest
+from msgspec.structs import replace
 from worlds.graphs import NOW_S, link, node, payable, update
 
 from lightning.gossip.graph import Graph
@@ -9,6 +10,7 @@ from lightning.onion.failures import seal_failure
 from lightning.onion.packet import masked
 from lightning.routing.finding import FirstHop, NoRoute, Wish, find_routes
 from lightning.routing.learning import Failed, learn
+from lightning.routing.payment_graph import SUSPECT_AFTER
 from lightning.routing.routes import onion_for
 from lightning.wire.messages import encode_message
 
@@ -111,3 +113,16 @@ def test_a_peer_that_cannot_read_the_onion_is_not_tried_again():
     learn(payment.graph, payment.failed, payment.routes()[0], [], None, NOW_S)
     with pytest.raises(NoRoute):
         payment.routes()
+
+
+def test_a_node_that_blames_ever_new_edges_does_not_get_every_attempt():
+    payment = Payment()
+    payment.graph.set_edge(replace(payment.graph.edge(node("b"), 4), base_msat=50_000))
+    for number in range(8):
+        link(payment.graph, "a", f"false {number}", 0)
+        link(payment.graph, f"false {number}", "shop", 0)
+    payment.graph.remove_channel(2)
+    for _ in range(SUSPECT_AFTER):
+        assert payment.goes_over("a")
+        payment.fail(2, Code.UNKNOWN_NEXT_PEER)
+    assert payment.goes_over("b")
