@@ -130,11 +130,11 @@ class Intake:
     ) -> None:
         if isinstance(said, ChannelAnnouncement):
             take_announcement(self._graph, said, now_s)
-        elif said.scid in self._graph.channels:
-            take_update(self._graph, said, now_s)
-        else:
-            is_towards_us = said.channel_flags & 1 == (peer > self._our_id)
-            if is_towards_us and said.timestamp <= now_s + MAX_AHEAD_S and is_signed_by(peer, said):
+        elif not take_update(self._graph, said, now_s):
+            # Another peer may have announced a false channel under the id of ours, which must not hide its terms.
+            is_public = peer in self._graph.channels.get(said.scid, ())
+            is_ours = not is_public and said.channel_flags & 1 == (peer > self._our_id)
+            if is_ours and said.timestamp <= now_s + MAX_AHEAD_S and is_signed_by(peer, said):
                 self.private.append((number, said))
 
     def _sweep(self, now_s: int) -> None:

@@ -104,6 +104,11 @@ def test_only_the_peers_own_update_towards_us_goes_to_the_host():
     assert Gossiped(ours, *others, *public).intake.private == [(0, ours)]
 
 
+def test_a_false_channel_under_the_id_of_ours_does_not_hide_the_peers_terms():
+    ours = update(5, "peer", "us")
+    assert Gossiped(announcement(5, "x", "y"), ours).intake.private == [(0, ours)]
+
+
 def test_a_stranger_gets_empty_answers_and_tells_us_nothing():
     queries = QueryChannelRange(CHAIN, 5, 9), QueryShortChannelIds(CHAIN, b"\x00")
     gossiped = Gossiped(ANNOUNCED, *queries, sources=0)
