@@ -73,6 +73,8 @@ def _read(text: str) -> tuple[Invoice, bolt11.Fields]:
         raise NotProven(
             "invoice-form", "the invoice's amount is too large, or not written in its shortest form"
         )
+    if first_field(decoded.fields, "s") is None and first_field(decoded.fields, "5") is not None:  # bLIP 39
+        raise NotProven("invoice-form", "blinded paths cannot be paid yet: ask for an invoice without them")
     try:
         fields = _checked(decoded.fields)
         payee, payment_hash = _payee(decoded, fields.get("n")), bolt11.bytes_of(fields["p"])
