@@ -15,11 +15,12 @@ from cluster.host.paying.ledger import Ledger
 from cluster.host.paying.pending import TRY_FOR_MS, Pending, trouble
 from cluster.host.paying.planning import Later
 from cluster.host.paying.telling import Teller
-from cluster.host.troubles import shown
+from cluster.host.troubles import shown, unexpected
 from lightning.log import queries
+from lightning.log.capacity import check_dust, is_small
 from lightning.log.paying import unspent_msat
 from lightning.log.state import MAX_PARTS, Channel, Paying, Payment, State
-from lightning.routing.finding import Wish
+from lightning.routing.finding import FirstHop, Wish
 from lightning.routing.routes import Route, onion_for
 from lightning.terms import Htlc
 from lightning.values import Refusal
@@ -48,6 +49,20 @@ class _Room:
     def is_full(self) -> bool:
         """True if a peer is there, but no channel has a free slot in this entry."""
         return self._has_peer and not any(hop.slots for hop in self.hops.values())
+
+    def hops_for(self, msat: int) -> list[FirstHop]:
+        """Return the channels for a payment. A small one avoids those that are full of dust, unless all are."""
+        hops = list(self.hops.values())
+        if len(hops) < 2 or not is_small(msat):
+            return hops
+        return [hop for hop in hops if self._takes_dust(hop.channel_id, msat)] or hops
+
+    def _takes_dust(self, channel_id: bytes, msat: int) -> bool:
+        try:
+            check_dust(self.state, self._channels[channel_id], [*self._amounts[channel_id], msat])
+        except Refusal:
+            return False
+        return True
 
     def take(self, routes: Sequence[Route]) -> None:
         """Reserve capacity for all routes, or raise Later."""
@@ -150,6 +165,8 @@ class Sending:
         except Refusal as refusal:
             reason = refusal.reason if attempts is None else attempts.explained(refusal.reason)
             self._ledger.stop(pending, trouble(refusal.tag, reason))
+        except Exception as fault:  # it would come back with every entry, and so halt all channels
+            self._ledger.stop(pending, shown(unexpected(fault)))
         return []
 
     def _check_time(self, pending: Pending, attempts: Attempts) -> None:
@@ -181,7 +198,7 @@ class Sending:
             attempts.payable, left_msat, fee_msat, tip, held.payment.last_block, wallet.context.node_id
         )
         room.vain_searches, attempts.search_at_ms = room.vain_searches + 1, now_ms + RETRY_MS
-        routes = planning.plan(wallet, room.state, wish, list(room.hops.values()), attempts.failed)
+        routes = planning.plan(wallet, room.state, wish, room.hops_for(left_msat), attempts.failed)
         if len(held.parts) + len(routes) > MAX_PARTS:
             raise Refusal(PayTrouble.NO_ROUTE, f"the known routes would need more than {MAX_PARTS} parts")
         room.take(routes)

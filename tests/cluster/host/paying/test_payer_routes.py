@@ -7,6 +7,8 @@ from worlds.paying_host import SMALL_MSAT, Payers
 
 from cluster.channels.payments import PayTrouble, Progress
 from cluster.host.paying import judging, sending
+from cluster.host.troubles import Trouble
+from lightning.log.state import Part, Paying
 from lightning.onion.codes import Code
 
 pytestmark = pytest.mark.slow
@@ -78,6 +80,30 @@ def test_attempts_are_bounded(world, monkeypatch):
     payee, edges = behind(world, 1, 2, 3)
     world.network.broken |= {edge.scid: Code.UNKNOWN_NEXT_PEER for edge in edges[:2]}
     assert world.failure(world.ordered(payee=payee)).tag == PayTrouble.NO_ROUTE
+
+
+def test_an_unexpected_error_fails_one_payment_and_halts_no_other(world):
+    payee, damaged = world.network.node(), b"\x05" * 33  # as from a flipped bit in the gossip file
+    world.network.link(world.first, damaged, world.graph)
+    world.network.link(damaged, payee, world.graph)
+    bad, good = world.ordered(payee=payee), world.ordered()
+    assert [bool(end.preimage) for end in world.settle_orders(bad, good)] == [False, True]
+    assert world.payments[bad[0]].trouble.tag == Trouble.FAULT
+
+
+def test_a_small_payment_avoids_a_channel_that_is_full_of_dust(world):
+    full, other = (
+        world.channel,
+        replace(world.channel, proposal=replace(world.channel.proposal, channel=b"2" * 32)),
+    )
+    parts = (Part(full.id, 0, 2_500_000, 0),) * 20
+    state = replace(world.state, channels=(full, other), payments=(Paying(None, parts=parts),))
+
+    def choice(msat, *channels):
+        return [hop.channel_id for hop in sending._Room(state, channels, True).hops_for(msat)]
+
+    assert choice(1_000, full, other) == [other.id]
+    assert (choice(3_000_000, full, other), choice(1_000, full)) == ([full.id, other.id], [full.id])
 
 
 def test_the_reason_of_a_payment_without_a_route_is_named(world):
