@@ -82,10 +82,10 @@ class ChannelWorkers:
         if (action := closing.approval_due(hosted)) or talk is None:
             return action
         if talk.trouble is not None:
-            return closing.retry_due(hosted, talk)
+            return closing.retry_due(hosted, talk) or updates.reconnect_due(hosted, talk)
         action = sending.owed(hosted, talk) or updates.revocation_due(hosted, talk)
         action = action or _reading_due(hosted, talk) or closing.close_due(hosted, talk)
-        return None if action is None else partial(_talking, talk, action)
+        return updates.reconnect_due(hosted, talk) if action is None else partial(_talking, talk, action)
 
     def _resume_opening(self) -> Action | None:
         hosted = self.hosted

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from cluster.host.allowances import Allowances
 from cluster.host.hosted import WalletParts
 from lightning.invoices import Hint
 from lightning.log import queries
@@ -11,6 +12,9 @@ from lightning.wire import messages as wire
 
 MAX_HINTS = 6
 """More would make an invoice too long for a QR code that is easy to scan."""
+
+MAX_STORED, STORE_EVERY_MS = 8, 600_000
+"""A channel's allowance of records, since its peer can sign new terms hundreds of times a second."""
 
 
 class _Heard(Value, frozen=True):
@@ -23,13 +27,15 @@ class Hints:
 
     def __init__(self, wallet: WalletParts) -> None:
         self._wallet, self._shelf = wallet, wallet.shelves.add("hints", _Heard)
+        self._stores = Allowances(MAX_STORED, STORE_EVERY_MS)
+        self._unstored: dict[bytes, _Heard] = {}
 
     def take_update(self, peer: bytes, update: wire.ChannelUpdate) -> None:
-        """Store an update that the peer has signed, if it is about a channel with it."""
+        """Keep an update that the peer has signed, if it is about a channel with it."""
         fitting = [
             each.id for each in self._wallet.records.state.channels if self._fits(each, peer, update.scid)
         ]
-        heard = self._shelf.open
+        heard = self._shelf.open | self._unstored
         # Members do not report a transaction's place in its block, so two channels may fit.
         same = [key for key in fitting if key in heard and heard[key].hint.scid == update.scid]
         channel_id = next(iter(same or [key for key in fitting if key not in heard] or fitting), None)
@@ -40,11 +46,12 @@ class Hints:
             heard.get(channel_id),
         )
         if before is None or (hint != before.hint and update.timestamp >= before.timestamp):
-            self._shelf.put(_Heard(hint, update.timestamp), channel_id, is_open=True)
+            self._unstored[channel_id] = _Heard(hint, update.timestamp)
+            self._store()
 
     def paths(self) -> tuple[tuple[Hint, ...], ...]:
         """Return the hints for an invoice: the channels with a connection first, and then those that can take most."""
-        wallet, heard = self._wallet, self._shelf.open
+        wallet, heard = self._wallet, self._shelf.open | self._unstored
 
         def rank(channel: Channel) -> tuple[bool, int]:
             return wallet.peers.connection(channel.proposal.peer) is None, -queries.receivable_msat(channel)
@@ -55,9 +62,16 @@ class Hints:
         return tuple((heard[channel.id].hint,) for channel in sorted(known, key=rank)[:MAX_HINTS])
 
     def tidy(self) -> None:
-        """Drop the hints of channels that have left the log."""
+        """Store the hints that had to wait, and drop those of channels that have left the log."""
+        self._store()
         if closed := [key for key in self._shelf.open if self._wallet.records.state.channel(key) is None]:
             self._shelf.drop(*closed)
+
+    def _store(self) -> None:
+        now_ms = self._wallet.context.now_ms
+        for channel_id in [key for key in self._unstored if self._stores.has_left(key, now_ms)]:
+            self._stores.use(channel_id, 1, now_ms)
+            self._shelf.put(self._unstored.pop(channel_id), channel_id, is_open=True)
 
     def _fits(self, channel: Channel, peer: bytes, scid: int) -> bool:
         note = self._wallet.records.notes.get(channel.id)

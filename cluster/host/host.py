@@ -12,7 +12,7 @@ from cluster.channels.payments import PaymentRequest
 from cluster.channels.requests import Request
 from cluster.host.context import Context
 from cluster.host.negotiation import decline
-from cluster.host.peers import Connection, Peers
+from cluster.host.peers import Connection, Peers, partners_in
 from cluster.host.ports import Books, PeerAction, PeerEvent
 from cluster.host.troubles import Trouble, unexpected
 from cluster.host.wallet import HostedWallet
@@ -147,7 +147,7 @@ class Host:
         self._due_ms = 0
 
     def partners(self) -> set[bytes]:
-        """Return the peers with which we have a channel."""
+        """Return the peers with which we have a channel that is funded, or that we fund."""
         return self._partners
 
     def handle(self, event: PeerEvent, turn: Turn) -> None:
@@ -220,8 +220,9 @@ class Host:
         for connection in self._peers.connections() if self._context.is_settled else ():
             if connection.peer in stalled and connection.peer not in served:
                 connection.hang_up()
-        self._partners = served.keys() | stalled.keys()
-        self._peers.prune(self._partners, self._context.now_ms)
+        needed = served.keys() | stalled.keys()
+        self._peers.prune(needed, self._context.now_ms)
+        self._partners = needed & partners_in(wallet.parts.records.state for wallet in self.wallets.values())
         self._wanted = {peer: address for peer, address in served.items() if address}
 
 

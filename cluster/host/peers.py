@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass, field
+
+from msgspec.structs import replace
 
 from cluster.host.pacing import Pacing
 from cluster.host.ports import (
@@ -19,9 +21,9 @@ from cluster.host.ports import (
 )
 from cluster.host.troubles import Trouble, quoted
 from lightning.log.mutual import CloseSession
-from lightning.log.state import Update
+from lightning.log.state import Stage, State, Update
 from lightning.log.steps import Revoked
-from lightning.values import MAX_CHANNELS, Refusal
+from lightning.values import MAX_CHANNELS, Refusal, encode
 from lightning.wire import messages as wire
 from lightning.wire.features import SIMPLE_CLOSE, SIMPLE_TAPROOT, Features, offers
 from lightning.wire.fields import Message
@@ -31,8 +33,8 @@ STRANGER_MS = 30_000
 STRANGER_MESSAGES = 8
 """A peer without a channel may hold one of a few connections, for a short time and a few messages."""
 
-MAX_UNREAD = 512
-"""The most messages of one connection that wait for the members."""
+MAX_UNREAD, MAX_UNREAD_BYTES = 512, 8_192
+"""The most messages of one connection that wait for the members, and the size of each. A full commitment has half."""
 
 _MAX_TALKS = 4 * MAX_CHANNELS
 
@@ -90,6 +92,8 @@ class Talk:
     close: CloseTalk = field(default_factory=CloseTalk)
     trouble: Refusal | None = None
     warning: Refusal | None = None
+    stall: tuple[tuple[int, int], int] | None = None
+    """The numbers of the commitments at which the channel waits for the peer, and since when."""
 
     def send(self, message: Message) -> None:
         """Send a message on this talk's connection, if that still exists."""
@@ -213,6 +217,16 @@ class Peers:
         return next((connection for connection in self.connections() if connection.number == number), None)
 
 
+def partners_in(states: Iterable[State]) -> set[bytes]:
+    """Return the peers whose gossip we take. Anybody could offer a channel that it never funds, and fill the graph."""
+    return {
+        channel.proposal.peer
+        for state in states
+        for channel in state.channels
+        if channel.proposal.we_fund or channel.stage is Stage.FUNDED
+    }
+
+
 def _file(connection: Connection, message: Message) -> None:
     """Put a message where the channel that it names will find it."""
     connection.unasked += 1
@@ -226,10 +240,19 @@ def _file(connection: Connection, message: Message) -> None:
         for talk in list(connection.talks.values()) if is_general else [connection.talk(channel_id)]:
             _complain(talk, message)
     elif (talk := connection.talk(channel_id)).trouble is None:
-        talk.inbox.append(message)
+        talk.inbox.append(message := _trimmed(message))
+        if len(encode(message)) > MAX_UNREAD_BYTES:
+            connection.hang_up()
     talks = connection.talks.values()
     if len(talks) > _MAX_TALKS or sum(len(talk.inbox) for talk in talks) > MAX_UNREAD:
         connection.hang_up()
+
+
+def _trimmed(message: Message) -> Message:
+    """Drop what we never read, and a reason that is too long. A distant node may have written that, not the peer."""
+    if isinstance(message, wire.UpdateFailHtlc) and len(message.reason) > MAX_UNREAD_BYTES // 2:
+        message = replace(message, reason=b"")
+    return replace(message, extra=()) if message.extra else message
 
 
 def _complain(talk: Talk, message: wire.Error | wire.Warn) -> None:

@@ -12,7 +12,7 @@ from cluster.host.peers import Talk
 from cluster.host.troubles import Trouble, Violation, blaming_peer
 from lightning.log import queries
 from lightning.log.sessions import terms_of, verification_nonce
-from lightning.log.state import Add, Fail, SetFee, Settle, Update
+from lightning.log.state import Add, Fail, SetFee, Settle, Stage, Update
 from lightning.log.steps import Rename, Revoked, Step
 from lightning.log.tags import Tag
 from lightning.log.updates import BADONION, check_preimage, without_replaced_fees
@@ -22,6 +22,9 @@ from lightning.wire import messages as wire
 
 COMMITMENT_WAIT_MS = 500
 """How long a revocation waits for the commitment that the peer owes with it, so that one entry takes both."""
+
+STALL_MS = 600_000
+"""How long a channel may be halted, or wait for the peer's answer, before we reconnect."""
 
 Removal = wire.UpdateFulfillHtlc | wire.UpdateFailHtlc | wire.UpdateFailMalformedHtlc
 
@@ -129,6 +132,23 @@ def revocation_due(hosted: Hosted, talk: Talk) -> Action | None:
         context.wake_by(talk.enter_revoked_at_ms)
         return None
     return partial(_enter_revoked, hosted, talk, talk.revoked)
+
+
+def reconnect_due(hosted: Hosted, talk: Talk) -> Action | None:
+    """Return the action that reconnects if the channel has long been stuck.
+
+    Only a new connection resumes it after an error, and lnd keeps the old one. Open HTLCs would then force a close.
+    """
+    channel, now_ms = hosted.channel, hosted.wallet.context.now_ms
+    is_stuck = talk.trouble is not None or not talk.is_live or len(channel.theirs) == 2 or channel.acked
+    numbers = channel.ours[-1].number, channel.theirs[0].number
+    if not is_stuck or channel.stage is not Stage.FUNDED or channel.must_close:
+        talk.stall = None
+    elif talk.stall is None or talk.stall[0] != numbers:
+        talk.stall = numbers, now_ms
+    elif now_ms - talk.stall[1] >= STALL_MS:
+        return talk.connection.hang_up
+    return None
 
 
 def _enter_revoked(hosted: Hosted, talk: Talk, revoked: Revoked) -> Job[None]:

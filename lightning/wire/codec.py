@@ -9,6 +9,9 @@ from curve import Point
 
 MAX_MESSAGE_BYTES = 65_535
 
+MAX_RECORDS = 64
+"""A message could hold 16,000 empty TLV records, which would take 30 times its size in memory, and long to parse."""
+
 Records = tuple[tuple[int, bytes], ...]
 """TLV records as pairs of type and value, in ascending order."""
 
@@ -54,6 +57,8 @@ class Reader:
         """Return all remaining bytes as TLV records, whose types must ascend."""
         records: list[tuple[int, bytes]] = []
         while self.left:
+            if len(records) == MAX_RECORDS:
+                raise WireError(f"there are more than {MAX_RECORDS} TLV records")
             number = self.bigsize()
             if records and number <= records[-1][0]:
                 raise WireError(f"TLV record {number} is repeated or out of order")

@@ -48,6 +48,9 @@ ALL_CHANNELS = bytes(32)
 _GOSSIP = range(256, 266)
 _ALL_MSAT = 21 * 10**17
 
+_LACKING = {2: "quiescence for a splice", 64: "dual funding", 80: "splicing"}
+"""What the even messages begin that a peer may send only if we offer their feature."""
+
 
 class Ignored(Message, frozen=True):
     """Gossip that is malformed or of no use to us, or a message of an unknown odd type."""
@@ -300,6 +303,8 @@ def decode_message(data: bytes) -> Message:
     reader = Reader(data)
     number = reader.number(2)
     if number not in _KINDS:
+        if number in _LACKING:
+            raise WireError(f"message type {number} asks for {_LACKING[number]}, which Assent lacks")
         if number % 2 == 0 and number not in _GOSSIP:
             raise WireError(f"message type {number} is even and unknown")
         return Ignored(number, data[2:])

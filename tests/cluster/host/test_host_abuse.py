@@ -99,13 +99,14 @@ def test_a_peers_offers_that_cannot_be_mined_yet_do_not_displace_ours():
     assert shown.view.closing_txid == cluster.peer.closes[-1].txid()
 
 
-def test_a_channel_that_a_peer_never_funds_keeps_no_member_in_the_roster():
+def test_a_channel_that_a_peer_never_funds_keeps_no_member_in_the_roster_and_brings_no_gossip():
     cluster = Cluster()
     cluster.connect()
     cluster.peer.open(SATS)
     cluster.wait(lambda: cluster.blocks.mempool)
     cluster.run(ms=1_000)
     has_channels = cluster.node("node1").dealing.has_channels
-    assert not has_channels(cluster.wallet.wallet_id)
+    assert not has_channels(cluster.wallet.wallet_id) and not cluster.coordinator.host.partners()
     cluster.mine()
     assert has_channels(cluster.wallet.wallet_id)
+    assert cluster.confirm().coordinator.host.partners() == {cluster.peer.node_id}

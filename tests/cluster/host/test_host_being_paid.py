@@ -10,7 +10,8 @@ from worlds.nested import fresh
 
 from cluster.channels.orders import NOT_READY, AskPreimage, Refused
 from cluster.channels.payments import AddInvoices, AskInvoices
-from cluster.host import ports
+from cluster.host import ports, updates
+from cluster.host.hints import MAX_STORED
 from lightning.invoices import Hint, read_payable
 from lightning.onion.codes import Code
 from lightning.wire import messages as wire
@@ -155,6 +156,34 @@ def test_invoices_name_the_peers_newest_terms_for_this_channel_only(cluster):
     cluster.restart(HOST)
     hints = read_payable(cluster.invoice(1_000).invoice, "regtest").hints
     assert hints == ((Hint(cluster.peer.node_id, scid, 20, 3, 80),),)
+
+
+def test_a_peers_flood_of_terms_is_not_stored_but_the_newest_count(cluster):
+    scid = cluster.shown().view.funding_height << 40 | 7 << 16 | cluster.channel.terms.vout
+    before = len(cluster.seats[HOST].disk)
+    for base_msat in range(4 * MAX_STORED):
+        update = wire.ChannelUpdate(bytes(64), bytes(32), scid, 10, 1, 0, 80, 1, base_msat, 3, 10**9)
+        cluster.tell_host(ports.Received(cluster.connection, update))
+    assert len(cluster.seats[HOST].disk) - before <= MAX_STORED
+    [[hint]] = read_payable(cluster.invoice(1_000).invoice, "regtest").hints
+    assert hint.base_msat == base_msat
+
+
+@pytest.mark.parametrize("fault", ["error", "silence"])
+def test_a_stuck_channel_gets_a_new_connection_before_its_htlc_forces_a_close(cluster, monkeypatch, fault):
+    monkeypatch.setattr(updates, "STALL_MS", 2_000)
+    invoice, number = cluster.invoice(4_000_000), cluster.connection
+    cluster.run(ms=3_500)
+    assert cluster.connection == number
+    [htlc_id] = cluster.peer.pay(invoice.invoice, cluster.blocks.tip + 147)
+    with monkeypatch.context() as patch:
+        cluster.wait(lambda: cluster.hosted().parts.records.state.accepted)
+        patch.setattr(cluster.peer, "receive", lambda message: None)
+        if fault == "error":
+            cluster.peer.outbox.append(wire.Error(cluster.peer.id, b"internal error"))
+        cluster.wait(lambda: cluster.connection != number, ms=5_000)
+    cluster.wait(lambda: cluster.peer.is_quiet)
+    assert pays(cluster.peer.results[htlc_id], invoice)
 
 
 def test_a_wallet_without_a_channel_gets_no_invoice():
