@@ -1,7 +1,5 @@
 """Real nodes with a channel wallet under the built-in policy, and a host that sends them whatever a test says."""
 
-from functools import cache
-
 from msgspec.structs import replace
 from profiles.shipped import texts
 from worlds.channel_log import OUR_LIMITS, Peer
@@ -45,11 +43,15 @@ EXIT_SATS = 45_718
 
 PEER_ID = Point.GENERATOR.to_bytes()
 _PATH = WalletPath(0, 0)
+_BOOKS = {}
+"""Worlds of one shape have the same keys, so they share the books, which take most of their time."""
 
 
-@cache
-def _book(key, dealer, _serial):
-    return Book.read(deal("regtest", key, MIN_BITS, dealer.public, dealer.sign, fresh()), "regtest", key)
+def _book(key, dealer, serial):
+    if (name := (key, dealer.public, serial)) not in _BOOKS:
+        data = deal("regtest", key, MIN_BITS, dealer.public, dealer.sign, fresh())
+        _BOOKS[name] = Book.read(data, "regtest", key)
+    return _BOOKS[name]
 
 
 class GateWorld(PolicedWorld):
