@@ -79,7 +79,7 @@ class Tag(StrEnum):
     NOT_CLOSED = "policy-revoke-not-closed"
     """A secret is released only if w members vouched that its commitment cannot be published."""
     EXIT_CURRENT = "policy-exit-current"
-    """A member never opens an exit lock before its current one."""
+    """A member never opens an exit lock before its current one, and none until commitment 0 is certified."""
     MUTUAL_NO_HTLCS = "policy-mutual-no-pending-htlcs"
     """A mutual close needs a certified state without HTLCs or pending updates."""
     MUTUAL_VALUE = "policy-mutual-value-matches-commitment"

@@ -198,7 +198,9 @@ IN_THE_LOG = {
         "A secret is released only if enough members vouched that its commitment cannot be published.",
         "close the channel",
     ),
-    "policy-exit-current": Rule("A member never opens an exit lock before its current one.", _HOST),
+    "policy-exit-current": Rule(
+        "A member never opens an exit lock before its current one, and none until commitment 0 is certified.", _HOST
+    ),
     "policy-mutual-no-pending-htlcs": Rule(
         "A mutual close needs a certified state without HTLCs or pending updates.", "wait, or close by force"
     ),
@@ -217,7 +219,8 @@ FOR_CLAIMS = {
         _CLAIM,
     ),
     "policy-sweep-inputs": Rule(
-        "Only an anchor child has further inputs: one to three confirmed coins of this wallet.", _CLAIM
+        "Only an anchor child or a second level has further inputs: one to three confirmed coins of this wallet.",
+        _CLAIM,
     ),
     "policy-sweep-fee-range": Rule(
         "A claim's fee stays within the member's limit and half of what it secures, and the rest returns to us.", _CLAIM
