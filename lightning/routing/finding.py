@@ -42,6 +42,13 @@ def find_routes(
     hops = [hop for hop in first_hops if hop.slots > 0]
     _check_capacity(wish, hops, wish.msat)
     search = Search(PaymentGraph(graph, wish.payable, failed, wish.our_id))
+    try:
+        return _find(search, wish, hops, failed)
+    finally:
+        failed.work += search.work
+
+
+def _find(search: Search, wish: Wish, hops: Sequence[FirstHop], failed: Failed) -> list[Route]:
     usable = [hop for hop in hops if hop.channel_id not in failed.channels]
     # An edge that lacked funds is first trusted with half as much, and only then with nearly as much.
     known: list[Route] = []

@@ -33,6 +33,8 @@ class Failed:
     """Edges with the terms that their sources gave in a failure. Each gets one such chance."""
     suspects: Counter[bytes] = field(default_factory=Counter)
     """How many failed HTLCs each node has or may have handled. One that lies can blame ever new edges behind it."""
+    work: int = 0
+    """What its latest searches have cost, in the units of `search.MAX_WORK`."""
 
 
 class Lesson(NamedTuple):

@@ -63,6 +63,11 @@ class Search:
         self._graph, self.work_left = graph, MAX_WORK
         self._most_priced = _MOST_PRICED
 
+    @property
+    def work(self) -> int:
+        """What the searches have cost so far."""
+        return MAX_WORK - self.work_left
+
     def path(
         self, peers: Collection[bytes], msat: int, room: Room, weights: Weights, *, is_thorough: bool
     ) -> Path | None:

@@ -22,6 +22,7 @@ from lightning.log.paying import unspent_msat
 from lightning.log.state import MAX_PARTS, Channel, Paying, Payment, State
 from lightning.routing.finding import FirstHop, Wish
 from lightning.routing.routes import Route, onion_for
+from lightning.routing.search import MAX_WORK
 from lightning.terms import Htlc
 from lightning.values import Refusal
 
@@ -31,8 +32,11 @@ MAX_ROUNDS = 24
 MAX_VAIN_SEARCHES = 8
 """The most searches without a result for one entry, which the other payments wait for."""
 
-RETRY_MS = 400
-"""How long a payment pauses after such a search."""
+MAX_ENTRY_WORK = 4 * MAX_WORK
+"""The work after which an entry starts no search. The host does nothing else meanwhile, for about half a second."""
+
+RETRY_MS, _WORK_PER_MS = 400, 100
+"""A payment pauses after a search without a result, and for longer after a costly one, so that others get a turn."""
 
 
 class _Room:
@@ -43,7 +47,7 @@ class _Room:
         self.state, self._channels = state, {channel.id: channel for channel in usable}
         self.hops = {channel.id: planning.first_hop(channel) for channel in usable}
         self._amounts: dict[bytes, list[int]] = {channel.id: [] for channel in usable}
-        self.vain_searches = 0
+        self.vain_searches = self.work = 0
 
     @property
     def is_full(self) -> bool:
@@ -189,7 +193,11 @@ class Sending:
         wallet, now_ms = self._wallet, self._wallet.context.now_ms
         if room.is_full:
             raise planning.why_later(wallet, ())
-        if room.vain_searches >= MAX_VAIN_SEARCHES or now_ms < attempts.search_at_ms:
+        if (
+            room.vain_searches >= MAX_VAIN_SEARCHES
+            or room.work >= MAX_ENTRY_WORK
+            or now_ms < attempts.search_at_ms
+        ):
             attempts.is_waiting = True
             return []
         left_msat, tip = attempts.left_msat, planning.known_tip(wallet)
@@ -197,8 +205,12 @@ class Sending:
         wish = Wish(
             attempts.payable, left_msat, fee_msat, tip, held.payment.last_block, wallet.context.node_id
         )
-        room.vain_searches, attempts.search_at_ms = room.vain_searches + 1, now_ms + RETRY_MS
-        routes = planning.plan(wallet, room.state, wish, room.hops_for(left_msat), attempts.failed)
+        room.vain_searches, attempts.failed.work = room.vain_searches + 1, 0
+        try:
+            routes = planning.plan(wallet, room.state, wish, room.hops_for(left_msat), attempts.failed)
+        finally:
+            room.work += attempts.failed.work
+            attempts.search_at_ms = now_ms + RETRY_MS + attempts.failed.work // _WORK_PER_MS
         if len(held.parts) + len(routes) > MAX_PARTS:
             raise Refusal(PayTrouble.NO_ROUTE, f"the known routes would need more than {MAX_PARTS} parts")
         room.take(routes)

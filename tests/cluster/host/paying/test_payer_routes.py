@@ -106,6 +106,15 @@ def test_a_small_payment_avoids_a_channel_that_is_full_of_dust(world):
     assert (choice(3_000_000, full, other), choice(1_000, full)) == ([full.id, other.id], [full.id])
 
 
+def test_costly_searches_are_spread_over_entries(world, monkeypatch):
+    monkeypatch.setattr(sending, "MAX_ENTRY_WORK", 1)
+    payee, added = behind(world, 1)[0], []
+    world.on_message = lambda *_: added.append(len(world.channel.signed))
+    ends = world.settle_orders(*(world.ordered(payee=payee) for _ in range(3)))
+    world.on_message = lambda *_: None
+    assert all(end.preimage for end in ends) and max(added) == 1
+
+
 def test_the_reason_of_a_payment_without_a_route_is_named(world):
     assert world.failure(world.ordered(payee=world.network.node())).tag == PayTrouble.NO_ROUTE
     assert world.failure(world.ordered(payee=behind(world, 1)[0], blocks=100)).tag == PayTrouble.TOO_SLOW
