@@ -63,9 +63,14 @@ def htlc_facts(certified: State, channel: Channel, outputs: HtlcOutputs, sight: 
 
 
 def is_held_by_peer(outputs: HtlcOutputs, hashes: Container[bytes], tip: int) -> bool:
-    """Return True if the peer may have taken our HTLC of such a hash, and justice is not 6 blocks deep."""
+    """Return True if the peer may have taken our HTLC of such a hash, and justice is not 6 blocks deep.
+
+    A small output does not count: its justice may never pay its fee, and the cap on dust bounds the loss.
+    """
     delay = outputs.trace.watch.terms.ours.limits.delay
-    for vout in filter(lambda vout: outputs.trace.taker(vout) is not None, outputs.vouts):
+    for vout in outputs.vouts:
+        if outputs.trace.taker(vout) is None or is_small(1000 * outputs.tx.outputs[vout].sats):
+            continue
         clue, second = outputs.clues.get(vout), outputs.trace.second(vout)
         if clue is not None and not (clue.is_ours and clue.payment_hash in hashes):
             continue
@@ -108,12 +113,12 @@ def _is_certified(channel: Channel, outputs: HtlcOutputs) -> bool:
     terms = outputs.trace.watch.terms
     if outputs.is_ours:
         return our_commitment(channel, outputs.txid) is not None
-    if outputs.is_revoked:
-        number = commitment.number_of(terms, outputs.tx)
+    number = commitment.number_of(terms, outputs.tx)
+    # A member can know the secret of a commitment that the certified state still has as live.
+    if outputs.is_revoked and number is not None and shachain.secret(channel.their_secrets, number):
         trees = commitment.trees(terms, outputs.point, is_ours=False)
         # Without an anchor of that point, it is a commitment of ours with the same number.
         anchors = trees.local_anchor.script, trees.remote_anchor.script
-        is_theirs = any(output.script in anchors for output in outputs.tx.outputs)
-        return is_theirs and number is not None and shachain.secret(channel.their_secrets, number) is not None
+        return any(output.script in anchors for output in outputs.tx.outputs)
     theirs = (commitment.build(terms, t.balances, t.number, t.point, is_ours=False) for t in channel.theirs)
     return any(built.tx.txid() == outputs.txid for built in theirs)

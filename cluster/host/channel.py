@@ -10,6 +10,7 @@ from functools import partial
 from cluster.channels.orders import AskAbandon, Judged
 from cluster.channels.requests import Phase
 from cluster.host import closing, exits, opening, sending, updates
+from cluster.host.failures import FailureGate
 from cluster.host.filling import htlc_facts
 from cluster.host.hosted import Hosted
 from cluster.host.jobs import Action, Job, Worker
@@ -36,7 +37,7 @@ class ChannelWorkers:
 
     def __init__(self, hosted: Hosted, first: Action | None = None) -> None:
         self.hosted = hosted
-        self._first = first
+        self._first, self._failures = first, FailureGate(hosted)
         self.main = Worker(self._choose)
         self.exit = Worker(partial(exits.exit_due, hosted))
         self.publish = Worker(partial(exits.publish_due, hosted))
@@ -46,6 +47,7 @@ class ChannelWorkers:
         """Store what has changed by itself: the members' view, the expiry of requests, and the channel's end."""
         hosted = self.hosted
         note, channel, wallet = hosted.note, hosted.logged, hosted.wallet
+        self._failures.note_payments()
         if channel is None:
             if hosted.id in wallet.records.notes and not note.opening and not note.ended:
                 view = note.view
@@ -83,8 +85,9 @@ class ChannelWorkers:
             return action
         if talk.trouble is not None:
             return closing.retry_due(hosted, talk) or updates.reconnect_due(hosted, talk)
-        action = sending.owed(hosted, talk) or updates.revocation_due(hosted, talk)
-        action = action or _reading_due(hosted, talk) or closing.close_due(hosted, talk)
+        action = sending.owed(hosted, talk) or self._failures.wait_due(talk)
+        action = action or updates.revocation_due(hosted, talk) or _reading_due(hosted, talk)
+        action = action or closing.close_due(hosted, talk)
         return updates.reconnect_due(hosted, talk) if action is None else partial(_talking, talk, action)
 
     def _resume_opening(self) -> Action | None:

@@ -7,7 +7,7 @@ from enum import StrEnum
 
 from lightning.log import capacity, receiving, sizes
 from lightning.log.sessions import terms_of
-from lightning.log.state import Channel, Fail, Paying, Settle, Stage, State
+from lightning.log.state import Channel, Fail, Paying, Payment, Settle, Stage, State
 from lightning.log.steps import End
 from lightning.log.tags import Tag
 from lightning.log.updates import BADONION, irrevocable_incoming
@@ -116,6 +116,16 @@ def known_preimages(state: State) -> dict[bytes, bytes]:
 def open_parts(state: State, channel_id: bytes) -> dict[int, Paying]:
     """Return the payment of each open HTLC of ours in a channel, by the HTLC's id."""
     return {part.id: held for held in state.payments for part in held.parts if part.channel == channel_id}
+
+
+def failing_payments(state: State, channel: Channel) -> list[Payment]:
+    """Return the payments with an HTLC above dust whose failure the peer's next revocation makes final."""
+    failed = {(channel.id, update.id) for update in channel.returned if isinstance(update, Fail)}
+    return [
+        held.payment
+        for held in (state.payments if failed else ())
+        if any((part.channel, part.id) in failed and not capacity.is_small(part.msat) for part in held.parts)
+    ]
 
 
 def end_of(held: Paying) -> End:

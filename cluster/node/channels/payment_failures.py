@@ -12,9 +12,10 @@ from cluster.judge.judgement import Judge
 from cluster.machine.step import Now
 from cluster.node.channels.claiming import Claiming
 from cluster.node.channels.membership import Membership
+from lightning.bolt3.commitment import number_of
 from lightning.htlc_deadlines import is_held_by_peer
-from lightning.log.queries import open_parts
-from lightning.log.state import Channel, Fail, Payment, State
+from lightning.log.queries import failing_payments
+from lightning.log.state import Channel, Payment
 from lightning.log.steps import Entry, Revoked
 from lightning.log.tags import Tag
 from lightning.values import Refusal
@@ -33,16 +34,18 @@ class FailureCheck:
         """Raise Refusal if the next entry, which is valid, fails an HTLC whose money may not come back."""
         state = self._membership.state
         for step in (step for step in entry.steps if isinstance(step, Revoked)):
-            if (channel := state.channel(step.channel)) and (payments := _failing(state, channel)):
+            if (channel := state.channel(step.channel)) and (payments := failing_payments(state, channel)):
                 self._check_not_taken(channel, payments, step.secret)
-                if not all(self._is_recent(payment, now) for payment in payments):
+                if any(self._is_old(payment, now) for payment in payments):
                     self._check_view(channel, now)
 
     def _check_not_taken(self, channel: Channel, payments: Sequence[Payment], secret: bytes) -> None:
         outlook = self._claiming.look()
         outputs = None if outlook is None else outlook.htlcs(channel.id)
-        # Our own commitment and the peer's newest stay live, and keep their HTLCs open.
-        if outlook is None or outputs is None or outputs.is_ours or outputs.point == channel.theirs[-1].point:
+        if outlook is None or outputs is None or outputs.is_ours:
+            return
+        # The peer's newest commitment lacks these HTLCs. Only its number identifies it: a peer can repeat a point.
+        if number_of(outputs.trace.watch.terms, outputs.tx) == channel.theirs[-1].number:
             return
         if is_held_by_peer(outputs, {payment.payment_hash for payment in payments}, outlook.sight.tip):
             # An honest host cannot replace its entry, so justice must go ahead without it.
@@ -64,16 +67,10 @@ class FailureCheck:
             )
             raise Refusal(NOT_READY, f"{reason}; see `chain:` in its config.yaml")
 
-    def _is_recent(self, payment: Payment, now: Now) -> bool:
-        # A member can be asked for its verdict late, but any w include an honest one whose verdict came first.
+    def _is_old(self, payment: Payment, now: Now) -> bool:
+        # Any w members include an honest one whose verdict came before the HTLC. The others need not know its age.
         judge = self._judge
         booked = judge.with_payments().open_of(self._membership.wallet_id).get(payment.id)
-        age_ms = RECENT_MS if booked is None else judge.budget_time(now) - booked.budget_ms
-        return age_ms < RECENT_MS and not judge.clock_in_doubt
-
-
-def _failing(state: State, channel: Channel) -> list[Payment]:
-    """Return the payments of the HTLCs that the peer has failed, and that only its older commitment still has."""
-    failed = [update.id for update in channel.returned if isinstance(update, Fail)]
-    parts = open_parts(state, channel.id) if failed else {}
-    return [parts[htlc_id].payment for htlc_id in failed if htlc_id in parts]
+        if booked is None:
+            return False
+        return judge.budget_time(now) - booked.budget_ms >= RECENT_MS or judge.clock_in_doubt

@@ -12,10 +12,12 @@ from worlds.nested import fresh
 
 from cluster.channels.orders import NOT_READY, Refused, Report, ShowPreimage
 from cluster.channels.payments import PayInvoices
+from cluster.host import failures
 from cluster.host.preimage_relay import PreimageRelay
 from cluster.node.channels import payment_failures
+from lightning.bolt3 import shachain
 from lightning.bolt3.tx import Input, Output, Tx
-from lightning.log.steps import End
+from lightning.log.steps import End, Fact, FactKind
 from lightning.log.tags import Tag
 from lightning.views import Ending
 
@@ -27,11 +29,12 @@ MSAT = 4_000_000
 class Hiding(Cluster):
     """A payment that lacks only the peer's revocation to have failed. `refusals` has the tags of members' refusals."""
 
-    def __init__(self, t=2, n=3, **more):
+    def __init__(self, t=2, n=3, msat=MSAT, prepare=lambda world: None, **more):
         super().__init__(t, n, **more)
         self.accept()
+        prepare(self)
         peer, self.refusals, self.held = self.peer, set(), []
-        invoice, self.preimage = self.peer_invoice(MSAT)
+        invoice, self.preimage = self.peer_invoice(msat)
         self.id, self.request = self.order(invoice)
         peer.network.is_holding = True
         self.ask_news(PayInvoices((self.request,)))
@@ -64,7 +67,9 @@ class Hiding(Cluster):
         self.mine(delay - 1)
         spend = Input(self.success.txid(), 0, delay, (bytes(64), b"script", b"proof"))
         decoy = Output(400, self.member("node0").claiming.chain_work().watches[0].wallet_script)
-        self.confirm_all(Tx((spend,), (Output(MSAT // 1000 - 600, b"\x51\x20" + fresh()), decoy)))
+        self.confirm_all(
+            Tx((spend,), (Output(self.success.outputs[0].sats - 600, b"\x51\x20" + fresh()), decoy))
+        )
         self.mine(6)
 
     def revoke(self):
@@ -142,6 +147,69 @@ def test_an_older_payment_fails_only_with_a_fresh_view(monkeypatch):
     del world._look
     world.mine()
     assert world.has_failed()
+
+
+def test_a_peer_gains_nothing_by_giving_its_newest_commitment_the_point_of_the_mined_one():
+    def repeat_point(world):
+        point = world.peer._point
+        world.peer._point = lambda number: point(min(number, 1))
+
+    world = Hiding(prepare=repeat_point)
+    assert len({theirs.point for theirs in world.channel.theirs}) == 1
+    world.take_and_sweep()
+    world.revoke()
+    assert not world.has_failed(ms=1_000) and Tag.PAYMENT_ENDED in world.refusals
+
+
+def test_a_small_htlc_whose_justice_never_comes_does_not_stop_the_log():
+    world = Hiding(msat=2_900_000)
+    world.take_and_sweep()
+    world.revoke()
+    assert world.has_failed() and not world.refusals
+
+
+def test_a_member_that_slept_through_the_payment_needs_no_view():
+    def put_to_sleep(world):
+        world.wait(lambda: not any(world.member(name)._judge.clock_in_doubt for name in world.node_names))
+        world.stop("node3")
+
+    world = Hiding(3, 4, prepare=put_to_sleep)
+    world.restart("node3")
+    world.lose_views()
+    world.stop("node0")
+    world.revoke()
+    assert world.has_failed(ms=10_000)
+
+
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_an_honest_host_keeps_the_log_going_while_an_old_failure_waits_for_views(monkeypatch, is_restarted):
+    world = Hiding()
+    world.tamper = None
+    monkeypatch.setattr(payment_failures, "RECENT_MS", 0)
+    world.lose_views()
+    world.wait(lambda: not any(report.tip for report in world.hosted().parts.members.reports().values()))
+    if is_restarted:
+        world.restart(HOST)  # the peer then asks for the signature again, and revokes
+    else:
+        monkeypatch.setattr(failures, "RECENT_MS", 0)
+        world.revoke()
+    world.wait_for(lambda shown: shown.trouble and "chain backend of node0" in shown.trouble.reason, ms=5_000)
+    assert world.hosted().parts.records.pending is None and world.hosted().parts.log.is_working
+    del world._look
+    world.mine()
+    assert world.run(lambda: not world.hosted().parts.records.state.payments, ms=10_000)
+
+
+def test_an_htlc_that_justice_took_with_a_secret_from_outside_the_log_is_gone():
+    world = Hiding()
+    world.confirm_all(world.commitment)
+    claiming = world.member("node0").claiming
+    for name in world.node_names:
+        world.member(name).claiming.show_preimage(ShowPreimage(shachain.from_seed(world.peer._seed, 1)), None)
+    taken = world.success.inputs[0].outpoint
+    world.wait(lambda: any(tx.inputs[0].outpoint == taken for tx in world.blocks.mempool.values()))
+    world.mine(6)
+    assert Fact(world.channel_id, FactKind.HTLC_GONE, 0) in dict(claiming.report(world.now).facts)
 
 
 @pytest.mark.parametrize("has_relay", [True, False])
