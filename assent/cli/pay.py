@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from assent._client.payees import read_payees
+from assent._client.payees import PayeeList, read_payees
 from assent._client.paying import preview_order, start_payment
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order, output_of
@@ -21,6 +21,7 @@ from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
 from cluster.errors import UsageError
 from cluster.records.payments import PaymentKind
+from taproot import OutPoint
 
 __all__ = ["pay"]
 
@@ -134,8 +135,7 @@ def pay(
     """
     with unpaid_on_usage_error(key):
         wait_s = duration_s(wait, "--wait", zero=True)
-        inputs = frozenset(coin_of(text.strip(), "--coins") for text in coins.split(",") if text.strip())
-        kind = PaymentKind.SWEEP if everything else PaymentKind.PAY
+        inputs, kind = _coins_of(coins), PaymentKind.SWEEP if everything else PaymentKind.PAY
         order = Order(kind, (), fee_of(fee, within), b"", inputs, leaf, offline, again, key, note, replaces)
         options = InvoiceOptions.of(order, wallet, via, provider, max_fee)
     is_invoice = bool(provider or via) or max_fee is not None
@@ -147,19 +147,34 @@ def pay(
         return
     options = options.with_wallet(call, payees)
     with paying(call, options.wallet, wait_s=wait_s, confirms=not yes and not dry_run, key=key) as command:
-        network = command.wallet.book.wallet.network
-        asked = read(network, command.wallet.labels)
-        for warning in asked.warnings:
-            call.output.talk(warning, Level.WARNING)
-        if not asked.invoice:
-            outputs = tuple(output_of(payee.script, payee.sats, payee.name) for payee in asked.payees)
-            _pay_on_chain(call, command, replace(order, outputs=outputs), dry_run=dry_run)
-        elif leaf or again or offline:
-            raise UsageError(
-                "give a Lightning invoice without --leaf, --offline or --again", code="invoice-not-alone"
-            )
-        else:
-            pay_an_invoice(call, command, order, asked.invoice, options, dry_run=dry_run)
+        asked = read(command.wallet.book.wallet.network, command.wallet.labels)
+        _pay_asked(call, command, order, asked, options, dry_run=dry_run)
+
+
+def _coins_of(text: str) -> frozenset[OutPoint]:
+    return frozenset(coin_of(coin.strip(), "--coins") for coin in text.split(",") if coin.strip())
+
+
+def _pay_asked(
+    call: Call,
+    command: PaymentCommand,
+    order: Order,
+    asked: PayeeList,
+    options: InvoiceOptions,
+    *,
+    dry_run: bool,
+) -> None:
+    for warning in asked.warnings:
+        call.output.talk(warning, Level.WARNING)
+    if not asked.invoice:
+        outputs = tuple(output_of(payee.script, payee.sats, payee.name) for payee in asked.payees)
+        _pay_on_chain(call, command, replace(order, outputs=outputs), dry_run=dry_run)
+    elif order.leaf or order.again or order.offline:
+        raise UsageError(
+            "give a Lightning invoice without --leaf, --offline or --again", code="invoice-not-alone"
+        )
+    else:
+        pay_an_invoice(call, command, order, asked.invoice, options, dry_run=dry_run)
 
 
 def _pay_on_chain(call: Call, command: PaymentCommand, order: Order, *, dry_run: bool) -> None:
