@@ -52,12 +52,13 @@ class LightningDemo:
             LocalCluster(root / name, profiles, KDF_MEMORY_MIB, popen=popen, has_anchors=True)
             for name in ("customer", "shop")
         )
+        self._clusters = {"customer": self._customer, "shop": self._shop}
         self._shop_address = f"127.0.0.1:{free_port()}"
 
     def run(self) -> dict[str, object]:
         """Run every step and return the results for `--json`. Raise ClusterError if a step does not go as expected."""
         self.root.mkdir(mode=0o700, parents=True)
-        with ExitStack() as stack:
+        with self._story.reassuring(), ExitStack() as stack:
             chain = stack.enter_context(RegtestChain(self.root / "chain", int(time.time()) - CHAIN_AGE_S))
             server = stack.enter_context(ChainServer(chain))
             self._start(stack, server)
@@ -71,23 +72,26 @@ class LightningDemo:
         self._story.step(
             "Start two clusters, a customer's and a shop's, each with three nodes and a coordinator"
         )
-        for cluster in (self._customer, self._shop):
+        for name, cluster in self._clusters.items():
+            self._story.note(f"making the keys of the {name}'s devices, and starting them")
             stack.enter_context(cluster).create()
             cluster.accept_roster()
-            for name in (CLIENT, *MEMBERS):
-                cluster.configure(name, f"chain: {{kind: electrum, url: '{server.url}'}}")
+            for device in (CLIENT, *MEMBERS):
+                cluster.configure(device, f"chain: {{kind: electrum, url: '{server.url}'}}")
             if cluster is self._shop:
                 cluster.configure(COORDINATOR, f"lightning_listen: {self._shop_address}")
             cluster.start(COORDINATOR, *MEMBERS)
 
     def _make_wallets(self, chain: RegtestChain, server: ChainServer) -> None:
         self._story.step("Generate a 2-of-3 channel wallet in each; no device ever has its private key")
-        for cluster in (self._customer, self._shop):
+        for name, cluster in self._clusters.items():
+            self._story.note(f"the {name}'s nodes generate a key, and their owners approve the wallet")
             cluster.approve_wallet(cluster.begin(CLIENT, "channel", "setup"), WALLET)
         self._story.step(
             "Fund both on a private chain, and deal each a book of locked secrets for one channel"
         )
-        for cluster in (self._customer, self._shop):
+        for name, cluster in self._clusters.items():
+            self._story.note(f"mining two coins for the {name}, and dealing its book")
             address = cluster.run(CLIENT, "receive", "--wallet", WALLET).need()["address"]
             with server.turn:  # the second coin stays free to pay for a forced close
                 chain.mine_empty(2, script=address_to_script(str(address), Network.REGTEST))
@@ -99,9 +103,12 @@ class LightningDemo:
         self._story.step(f"Open a Taproot channel of {CHANNEL_SATS:_}sat from the customer to the shop")
         peer = f"{_command(self._shop, 'channel', 'list')['node_id']}@{self._shop_address}"
         options = ("--fee", FEE_RATE, "--wait", f"{_PATIENCE_S}s")
+        self._story.note(
+            "the hosts agree on the channel, and the nodes sign an exit before they sign the funding"
+        )
         channel = _command(self._customer, "channel", "open", peer, f"{CHANNEL_SATS}sat", *options)
-        _until("the shop sees the channel", lambda: _channel(self._shop)["phase"] == "open", pause_s=1)
         self._story.note(f"funded by {channel['funding_txid']}")
+        _until("the shop sees the channel", lambda: _channel(self._shop)["phase"] == "open", pause_s=1)
         self._story.note("on both sides, any two nodes can now close it without the peer")
         return channel
 
@@ -110,16 +117,18 @@ class LightningDemo:
             f"Pay the shop's invoice of {PAID_SATS:_}sat: each node's policy approves it by itself"
         )
         invoice = self._invoice(PAID_SATS, "a coffee")
+        self._story.note("the shop has made the invoice, and the customer pays it")
         paid = _command(self._customer, "pay", invoice, "--wait", f"{_PATIENCE_S}s")
         preimage = paid["payment"]["invoice"]["preimage"]
-        _until("the shop has the money", lambda: _channel(self._shop)["ours_sats"] == PAID_SATS, pause_s=1)
         self._story.note(f"receipt (preimage): {preimage}")
+        _until("the shop has the money", lambda: _channel(self._shop)["ours_sats"] == PAID_SATS, pause_s=1)
         self._story.note(f"the shop's nodes have certified its new balance of {PAID_SATS:_}sat")
         return {"invoice": invoice, "preimage": preimage, "sats": PAID_SATS}
 
     def _steal(self) -> Mapping[str, object]:
         self._story.step(f"Try to steal {STOLEN_SATS:_}sat with the customer's laptop and its passphrase")
         invoice, customer = self._invoice(STOLEN_SATS, "urgent!!"), self._customer
+        self._story.note("the thief runs `assent pay` with an invoice for that much")
         thief = customer.begin(CLIENT, "pay", invoice, "--wait", f"{_PATIENCE_S}s")
         try:
             asked = {name: _asked(customer, name) for name in MEMBERS}

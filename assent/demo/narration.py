@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 from textwrap import wrap
@@ -21,6 +23,7 @@ class Narration:
     steps: int
     _step: int = 0
     _started: float = field(default_factory=time.monotonic)
+    _has_told: bool = False
 
     @property
     def seconds(self) -> float:
@@ -29,14 +32,34 @@ class Narration:
 
     def step(self, text: str) -> None:
         """Announce the next step."""
-        self._step += 1
+        self._step, self._has_told = self._step + 1, True
         self.tell(f"[{self._step}/{self.steps}] {text}")
 
     def note(self, text: str) -> None:
         """Tell a result of the current step. Leading spaces indent it further."""
+        self._has_told = True
         margin = " " * (6 + len(text) - len(text.lstrip()))
         for line in wrap(text.strip(), WIDTH, initial_indent=margin, subsequent_indent=margin + "  "):
             self.tell(line)
+
+    @contextmanager
+    def reassuring(self, every_s: float = 8.0) -> Iterator[None]:
+        """During a `with` block, say that the demo still runs after each `every_s` seconds without a line."""
+        done = threading.Event()
+
+        def watch() -> None:
+            while not done.wait(every_s):
+                if not self._has_told:
+                    self.note(f"  still working ({self.seconds:.0f} s)")
+                self._has_told = False
+
+        thread = threading.Thread(target=watch, daemon=True)
+        thread.start()
+        try:
+            yield
+        finally:
+            done.set()
+            thread.join()
 
     def end(self, root: Path, *commands: str) -> None:
         """Say where the files are, and which commands to try next."""
