@@ -124,6 +124,8 @@ class History:
             "received_sats": sum(entry.sats for entry in found if entry.sats > 0),
             "sent_sats": -sum(entry.sats for entry in found if entry.sats < 0),
             "fee_sats": sum(entry.fee_sats for entry in found),
+            "channel_received_sats": sum(max(0, entry.channel_sats or 0) for entry in found),
+            "channel_sent_sats": -sum(min(0, entry.channel_sats or 0) for entry in found),
             "left_out": loaded.left_out,
             "can_export": loaded.has_books,
         }
@@ -210,7 +212,10 @@ def entries_of(books: str) -> list[Entry]:
         entries = [_entry(row) for row in csv.DictReader(io.StringIO(books.lstrip("\ufeff"), newline=""))]
     except (csv.Error, KeyError, TypeError, ValueError):
         raise _malformed() from None
-    if sum(abs(entry.sats) + entry.fee_sats for entry in entries) > _MOST_MOVED_SATS:
+    if (
+        sum(abs(entry.sats) + abs(entry.channel_sats or 0) + entry.fee_sats for entry in entries)
+        > _MOST_MOVED_SATS
+    ):
         raise _malformed()
     # Blocks are not in the order of their times, and each balance follows from the row before it.
     latest_s, keys = 0, []

@@ -13,6 +13,7 @@ from cluster.machine.step import Now
 from cluster.requests.subject import Subject
 from cluster.requests.wallet_payloads import PaymentShown
 from cluster.roster.roster import Roster
+from cluster.wallets.channel_wallet import channel_quorum, is_channel_wallet
 from cluster.wallets.wallet import Wallet
 from policy.judging.judge import judge as judge_by
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS
@@ -101,10 +102,11 @@ def payment_options(payment: PaymentShown, wallet: Wallet, *, is_own: bool) -> F
     is_signed = payment.status in ("signed", "broadcast")
     is_open = is_signed or payment.status in ("queued", "awaiting_approval")
     route = wallet.routes.get(payment.attempts[-1].leaf if payment.attempts else "", wallet.routes[""])
+    is_by_channel = payment.kind == "invoice" and not payment.attempts and is_channel_wallet(wallet.charter)
     return {
         "can_cancel": is_own and is_open and payment.kind != "refund",
         "can_bump": is_own and is_signed and payment.kind in ("pay", "sweep"),
-        "nodes_needed": route.approvals,
+        "nodes_needed": channel_quorum(wallet.charter) if is_by_channel else route.approvals,
     }
 
 

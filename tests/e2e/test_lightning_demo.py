@@ -46,6 +46,7 @@ def test_two_clusters_pay_through_a_mined_channel_and_refuse_a_theft(ran):
     assert funding.txid[::-1].hex() == facts["channel"]["funding_txid"]
     assert CHANNEL_SATS in [sats for _, sats in funding.pays]
     assert re.findall(r"^\[(\d)/6\] ", "\n".join(lines), re.MULTILINE) == list("123456")
+    assert not re.search(r"^\[\d/6\] .*\n\[", "\n".join(lines), re.MULTILINE), "a step says nothing"
 
 
 @pytest.fixture
@@ -105,7 +106,8 @@ def test_programs_and_the_dashboard_pay_and_are_paid_between_the_demos_clusters(
     )
     assert (receipt.via, events[0]["invoice"]["preimage"]) == ("channel", receipt.preimage)
 
-    moved = [entry["channel_sats"] for entry in page("history", wallet="channels")["entries"]]
-    assert {-7, 1, -PAID_SATS} <= set(moved)
+    history = page("history", wallet="channels")
+    assert {-7, 1, -PAID_SATS} <= {entry["channel_sats"] for entry in history["entries"]}
+    assert (history["channel_received_sats"], history["channel_sent_sats"]) == (1, 7 + PAID_SATS + 500_001)
     [wallet] = page("lightning", wallet="channels", fresh=True)["wallets"]
     assert 0 < wallet["receivable_msat"] < 510_000_000 < wallet["sendable_msat"]

@@ -58,6 +58,8 @@ REPLIES = {
         "count": 1,
         "page_size": 50,
         "received_sats": 0,
+        "channel_received_sats": 0,
+        "channel_sent_sats": 0,
         "sent_sats": 0,
         "fee_sats": 0,
     },

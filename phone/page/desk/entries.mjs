@@ -15,6 +15,13 @@ const TONES = { confirmed: "good", failed: "bad", reverted: "bad", withdrawn: "o
 
 export const pill = (tone, text) => el("span", { class: `pill ${tone}` }, text);
 
+// The sums of a page of the history, with their names. Money in channels is counted apart, as in the books.
+export const totalsOf = (found) => [
+  ["received", found.received_sats], ["sent", found.sent_sats], ["fees", found.fee_sats],
+  found.channel_received_sats > 0 && ["channel-received", found.channel_received_sats],
+  found.channel_sent_sats > 0 && ["channel-sent", found.channel_sent_sats],
+].filter(Boolean).map(([key, sats]) => [t(`desk.history.${key}`), hideable(sats)]);
+
 // A payment that has moved no money has no sign, so that it does not look like a debit.
 function sum(entry) {
   if (isUnpaid(entry)) return [el("span", { class: "soft" }, hideable(entry.unpaid_sats)), el("small", {}, t(entry.kind === "deposit" ? "desk.entry.not-received" : "desk.entry.not-sent"))];

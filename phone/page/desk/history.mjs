@@ -1,9 +1,8 @@
 // The whole history: search, filters, pages, and the CSV export.
-import { hideable } from "../amounts.mjs";
 import { button, card, choice, el, fault, field, notice, showFailure } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { grouped } from "../words.mjs";
-import { entryTable } from "./entries.mjs";
+import { entryTable, totalsOf } from "./entries.mjs";
 
 const DIRECTIONS = ["", "in", "out", "unpaid"], FOLLOW_EVERY_MS = 15_000;
 
@@ -29,10 +28,9 @@ function pager(found, turn) {
 function results(app, found, turn) {
   const isFiltered = asked.query || asked.direction || asked.first || asked.last;
   if (!found.count) return [el("p", { class: "empty" }, t(isFiltered ? "desk.history.no-match" : "desk.history.empty"))];
-  const total = (key, sats) => el("span", {}, el("span", { class: "soft" }, t(key)), " ", el("b", {}, hideable(sats)));
+  const total = ([name, sum]) => el("span", {}, el("span", { class: "soft" }, name), " ", el("b", {}, sum));
   return [
-    el("div", { class: "totals" },
-      total("desk.history.received", found.received_sats), total("desk.history.sent", found.sent_sats), total("desk.history.fees", found.fee_sats)),
+    el("div", { class: "totals" }, totalsOf(found).map(total)),
     entryTable(app, app.wallet, found.entries, { hasBalance: true }),
     pager(found, turn) || "",
   ];

@@ -12,7 +12,7 @@ import { ago, firstDevice, moment, names, visible } from "../words.mjs";
 import { budgetsCard } from "./budgets.mjs";
 import { chart } from "./chart.mjs";
 import { devicesCard } from "./devices.mjs";
-import { entryTable } from "./entries.mjs";
+import { entryTable, totalsOf } from "./entries.mjs";
 import { requestsCard } from "./requests.mjs";
 
 const SPANS = [30, 90, 365, 0], LAST_PAYMENTS = 5;
@@ -100,9 +100,7 @@ function lastCard(app, wallet, { entries }) {
     entryTable(app, wallet, shown));
 }
 
-const monthCard = ({ month }) => month?.count > 0 && card(
-  el("h2", {}, t("desk.month")),
-  facts([["received", month.received_sats], ["sent", month.sent_sats], ["fees", month.fee_sats]].map(([key, sats]) => [t(`desk.history.${key}`), hideable(sats)])));
+const monthCard = ({ month }) => month?.count > 0 && card(el("h2", {}, t("desk.month")), facts(totalsOf(month)));
 
 // A node that is not running answers nothing, and the overview then shows what is known without it.
 const orElse = (asked, fallback) => asked.catch((error) => {

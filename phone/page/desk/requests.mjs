@@ -7,6 +7,7 @@ import { asker, quoted, visible } from "../words.mjs";
 
 // The devices give no approval before the treasurers have, so they are named only then.
 function progress(answers, isAsked) {
+  if (answers && answers.nodes_needed === undefined) return answerLines(answers); // the first device's overview has no count
   if (!answers?.nodes_needed) return [t("desk.request.no-answers")];
   const isPerson = (name) => answers.people.includes(name), needed = answers.nodes_needed;
   const count = Math.min(answers.approved.filter((name) => !isPerson(name)).length, needed);

@@ -154,7 +154,7 @@ export async function channels(app) {
       wallets.map((wallet) => [
         walletCard(wallet),
         wallet.lightning && [lightningButtons(app, wallet.lightning), lightningActivity(app, wallet.lightning)],
-        wallet.channels.length > 0 && el("ul", { class: "channels" }, wallet.channels.map((one) => channelCard(one, wallet.height))),
+        wallet.channels.length > 0 && [el("h2", {}, t("channels.each")), el("ul", { class: "channels" }, wallet.channels.map((one) => channelCard(one, wallet.height)))],
         wallet.left_out > 0 && el("p", { class: "foot" }, t("channels.left-out", { count: wallet.left_out })),
       ]),
       wallets.length > 0 && el("p", { class: "foot" }, t("channels.source")),

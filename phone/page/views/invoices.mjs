@@ -3,7 +3,7 @@ import { hideableMsat, isHidden, moneyMsat } from "../amounts.mjs";
 import { address, button, card, details, el, facts, field, folded, notice, qr, typed } from "../dom.mjs";
 import { rich, t } from "../text.mjs";
 import { firstDevice, grouped, moment, quoted, until, withoutCommands } from "../words.mjs";
-import { lightningWallets, statusOfInvoice } from "./lightning.mjs";
+import { feeFacts, lightningWallets, statusOfInvoice } from "./lightning.mjs";
 import { numberCard } from "./payment.mjs";
 import { typedAmount, unitChoice } from "./send.mjs";
 import { claim } from "./spend.mjs";
@@ -58,11 +58,6 @@ export function noChannel(app, { why, order }) {
   };
 }
 
-function feeOf(one, tone) {
-  if (one.fee_msat !== null && tone === "out") return hideableMsat(one.fee_msat);
-  return tone !== "stopped" && t("lightning.fee.most", { amount: hideableMsat(one.max_fee_msat) });
-}
-
 export function channelPayment(app, { wallet, holder, id }) {
   const [one, fault] = followed(app, `channel-payment ${id}`, "channel-payment", { wallet, holder, payment: id }, (last) => last.preimage && last.fee_msat !== null);
   if (!one) return loading(app, fault);
@@ -75,7 +70,7 @@ export function channelPayment(app, { wallet, holder, id }) {
       fault && notice("warn", t("history.old"), " ", fault),
       reason && el("p", { class: "claim" }, rich("lightning.reason", { text: el("bdi", {}, quoted(reason)) })),
       one.number && stage === "waiting" && numberCard(one.number),
-      el("section", { class: `card summary ${tone}` }, large(hideableMsat(one.amount_msat)), claims(one), address(one.to), facts([[t("lightning.fee"), feeOf(one, tone)]])),
+      el("section", { class: `card summary ${tone}` }, large(hideableMsat(one.amount_msat)), claims(one), address(one.to), feeFacts(one, tone)),
       el("small", {}, one.preimage ? t("lightning.receipt.checked") : !app.state.desk && t("payment.reported", { first })),
       details(facts([
         [t("payment.receipt"), code(one.preimage)],

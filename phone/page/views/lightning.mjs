@@ -1,9 +1,10 @@
 // What the channel wallets can send and receive, and their last payments and invoices.
 // Acts go by `wallet`, which this device knows, and name the channel wallet as `holder`.
 import { hideableMsat, isHidden } from "../amounts.mjs";
-import { button, el, icon } from "../dom.mjs";
+import { address, button, el, facts, icon } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { moment, visible } from "../words.mjs";
+import { claim } from "./spend.mjs";
 import { stageOfChannelPayment, toneOf } from "./stages.mjs";
 
 const ICONS = { in: "in", out: "out", open: "clock", stopped: "cross" };
@@ -28,6 +29,15 @@ export const capacityRows = (one) => [
   [t("lightning.sendable"), typeof one?.sendable_msat === "number" && hideableMsat(one.sendable_msat, Math.floor)],
   [t("lightning.receivable"), typeof one?.receivable_msat === "number" && hideableMsat(one.receivable_msat, Math.floor)],
 ];
+
+function feeOf(one, tone) {
+  if (one.fee_msat !== null && tone === "out") return hideableMsat(one.fee_msat);
+  return tone !== "stopped" && t("lightning.fee.most", { amount: hideableMsat(one.max_fee_msat) });
+}
+
+export const feeFacts = (one, tone) => facts([[t("lightning.fee"), feeOf(one, tone)]]);
+
+export const invoiceLines = (one, tone) => [one.words !== one.note && claim("spend.invoice-says", one.words), address(one.to), feeFacts(one, tone)];
 
 export function lightningButtons(app, { wallet, holder }) {
   const { send = app.state.role === "node" } = app.state.may ?? {};

@@ -10,6 +10,9 @@ const requests = new Map();
 // The first device's last answer about each payment, so that the view never waits for it.
 const payments = new Map();
 
+// The invoice and the fee of each payment through channels, which the answer about a payment cannot hold.
+const invoices = new Map();
+
 export const remember = (request) => requests.set(request.id, { ...requests.get(request.id), ...request });
 
 export const forgetPayment = (id) => payments.delete(id);
@@ -60,6 +63,12 @@ function contents({ request, payment, entry }) {
   return { sats: Math.abs(entry.sats) - feeSats, feeSats, paid: [], note: entry.label };
 }
 
+function invoiceOf(app, { wallet, id, payment }) {
+  const fetch = async () => invoices.set(id, await app.phone.act("channel-payment", { wallet, holder: wallet, payment: id }));
+  if (app.state.desk && isByChannel(payment)) app.chores.every(60_000, `invoice of ${id} ${payment.status} ${payment.final}`, fetch);
+  return invoices.get(id);
+}
+
 export async function paymentFacts(app, args) {
   const found = await sources(app, args), { request, payment, entry } = found;
   const isAsked = Boolean(request) && (await app.ask({ do: "pending" })).pending.some((one) => one.id === request.id);
@@ -70,6 +79,7 @@ export async function paymentFacts(app, args) {
     ...contents(found),
     isAsked,
     isByChannel: Boolean(request?.channel_payment || request?.payment_progress || request?.state === "booked") || isByChannel(payment),
+    invoice: invoiceOf(app, found),
     isLive,
     stage: stageOf({ ...found, isAsked }),
     answers: (!isLive && reported) || (request && (await answersTo(app, request))) || reported,

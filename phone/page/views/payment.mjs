@@ -6,6 +6,7 @@ import { firstDevice, length, names, oneOf, quoted, short } from "../words.mjs";
 import { alarmBanner } from "./alarm.mjs";
 import { freezing } from "./approval.mjs";
 import { carry } from "./carry.mjs";
+import { invoiceLines } from "./lightning.mjs";
 import { paymentFacts } from "./payment-facts.mjs";
 import { awaitedRoles, whyNoView, whyOthersRefused, whyRefused } from "./reasons.mjs";
 import { claim, feeRows, invoiceClaims } from "./spend.mjs";
@@ -26,6 +27,9 @@ const isDisputed = ({ stage, request }) => ["withdrawn", "refused", "expired", "
 
 const isReported = ({ stage, request, isAsked }) => !request || request.payment_progress || stage !== stageOfRequest(request, isAsked);
 
+// A payment through channels often needs every member.
+const needsAll = ({ isByChannel, answers }, missing) => isByChannel && answers.approved.length + missing.length <= answers.nodes_needed;
+
 function nextStep(app, one) {
   const { answers, request } = one;
   const missing = [...(answers?.missing ?? []), ...(answers?.unknown ?? [])].filter((name) => name !== app.state.name);
@@ -38,7 +42,7 @@ function nextStep(app, one) {
   if (!isOthersTurn(one)) return [];
   return [
     app.connection !== "down" && request?.said && request.kept_by.length === 0 && t("payment.undelivered"),
-    missing.length > 0 && t("payment.ask-them", { names: people.length ? names(people) : oneOf(missing.map(quoted)) }),
+    missing.length > 0 && t("payment.ask-them", { names: people.length ? names(people) : (needsAll(one, missing) ? names : oneOf)(missing.map(quoted)) }),
     away.length > 0 && t("payment.away", { names: names(away.map((said) => quoted(said.node))), count: away.length }),
     awaitedRoles(request),
     one.stage === "approved" && app.state.role === "node" && !app.state.desk && t("payment.keep-open"),
@@ -61,6 +65,7 @@ function summary(one, value) {
     shown.map((paid) => payee(paid, one.paid.length > 1)),
     claim("spend.note", one.note),
     one.isByChannel && one.request && [invoiceClaims(one.request), one.request.channel_payment && tone !== "stopped" && facts(feeRows(one.request))],
+    !one.request?.channel_payment && one.invoice && invoiceLines(one.invoice, tone),
     !one.isByChannel && facts([[t("spend.fee"), one.feeSats > 0 && tone !== "stopped" && one.stage !== "cancelling" && hideable(one.feeSats)], cancellationFee(one)]),
     toneOf(one.stage) === "open" && one.isLive && el("p", { class: "match" }, el("small", {}, t("payment.match-words")), " ", el("b", {}, one.request.match_words)));
 }

@@ -2,6 +2,7 @@
 export default {
   "channels.title": "Lightning channels",
   "channels.all": "See all",
+  "channels.each": "Each channel",
   "channels.none": "There is no channel yet.",
   "channels.no-wallet": "There is no wallet for Lightning channels.",
   "channels.wallet": "Wallet {name}",
