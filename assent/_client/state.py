@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 
 from assent._client.backend_advice import explain_fault
@@ -92,8 +92,8 @@ class SyncedWallet:
     trouble: str = ""
     tip: Tip | None = None
     others: tuple[ListedRequest, ...] = ()
-    has_channel_wallets: bool = False
-    """True if `named_wallet` found any in the cluster. Without them, no command loads the record log again."""
+    channel_wallets: Mapping[str, KnownWallet] = field(default_factory=dict)
+    """The client's channel wallets, as `named_wallet` found them, so that no command loads the record log again."""
     _rate: tuple[str, float] | None = None
 
     def sync(self) -> None:

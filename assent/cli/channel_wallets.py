@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 
 from assent._client.channel_overview import channel_wallet_ids
 from assent._client.payment_state.channel_history import Capacity, read_capacity
 from assent._client.payment_state.ledger import Ledger
 from assent._client.records import wallet_of, wallets_of_client
-from assent._client.state import KnownWallet, open_wallet
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.cli.call import Call
 from assent.events import ignore
 from cluster.devices.client_wallets import ClientWallets
@@ -16,43 +16,60 @@ from cluster.errors import ConfigError
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 
-__all__ = ["capacities", "only_payer", "wallet_with_payment", "wallets_with_payments"]
+__all__ = ["capacities", "channel_wallets", "only_payer", "wallet_with_payment", "wallets_with_payments"]
 
 
 def only_payer(call: Call) -> str:
     """Return the name of the only channel wallet if the client has no default wallet, and otherwise ""."""
-    for _, book in _client(call):
-        names = list(channel_wallet_ids(book))
-        if book.default is None and len(names) == 1:
-            return names[0]
-    return ""
+    datadir = call.locate("client")
+    if read_config(datadir).role != "client":
+        return ""
+    with opened(datadir, "client") as party:
+        book = wallets_of_client(party)
+    names = list(channel_wallet_ids(book))
+    return names[0] if book.default is None and len(names) == 1 else ""
 
 
-def capacities(call: Call, wallet: str) -> dict[str, Capacity | None]:
-    """Return the stored figures of the channel wallet `wallet`, or of all if that is empty."""
-    return {name: read_capacity(ledger, name) for name, ledger in _ledgers(call, wallet)}
+def channel_wallets(party: Party, book: ClientWallets) -> dict[str, KnownWallet]:
+    """Return a client's channel wallets by name. A viewer stores nothing about channels, and so has none."""
+    names = () if party.is_viewer else channel_wallet_ids(book)
+    return {name: KnownWallet.of(wallet_of(book, name)) for name in names}
 
 
-def wallets_with_payments(call: Call) -> list[str]:
-    """Return the names of the wallets that have payments through channels."""
-    query = "SELECT 1 FROM channel_payment LIMIT 1"
-    return [name for name, ledger in _ledgers(call) if ledger.book.rows(query)]
+def capacities(synced: SyncedWallet, only: str) -> dict[str, Capacity | None]:
+    """Return the stored figures of the channel wallet `only`, or of all if that is empty."""
+    wanted = {name: known for name, known in synced.channel_wallets.items() if only in ("", name)}
+    return {name: read_capacity(ledger, name) for name, ledger in _ledgers(synced.ledger.party, wanted)}
 
 
-def wallet_with_payment(call: Call, wallet: str, name: str) -> str:
-    """Return `wallet` or, if it is empty and only a channel wallet has the payment `name`, that wallet's name.
+def wallets_with_payments(synced: SyncedWallet) -> list[str]:
+    """Return the names of the client's other wallets that have payments through channels."""
+    own = synced.known.wallet.charter.name
+    others = {name: known for name, known in synced.channel_wallets.items() if name != own}
+    ledgers = _ledgers(synced.ledger.party, others)
+    return [name for name, ledger in ledgers if ledger.book.rows("SELECT 1 FROM channel_payment LIMIT 1")]
 
-    Without a `name`, raise ConfigError if the user has a payment open in a channel wallet, which may be the one meant.
+
+def wallet_with_payment(party: Party, book: ClientWallets, wallet: str, name: str | None) -> KnownWallet:
+    """Return `wallet`. If that is empty, return the channel wallet that alone has the payment `name`, or the default.
+
+    An empty `name` means the newest payment: raise ConfigError if the user has one open in a channel wallet, which may
+    be the one meant. None means that the command is about no payment.
     """
-    if wallet:
-        return wallet
-    having = [each for each, ledger in _ledgers(call) if (_has(ledger, name) if name else _has_open(ledger))]
+    if not wallet and name is not None:
+        wallet = _only_holder(party, book, name)
+    return KnownWallet.of(wallet_of(book, wallet))
+
+
+def _only_holder(party: Party, book: ClientWallets, name: str) -> str:
+    ledgers = _ledgers(party, channel_wallets(party, book))
+    having = [each for each, ledger in ledgers if (_has(ledger, name) if name else _has_open(ledger))]
     if having and not name:
         raise ConfigError(
             f"wallet {having[0]} has an open payment through a channel; give a payment's id",
             code="ambiguous-wallet",
         )
-    return having[0] if len(having) == 1 and not _default_has(call, name) else ""
+    return having[0] if len(having) == 1 and not _default_has(party, book, name) else ""
 
 
 def _has(ledger: Ledger, name: str) -> bool:
@@ -66,25 +83,15 @@ def _has_open(ledger: Ledger) -> bool:
     )
 
 
-def _default_has(call: Call, name: str) -> bool:
-    has = False
-    for party, book in _client(call):
-        if book.default is not None:
-            with open_wallet(ignore, party.datadir, KnownWallet.of(book.default), party) as wallet:
-                has = _has(wallet.ledger, name)
-    return has
+def _default_has(party: Party, book: ClientWallets, name: str) -> bool:
+    if book.default is None:
+        return False
+    with open_wallet(ignore, party.datadir, KnownWallet.of(book.default), party) as wallet:
+        return _has(wallet.ledger, name)
 
 
-def _ledgers(call: Call, only: str = "") -> Iterator[tuple[str, Ledger]]:
-    for party, book in _client(call):
-        for name in (name for name in channel_wallet_ids(book) if only in ("", name)):
-            with open_wallet(ignore, party.datadir, KnownWallet.of(wallet_of(book, name)), party) as wallet:
-                yield name, wallet.ledger
-
-
-def _client(call: Call) -> Iterator[tuple[Party, ClientWallets]]:
-    """Yield the opened client once, or nothing on a device that is no client."""
-    datadir = call.locate("client")
-    if read_config(datadir).role == "client":
-        with opened(datadir, "client") as party:
-            yield party, wallets_of_client(party)
+def _ledgers(party: Party | None, wallets: Mapping[str, KnownWallet]) -> Iterator[tuple[str, Ledger]]:
+    for name, known in wallets.items():
+        assert party is not None  # only a client has channel wallets
+        with open_wallet(ignore, party.datadir, known, party) as wallet:
+            yield name, wallet.ledger

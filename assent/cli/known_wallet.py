@@ -8,11 +8,11 @@ from contextlib import contextmanager
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent._client.wallets import shown_wallet
+from assent.cli.channel_wallets import channel_wallets, wallet_with_payment
 from assent.events import Progress
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
-from cluster.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["known_wallet", "named_wallet"]
 
@@ -27,16 +27,21 @@ def known_wallet(datadir: DataDir, name: str) -> KnownWallet:
 
 
 @contextmanager
-def named_wallet(progress: Progress, datadir: DataDir, name: str) -> Iterator[SyncedWallet]:
-    """Open and sync the wallet that `known_wallet` finds, and yield it. A client's record log is loaded only once."""
+def named_wallet(
+    progress: Progress, datadir: DataDir, name: str, payment: str | None = None
+) -> Iterator[SyncedWallet]:
+    """Open and sync the wallet that `known_wallet` finds, and yield it. A client's record log is loaded only once.
+
+    Without a `name`, a channel wallet is chosen if it alone has the `payment`.
+    """
     if not read_config(datadir).is_client_or_viewer:
         with synced_wallet(progress, datadir, known_wallet(datadir, name)) as wallet:
             yield wallet
         return
     with opened(datadir, "client") as party:
         book = wallets_of_client(party)
-        with synced_wallet(progress, datadir, KnownWallet.of(wallet_of(book, name)), party) as wallet:
-            wallet.has_channel_wallets = any(
-                is_channel_wallet(each.charter) for each in book.wallets.values()
-            )
+        with synced_wallet(
+            progress, datadir, wallet_with_payment(party, book, name, payment), party
+        ) as wallet:
+            wallet.channel_wallets = channel_wallets(party, book)
             yield wallet

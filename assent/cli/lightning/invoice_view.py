@@ -10,6 +10,7 @@ from assent._client.lightning.invoices import InvoiceInfo
 from assent._client.payments.wording import date_of, msats
 from assent.cli.money.table import table
 from assent.cli.output import Output, foreign
+from cluster.errors import one_line
 from policy.profile.wording import sats
 
 __all__ = ["invoice_lines", "own_invoice_text", "own_invoices_text"]
@@ -35,8 +36,8 @@ def own_invoice_text(output: Output, invoice: OwnInvoice) -> str:
         "status": f"paid on {date_of(invoice.paid_ms)}" if invoice.paid_ms else invoice.status,
         "amount": output.amounts(msats(invoice.amount_msat)),
         "received": f"{output.amounts(msats(invoice.received_msat))}, says the host" if is_overpaid else "",
-        "note": invoice.note and foreign(invoice.note),
-        "key": invoice.key and foreign(invoice.key),
+        "note": _quoted(invoice.note),
+        "key": _quoted(invoice.key),
         "expires": "" if invoice.paid_ms else date_of(invoice.expires_ms),
         "hash": invoice.payment_hash,
         "receipt": invoice.preimage,
@@ -54,5 +55,9 @@ def own_invoices_text(output: Output, invoices: Sequence[OwnInvoice]) -> str:
         ["ID", *(invoice.payment_hash[:12] for invoice in invoices)],
         ["STATUS", *(invoice.status for invoice in invoices)],
         ["AMOUNT", *(output.amounts(msats(invoice.amount_msat)) for invoice in invoices)],
-        ["", *(invoice.note and foreign(invoice.note) for invoice in invoices)],
+        ["", *(_quoted(invoice.note) for invoice in invoices)],
     )
+
+
+def _quoted(own_text: str | None) -> str:
+    return f"“{one_line(own_text)}”" if own_text else ""

@@ -51,9 +51,8 @@ def balance(call: Call, *, wallet: str) -> None:
     with watching(call, wallet) as synced:
         holdings.resend(synced)
         funds, freshness = holdings.balance(synced), holdings.freshness(synced)
-    _print_balance(
-        call.output, funds, freshness, capacities(call, wallet) if synced.has_channel_wallets else {}
-    )
+        channels = capacities(synced, wallet)
+    _print_balance(call.output, funds, freshness, channels)
 
 
 def _relayed_report(call: Call, wallet: str, *, with_history: bool = False) -> WalletReport | None:
@@ -72,20 +71,25 @@ def _print_balance(
         output.talk(", ".join(f"{sats(amount)} {name}" for name, amount in _parts(funds).items()))
     facts, lines = {**asdict(funds), **sync_facts}, [_balance_text(output, funds)]
     for name, capacity in channels.items():
-        line = output.amounts(_capacity_text(name, capacity))
-        lines.append(line) if sys.stdout.isatty() else output.talk(line)
+        for line in map(output.amounts, _capacity_lines(name, capacity)):
+            lines.append(line) if sys.stdout.isatty() else output.talk(line)
     output.give(
         {**facts, "channels": list(filter(None, channels.values()))} if channels else facts, "\n".join(lines)
     )
 
 
-def _capacity_text(name: str, capacity: Capacity | None) -> str:
+def _capacity_lines(name: str, capacity: Capacity | None) -> list[str]:
     if capacity is None:
-        return f"channels of wallet {name}: `assent channel list` shows what they can send and receive"
+        return [f"channels of wallet {name}: `assent channel list` shows what they can send and receive"]
     is_old = time.time() - capacity.as_of_ms / 1000 > _CURRENT_S
-    age = f", as of {_age(capacity.as_of_ms // 1000)} ago" if is_old else ""
+    age = (
+        f", as of {_age(capacity.as_of_ms // 1000)} ago (`assent channel list` updates this)"
+        if is_old
+        else ""
+    )
     sendable, receivable = sats(capacity.sendable_msat // 1000), sats(capacity.receivable_msat // 1000)
-    return f"channels of wallet {name}: can send {sendable} and receive {receivable}{age}"
+    figures = f"channels of wallet {name}: can send {sendable} and receive {receivable}{age}"
+    return [figures, *(f"  {warning.message}" for warning in capacity.warnings)]
 
 
 @click.command()

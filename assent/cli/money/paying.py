@@ -10,10 +10,11 @@ from contextlib import contextmanager, suppress
 from assent._client.client_device import reject_viewer
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.results import Outcome
-from assent._client.records import wallet_of, wallets_of_client
+from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
 from assent.cli.call import Call
+from assent.cli.channel_wallets import wallet_with_payment
 from assent.cli.client import client_datadir, terminal_keys
 from assent.cli.prompts import confirmed_by_user
 from cluster.errors import Refused, UsageError
@@ -33,6 +34,7 @@ def paying(
     replacing: bool = False,
     needs_passphrase: bool = False,
     key: str | None = None,
+    payment: str | None = None,
 ) -> Iterator[PaymentCommand]:
     """Open a wallet without syncing it, and yield a command for it. Errors in the block get `payment` and `outcome`.
 
@@ -41,6 +43,7 @@ def paying(
         replacing: the command bumps or cancels, so it has no outcome until it has found its payment.
         needs_passphrase: ask for it even in an unlocked terminal.
         key: the command's `--key`.
+        payment: the payment to change, by which `wallet_with_payment` finds a wallet that is not named.
     """
     with (
         unlockable(
@@ -50,6 +53,7 @@ def paying(
             wait_s=wait_s,
             confirms=confirms,
             needs_passphrase=needs_passphrase,
+            payment=payment,
         ) as command,
         command.reporting_outcome(needs_payment=replacing, key=key),
         _advising(call, command),
@@ -66,13 +70,14 @@ def unlockable(
     wait_s: int = 0,
     confirms: bool = False,
     needs_passphrase: bool = False,
+    payment: str | None = None,
 ) -> Iterator[PaymentCommand]:
     """Yield a command as `paying` does, whose errors get no facts. `action` is what a viewer is told it cannot do."""
     with opened(client_datadir(call), "client") as party:
         party.need_roster()
         reject_viewer(party, action)
         book = wallets_of_client(party)
-        known = KnownWallet.of(wallet_of(book, wallet)) if isinstance(wallet, str) else wallet
+        known = wallet_with_payment(party, book, wallet, payment) if isinstance(wallet, str) else wallet
         with open_wallet(call.output.report, party.datadir, known, party) as opened_wallet:
             owner = _Owner(call, party, may_ask=confirms, needs_passphrase=needs_passphrase)
             yield PaymentCommand(

@@ -14,12 +14,12 @@ from assent._client.payments.wording import date_of, msats
 from assent._client.signing_events import with_codes
 from assent._client.verdicts import NodeVerdict, decided, wait_left
 from assent.cli.call import Call, common
-from assent.cli.channel_wallets import wallet_with_payment, wallets_with_payments
+from assent.cli.channel_wallets import wallets_with_payments
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import named_wallet
 from assent.cli.money.options import is_relayed, wallet_option
 from assent.cli.money.table import table
-from assent.cli.output import Output
+from assent.cli.output import Output, foreign
 from assent.events import Level
 from cluster.errors import one_line
 from cluster.messages.kinds import Decision
@@ -72,9 +72,7 @@ def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
 
         listed, trouble = fetch_payments(first_device(call, wallet), name, most)
     else:
-        listed, trouble = _read_payments(
-            call, wallet_with_payment(call, wallet, name) if name else wallet, name, most
-        )
+        listed, trouble = _read_payments(call, wallet, name, most)
     facts = {"online": not trouble, "trouble": trouble}
     if trouble:
         call.output.talk(
@@ -88,11 +86,11 @@ def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
 
 
 def _read_payments(call: Call, wallet: str, name: str, most: int) -> tuple[list[PaymentInfo], str]:
-    with named_wallet(call.output.report, client_datadir(call), wallet) as synced:
+    with named_wallet(call.output.report, client_datadir(call), wallet, name or None) as synced:
         holdings.resend(synced)
         listed = [find_payment(synced, name)] if name else list(list_payments(synced, most))
-    for other in wallets_with_payments(call) if synced.has_channel_wallets and not (name or wallet) else ():
-        call.output.talk(f"`assent payments --wallet {other}` lists the payments through channels")
+        for other in () if name or wallet else wallets_with_payments(synced):
+            call.output.talk(f"`assent payments --wallet {other}` lists the payments through channels")
     return listed, synced.trouble
 
 
@@ -104,14 +102,14 @@ def payments_text(output: Output, listed: Sequence[PaymentInfo]) -> str:
         ["TIME", *(date_of(payment.created_ms) for payment in listed)],
         ["ID", *(payment.id[:12] for payment in listed)],
         ["STATUS", *map(_status, listed)],
-        [
-            "PAYMENT",
-            *(
-                output.amounts(payment.summary) + _quoted(payment.note) + _quoted(payment.label)
-                for payment in listed
-            ),
-        ],
+        ["PAYMENT", *(_purpose(output, payment) for payment in listed)],
     )
+
+
+def _purpose(output: Output, payment: PaymentInfo) -> str:
+    description = "" if payment.channel is None else payment.channel.description
+    summary = output.amounts(payment.summary) + (f" {foreign(description)}" if description else "")
+    return summary + _quoted(payment.note) + _quoted(payment.label)
 
 
 def payment_text(output: Output, payment: PaymentInfo, *, is_relayed: bool = False) -> str:

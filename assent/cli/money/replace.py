@@ -8,7 +8,6 @@ from assent._client.paying import settle_cancel, start_bump, start_cancel, start
 from assent._client.payments.order import Order
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel_wallets import wallet_with_payment
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment
@@ -39,7 +38,12 @@ def bump(call: Call, *, txid: str, wallet: str, fee: str, within: int, wait: str
     """
     wanted_fee = fee_of(fee, within)
     with paying(
-        call, wallet, wait_s=duration_s(wait, "--wait", zero=True), confirms=not yes, replacing=True
+        call,
+        wallet,
+        wait_s=duration_s(wait, "--wait", zero=True),
+        confirms=not yes,
+        replacing=True,
+        payment=txid or None,
     ) as command:
         print_payment(call.output, command.settle(start_bump(command, txid, wanted_fee)))
 
@@ -81,9 +85,13 @@ def cancel(
         wish = DraftCancel(txid, on_chain, wanted_fee.rate_kvb or 0, within)
         cancel_relayed(call, wallet, wish, wait_s=duration_s(wait, "--wait", zero=True), yes=yes)
         return
-    wallet = wallet_with_payment(call, wallet, txid)
     with paying(
-        call, wallet, wait_s=duration_s(wait, "--wait", zero=True), confirms=not yes, replacing=True
+        call,
+        wallet,
+        wait_s=duration_s(wait, "--wait", zero=True),
+        confirms=not yes,
+        replacing=True,
+        payment=txid,
     ) as command:
         plan = start_cancel(command, txid, wanted_fee, on_chain=on_chain)
         print_payment(call.output, settle_cancel(command, plan))
