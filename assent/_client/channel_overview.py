@@ -10,6 +10,7 @@ from enum import StrEnum
 
 from msgspec import Struct, convert, to_builtins
 
+from assent._client.channel_warnings import ChannelWarning
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.wallets import require_complete
@@ -116,6 +117,7 @@ class ChannelWallet(Struct, frozen=True, kw_only=True):
         height: the host's view of the chain's tip.
         trusted: what the coins in channels still depend on.
         sendable_msat, receivable_msat: the most that the open channels can send, before fees, and receive.
+        warnings: what keeps them from that now, or from receiving more.
     """
 
     wallet: str
@@ -129,6 +131,7 @@ class ChannelWallet(Struct, frozen=True, kw_only=True):
     trusted: str
     sendable_msat: int = 0
     receivable_msat: int = 0
+    warnings: tuple[ChannelWarning, ...] = ()
 
 
 def channel_wallet_ids(book: ClientWallets) -> dict[str, bytes]:

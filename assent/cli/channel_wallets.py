@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
 
+from assent._client.channel_money.capacity import current_capacity
 from assent._client.channel_overview import channel_wallet_ids
-from assent._client.payment_state.channel_history import Capacity, read_capacity
+from assent._client.payment_state.channel_history import Capacity
 from assent._client.payment_state.ledger import Ledger
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
@@ -37,9 +38,9 @@ def channel_wallets(party: Party, book: ClientWallets) -> dict[str, KnownWallet]
 
 
 def capacities(synced: SyncedWallet, only: str) -> dict[str, Capacity | None]:
-    """Return the stored figures of the channel wallet `only`, or of all if that is empty."""
+    """Return the figures of the channel wallet `only`, or of all if that is empty."""
     wanted = {name: known for name, known in synced.channel_wallets.items() if only in ("", name)}
-    return {name: read_capacity(ledger, name) for name, ledger in _ledgers(synced.ledger.party, wanted)}
+    return {name: current_capacity(ledger, name) for name, ledger in _ledgers(synced.ledger.party, wanted)}
 
 
 def wallets_with_payments(synced: SyncedWallet) -> list[str]:

@@ -8,6 +8,7 @@ from msgspec import Meta, Struct
 
 from assent._client.channel_money.invoices import OwnInvoice
 from assent._client.channel_overview import Channel, ChannelWallet
+from assent._client.channel_warnings import ChannelWarning
 from assent._client.holdings import Balance, Utxo
 from assent._client.payment_state.event_log import WalletEvent
 from assent._client.payment_state.model import Status
@@ -182,6 +183,7 @@ class InvoiceReply(Struct, frozen=True):
     """One of a channel wallet's own invoices."""
 
     invoice: OwnInvoice
+    warnings: tuple[ChannelWarning, ...] = ()
 
 
 class InvoiceList(Struct, frozen=True):

@@ -61,8 +61,15 @@ CHANNEL_SCHEMAS = {
         "channels": "Its channels, with some that have ended.",
         "trusted": _TRUSTED,
         "sendable_msat": "The most that the open channels can send now, routing fees included.",
-        "receivable_msat": "The most that they can receive now.",
+        "receivable_msat": "The most that they can receive in one payment, within what the wallet's coins could claim.",
+        "warnings": "What keeps them from sending or receiving now, or from receiving more.",
     },
+    "ChannelWarning": {
+        "": "A reason why channels cannot send or receive, by the host's unverified account.",
+        "code": "The kind of reason.",
+        "message": "What is missing and what to do, for people.",
+    },
+    "ChannelWarningCode": {"": "What keeps channels from sending or receiving."},
     "ChannelPayment": {
         "": "A payment through Lightning channels. It has no transaction.",
         "invoice": "The invoice that it pays.",
@@ -97,7 +104,11 @@ CHANNEL_SCHEMAS = {
         "limit": "The most invoices to return.",
         "before": "List only invoices older than the one with this payment hash.",
     },
-    "InvoiceReply": {"": "One invoice.", "invoice": "The invoice."},
+    "InvoiceReply": {
+        "": "One invoice.",
+        "invoice": "The invoice.",
+        "warnings": "Why paying it would fail now, or may. Only a POST fills this.",
+    },
     "InvoiceRequest": {
         "": "A Lightning invoice to create.",
         "key": "Your own name for the invoice, such as an order number: printable characters.",

@@ -279,8 +279,8 @@ class Handlers:
     async def create_invoice(self, call: Call[bodies.InvoiceRequest]) -> Reply:
         """Return the invoice of a key."""
         wish = InvoiceWish(call.given.amount_msat, call.given.note, call.given.life_s, call.given.key)
-        invoice, is_new = await self._invoices.submit(call.wallet, call.token, wish)
-        return Reply(bodies.InvoiceReply(invoice), 201 if is_new else 200)
+        reply, is_new = await self._invoices.submit(call.wallet, call.token, wish)
+        return Reply(reply, 201 if is_new else 200)
 
     async def list_invoices(self, call: Call[bodies.InvoiceQuery]) -> Reply:
         """Return a page of invoices."""

@@ -6,9 +6,10 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
-from assent._client.channel_money.invoices import InvoiceWish, OwnInvoice, create_invoices
+from assent._client.channel_money.invoices import InvoiceWish, OwnInvoice, create_invoices, invoice_warnings
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
+from assent.http.bodies import InvoiceReply
 from assent.http.wallets import WalletThread
 from cluster.errors import Refused, UsageError
 from cluster.records.tokens import TokenRecord
@@ -34,8 +35,8 @@ class InvoiceIntake:
         self._thread, self._session_of = thread, session_of
         self._waiting: list[_Waiting] = []
 
-    async def submit(self, wallet: str, token: TokenRecord, wish: InvoiceWish) -> tuple[OwnInvoice, bool]:
-        """Return the stored invoice of a key, and whether it is new. Raise ClusterError if there is none."""
+    async def submit(self, wallet: str, token: TokenRecord, wish: InvoiceWish) -> tuple[InvoiceReply, bool]:
+        """Return the stored invoice of a key with its warnings, and whether it is new. Raise ClusterError if none."""
         waiting = _Waiting(wallet, token.wallet_id, wish)
         self._waiting.append(waiting)
         try:
@@ -43,14 +44,15 @@ class InvoiceIntake:
         finally:
             self._waiting.remove(waiting)
 
-    def _result(self, wallet: SyncedWallet, own: _Waiting) -> tuple[OwnInvoice, bool]:
+    def _result(self, wallet: SyncedWallet, own: _Waiting) -> tuple[InvoiceReply, bool]:
         if not own.is_tried and len(group := self._group(own)) > 1:
             with suppress(UsageError, Refused):  # one wish may be at fault, so each is then tried alone
                 self._create(wallet, group)
         if own.result is None:
             self._create(wallet, [own])
         assert own.result is not None
-        return own.result
+        invoice, is_new = own.result
+        return InvoiceReply(invoice, invoice_warnings(wallet, invoice)), is_new
 
     def _group(self, own: _Waiting) -> list[_Waiting]:
         """Return `own` and others for its wallet, each with another key."""

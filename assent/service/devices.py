@@ -46,8 +46,12 @@ class DeviceRequests:
     def accept(self, request: Request) -> Deferred:
         """Queue a request from the control socket. Raise UsageError if it is not a device's request.
 
-        The dashboard on this device asks for `channels` and `invoices` here, because it keeps no keys for a host.
+        The dashboard and the commands on this device ask about channels here, because they keep no keys for a host.
         """
+        if request.get("do") == "channel-list":
+            from assent._client.channels.showing import answer_listing  # imported late: it loads channel code
+
+            return self._queue(lambda: answer_listing(self._datadir, self._keys, str(request.get("wallet"))))
         if request.get("do") == "channels":
             return self._queue(lambda: encode(channels_shown(self._datadir, self._keys)))
         if request.get("do") == "invoices":

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from cluster.channels.orders import Refused
 from cluster.channels.requests import MAX_BOOKS, MAX_SHOWN, HostedChannel, Phase, Status
@@ -12,7 +12,8 @@ from cluster.host.hosted import Hosted, WalletParts
 from cluster.host.opening import unreachable
 from cluster.host.records import Note
 from cluster.host.troubles import MUST_CLOSE_REASON, Trouble, bounded, shown
-from lightning.log.queries import is_book_low
+from lightning.log.capacity import is_small
+from lightning.log.queries import is_book_low, receivable_msat
 from lightning.log.state import Stage
 from lightning.log.tags import Tag
 from lightning.values import Refusal
@@ -24,6 +25,12 @@ _WRONG_COIN = Refusal(
     "the funding coin has another script or amount than agreed, or is a coinbase; the channel cannot open",
 )
 
+_NO_COINS = Refusal(
+    Trouble.NO_COINS,
+    "the wallet's confirmed coins could not pay for claiming a larger payment in this channel on chain; send the "
+    "channel wallet another coin to be paid more",
+)
+
 _RECENT_MS = 60_000
 """How long the refusal of a request is shown in place of any other trouble, for the client that waits for it."""
 
@@ -31,8 +38,9 @@ _RECENT_MS = 60_000
 def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> Status:
     """Return the certified state, and the host's own account of everything else."""
     members, records, context = wallet.members, wallet.records, wallet.context
+    uncovered = _uncovered(wallet)
     listed = [
-        _ended(note, note.ended) if note.ended else _live(channels[note.channel])
+        _ended(note, note.ended) if note.ended else _live(channels[note.channel], uncovered)
         for note in records.notes.values()
         if note.ended or note.channel in channels
     ]
@@ -84,7 +92,7 @@ def _ended(note: Note, phase: Phase) -> HostedChannel:
     )
 
 
-def _live(workers: ChannelWorkers) -> HostedChannel:
+def _live(workers: ChannelWorkers, uncovered: Collection[bytes]) -> HostedChannel:
     hosted = workers.hosted
     note, phase = hosted.note, phase_of(hosted)
     terms = None if hosted.logged is None else hosted.logged.terms
@@ -99,7 +107,7 @@ def _live(workers: ChannelWorkers) -> HostedChannel:
         their_keys=their_keys,
         funding=None if terms is None else (terms.txid, terms.vout),
         view=note.view,
-        trouble=_trouble(workers, phase),
+        trouble=_trouble(workers, phase, uncovered),
     )
 
 
@@ -113,7 +121,7 @@ def _failure(note: Note) -> Refused:
     return shown(Refusal(Trouble.EXPIRED, "the funding transaction never confirmed"))
 
 
-def _trouble(workers: ChannelWorkers, phase: Phase) -> Refused | None:
+def _trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]) -> Refused | None:
     hosted = workers.hosted
     if phase is Phase.FAILED:
         return _failure(hosted.note)
@@ -133,7 +141,7 @@ def _trouble(workers: ChannelWorkers, phase: Phase) -> Refused | None:
     is_recent = hosted.note.trouble is not None and at_ms is not None and now_ms - at_ms < _RECENT_MS
     if is_recent or not hosted.wallet.log.leads:
         return hosted.note.trouble
-    refusal = _obstacle(workers) or _advice(hosted, phase)
+    refusal = _obstacle(workers) or _advice(hosted, phase, uncovered)
     return hosted.note.trouble if refusal is None else shown(refusal)
 
 
@@ -154,7 +162,7 @@ def _obstacle(workers: ChannelWorkers) -> Refusal | None:
     return talk.trouble or (workers.main.trouble if workers.main.failures > 1 else None) or talk.warning
 
 
-def _advice(hosted: Hosted, phase: Phase) -> Refusal | None:
+def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refusal | None:
     channel = hosted.channel
     if channel.must_close:
         return Refusal(Trouble.MUST_CLOSE, MUST_CLOSE_REASON)
@@ -166,4 +174,14 @@ def _advice(hosted: Hosted, phase: Phase) -> Refusal | None:
         )
     if is_book_low(channel):
         return Refusal(Tag.BOOK_USED_UP, "the channel's book is nearly used up; close the channel")
-    return None
+    return _NO_COINS if hosted.id in uncovered else None
+
+
+def _uncovered(wallet: WalletParts) -> Collection[bytes]:
+    """Return the channels that the wallet's coins do not cover, if they cover first those that can receive most."""
+    inbound_msat = {
+        each.id: msat for each in wallet.records.state.channels if (msat := receivable_msat(each))
+    }
+    if (covered := wallet.members.channels_covered()) is None or is_small(sum(inbound_msat.values())):
+        return ()
+    return sorted(inbound_msat, key=inbound_msat.__getitem__, reverse=True)[covered:]

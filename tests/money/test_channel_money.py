@@ -22,6 +22,7 @@ from assent.service.channels import drive_channels
 from assent.service.delivery.notices import event_notice
 from cluster.channels.orders import Refused
 from cluster.channels.payments import Progress
+from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import NoQuorum
 from cluster.messages.codec import encode
 from cluster.node.owner_commands import Answer
@@ -114,6 +115,7 @@ def test_a_payment_over_two_hops_has_its_receipt_and_exact_fee_everywhere(purse,
 
     purse.lose_database()
     assert purse("payments", paid["payment"]["id"][:12])["payment"] == paid["payment"]
+    assert "“tea" in purse.printed("payments", *CHANNELS) and "\x1b" not in purse.out
     assert "\x1b" not in purse.printed("payments", paid["payment"]["id"])
     assert preimage.hex() in purse.out
     [row] = books(purse)
@@ -127,7 +129,24 @@ def test_a_payment_over_two_hops_has_its_receipt_and_exact_fee_everywhere(purse,
     assert events(purse) == []
     assert refusal(purse("pay", text, fails=4)) == ("invoice-already-paid", "already_paid")
     assert refusal(purse("cancel", paid["payment"]["id"], fails=11)) == ("already-paid", "already_paid")
-    assert purse("bump", paid["payment"]["id"], *CHANNELS, fails=2)["error"]["code"] == "no-transaction"
+    assert purse("bump", paid["payment"]["id"], fails=2)["error"]["code"] == "no-transaction"
+
+
+def test_commands_that_look_into_the_channel_wallet_load_the_record_log_once(purse, cluster, monkeypatch):
+    purse("pay", cluster.peer_invoice(5_000)[0], "--key", "tea")
+    purse("balance")  # a wallet's first sync reads the log once more
+    loads, load = [], ClientWallets.of
+    monkeypatch.setattr(ClientWallets, "of", lambda records: loads.append(1) or load(records))
+    for words, code in (
+        (["payments", "tea"], 0),
+        (["payments"], 0),
+        (["balance"], 0),
+        (["bump", "tea"], 2),
+        (["cancel", "tea"], 11),
+    ):
+        loads.clear()
+        purse(*words, fails=code)
+        assert len(loads) == 1, words
 
 
 def test_a_key_means_one_payment_and_an_invoice_has_one_key(purse, cluster):
@@ -379,6 +398,39 @@ def test_an_order_that_the_client_did_not_sign_is_never_requested(purse, cluster
     assert "instruction" in purse("payments", "a")["payment"]["explanation"]
 
 
+def codes(result):
+    return [warning["code"] for warning in result["warnings"]]
+
+
+def test_the_balance_promises_only_what_the_coins_could_claim_on_chain(purse, cluster, monkeypatch):
+    coins = cluster.coins()
+    with monkeypatch.context() as patch:
+        patch.setattr(cluster, "coins", lambda: [replace(coins[0], amount_sats=160_000)])
+        cluster.wait(lambda: cluster.hosted().parts.members.channels_covered() == 0)
+        assert codes(purse("invoice", "create", "2999sat")) == []
+        assert "channel-no-coins" in purse("invoice", "create", "3000sat", fails=4)["error"]["text"]
+        [shown] = purse("balance")["channels"]
+        assert (shown["receivable_msat"], codes(shown)) == (2_999_999, ["too-few-coins"])
+        purse.printed("balance")
+        assert "receive 2_999sat" in purse.said and "170_000sat" in purse.said
+        listed = purse("channel", "list")
+        assert (codes(listed), listed["channels"][0]["trouble"]) == (["too-few-coins"], "")
+    cluster.wait(lambda: cluster.hosted().parts.members.channels_covered())
+    purse("channel", "list")
+    [shown] = purse("balance")["channels"]
+    assert (shown["receivable_msat"] > 500_000_000, codes(shown)) == (True, [])
+
+
+def test_a_new_invoice_says_that_the_peer_is_away(purse, cluster):
+    cluster.is_peer_up = False
+    cluster.cut()
+    assert codes(purse("invoice", "create", "1btc")) == ["too-little-capacity", "peer-away"]
+    assert "is away" in purse.said
+    cluster.is_peer_up = True
+    cluster.wait(lambda: cluster.shown().is_connected)
+    assert codes(purse("invoice", "create", "5sat")) == []
+
+
 def test_an_invoice_is_paid_only_by_its_preimage(purse, cluster):
     made = purse("invoice", "create", "5,000", "sat", "--note", "tea", "--key", "order-1", "--qr")
     assert purse("invoice", "create", "5000sat", "--note", "tea", "--key", "order-1") == made | {
@@ -406,6 +458,8 @@ def test_an_invoice_is_paid_only_by_its_preimage(purse, cluster):
     assert purse("invoice", "list")["invoices"] == [paid]
     assert [(row["kind"], row["channel_msat"]) for row in books(purse)] == [("received", "5000000")]
     assert "paid on" in purse.printed("invoice", "status", made["payment_hash"][:12])
+    for shown in (purse.out, purse.printed("invoice", "list")):
+        assert "“tea”" in shown and "unverified" not in shown
 
 
 @pytest.mark.parametrize(

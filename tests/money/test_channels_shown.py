@@ -1,5 +1,6 @@
 """Channels in the Python API, the HTTP API, the wallet service and the acts of the phone and the dashboard."""
 
+import json
 import subprocess
 import sys
 import threading
@@ -10,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 from ui.test_acts import Page
 from worlds.channels import NODE_ID, NODE_KEY, Shelf
-from worlds.homely import Home
+from worlds.homely import PASS, Home
 from worlds.http_api import PaperApi
 from worlds.pairings import raises_code
 from worlds.paper_money import POLICY, a_home
@@ -21,6 +22,7 @@ from worlds.shown_channels import ScriptedHost, add_channel_wallet
 
 import assent
 from assent._client.channels.listing import ChannelInfo
+from assent.cli.commands import run
 from assent.events import ignore
 from assent.phone.channels import channels_shown
 from assent.service.devices import DeviceRequests
@@ -144,6 +146,27 @@ def control_socket_of(pocket):
         finally:
             done.set()
             thread.join()
+
+
+def test_the_running_service_lists_the_channels_for_a_command_without_the_passphrase(pocket, host, capsys):
+    def listed(*more):
+        capsys.readouterr()
+        return run(["channel", "list", "--datadir", "client", "--json", *more]), json.loads(
+            capsys.readouterr().out
+        )
+
+    assert listed()[1]["error"]["code"] == "passphrase-required"
+    with control_socket_of(pocket):
+        served = listed()
+        assert served == listed(*PASS) and served[1]["channels"][0]["id"] == host.id
+        host.status = replace(
+            host.status, awake=(0, 1, 2), channels=(replace(host.hosted, is_connected=False),)
+        )
+        [capacity] = pocket("balance")["channels"]
+        assert [warning["code"] for warning in capacity["warnings"]] == ["peer-away"]
+        host.status = None
+        assert listed()[1]["error"]["code"] == "channel-host-unreachable"
+        assert pocket("balance")["channels"][0]["receivable_msat"] == capacity["receivable_msat"]
 
 
 def test_the_dashboard_opens_the_savings_and_gets_the_channels_from_the_running_service(pocket, host):

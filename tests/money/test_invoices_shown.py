@@ -120,6 +120,25 @@ def test_an_invoice_is_created_once_for_its_key_and_listed_in_pages(pocket, host
         assert till.post("invoices", body | {"key": "new"}).error == (503, "channel-host-unreachable")
 
 
+def test_a_program_is_warned_of_an_invoice_that_cannot_be_paid_now(pocket, host, monkeypatch):
+    with PaperApi(pocket).running() as api:
+        till = of_channels(api.client("receive", "read"))
+
+        def warned(key, msat):
+            return [
+                each["code"] for each in till.post("invoices", {"key": key, "amount_msat": msat})["warnings"]
+            ]
+
+        assert warned("asleep", 1_000) == ["members-asleep"]
+        host.status = replace(host.status, awake=(0, 1, 2))
+        with monkeypatch.context() as patch:  # the figures that a running service has stored are out of date
+            patch.setattr("assent._client.channels.invoicing.has_service", lambda wallet: True)
+            assert (warned("fine", 1_000), warned("large", 10**9)) == ([], ["too-little-capacity"])
+        host.status = replace(host.status, channels=(replace(host.hosted, is_connected=False),))
+        assert warned("away", 1_000) == ["peer-away"]
+        assert [each["code"] for each in till.get("/v1/channels")["wallets"][0]["warnings"]] == ["peer-away"]
+
+
 class HeldThread:
     """Runs the tasks only once all requests have arrived."""
 
@@ -137,7 +156,8 @@ def test_invoices_that_wait_together_share_one_call_and_no_refusal(pocket, host)
         asked = (intake.submit("channels", token, InvoiceWish(msat, "", 3_600, key)) for key, msat in wishes)
         results = await asyncio.gather(*asked, return_exceptions=True)
         return [
-            getattr(each, "code", None) or (each[0].key, each[0].amount_msat, each[1]) for each in results
+            getattr(each, "code", None) or (each[0].invoice.key, each[0].invoice.amount_msat, each[1])
+            for each in results
         ]
 
     with opened(pocket.datadir, "client") as party:
@@ -178,7 +198,8 @@ def test_the_dashboard_pays_only_with_the_passphrase(home, pocket, host):
         assert "error" in page("pay", spend=quote["spend"])
         paid = page("pay", spend=quote["spend"], secret=page.secret())
         assert page("channel-payment", wallet="vault", **paid)["hash"] == quote["hash"]
-        assert page("payment", wallet="channels", payment=paid["payment"])["sent_sats"] == 2_100
+        shown = page("payment", wallet="channels", payment=paid["payment"])
+        assert (shown["sent_sats"], shown["nodes_needed"]) == (2_100, 3)
         made = page("make-invoice", wallet="vault", holder="channels", amount="50 sat", note="tea")
         [listed] = page("lightning", wallet="vault", fresh=True)["wallets"]
         assert (listed["payments"][0]["id"], listed["invoices"][0]["hash"]) == (paid["payment"], made["hash"])

@@ -8,9 +8,11 @@ from enum import StrEnum
 
 from msgspec import Struct
 
+from assent._client.channel_warnings import ChannelWarning
 from assent._client.invoice_wish import InvoiceWish
 from assent._client.payment_state.channel_index import StoredInvoice
 from assent._client.payments.channel_intake import check_channel_wallet
+from assent._client.receivable import warnings_for
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
@@ -25,6 +27,7 @@ __all__ = [
     "create_invoice",
     "create_invoices",
     "find_invoice",
+    "invoice_warnings",
     "list_invoices",
     "refresh_invoices",
     "wait_for_invoice",
@@ -76,6 +79,11 @@ def create_invoices(
     from assent._client.channels.invoicing import issue
 
     return [(_shown(wallet, stored), is_new) for stored, is_new in issue(client, wallet, wishes)]
+
+
+def invoice_warnings(wallet: SyncedWallet, invoice: OwnInvoice) -> tuple[ChannelWarning, ...]:
+    """Return why paying an open invoice would fail or may, as the host last showed the channels."""
+    return warnings_for(wallet, invoice.amount_msat) if invoice.status is InvoiceStatus.OPEN else ()
 
 
 def find_invoice(wallet: SyncedWallet, name: str) -> OwnInvoice:

@@ -34,7 +34,6 @@ __all__ = [
     "channel_wallet",
     "host_link",
     "host_of",
-    "list_channels",
     "refusal_error",
 ]
 
@@ -184,10 +183,3 @@ def host_link(client: ClientSession, wallet: Wallet) -> Iterator[HostLink]:
     """Connect to the coordinators for a `with` block."""
     with client.line() as connection:
         yield HostLink(connection, wallet)
-
-
-def list_channels(client: ClientSession, name: str = "") -> ChannelList:
-    """Ask the host of the channel wallet `name` for its channels, books and members."""
-    wallet = require_complete(channel_wallet(client.book, client.party.config.network, name).wallet)
-    with host_link(client, wallet) as link:
-        return link.listing(link.demand())

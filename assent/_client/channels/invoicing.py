@@ -13,6 +13,7 @@ from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.invoice_wish import InvoiceWish
 from assent._client.payment_state.channel_index import StoredInvoice
 from assent._client.payments.waiting import has_service
+from assent._client.receivable import has_recent_warnings, warnings_for
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.channels.group import group_of
@@ -42,9 +43,16 @@ def issue(
                 new = {place: wish for place, wish in enumerate(batch) if _keyed(wallet, wish) is None}
             signed = _signed(line(), list(new.values()), wallet.ledger.now_ms()) if new else []
             issued += _store(wallet, batch, dict(zip(new, signed, strict=True)))
-        if line.cache_info().currsize and not has_service(wallet):
+        if line.cache_info().currsize and _needs_figures(wallet, wishes):
             refresh_capacity(wallet, line())
     return issued
+
+
+def _needs_figures(wallet: SyncedWallet, wishes: Sequence[InvoiceWish]) -> bool:
+    """Return True if the known figures are old, or would warn: only the newest may say that an invoice will fail."""
+    if not has_service(wallet) or not has_recent_warnings(wallet):
+        return True
+    return bool(warnings_for(wallet, max(wish.amount_msat for wish in wishes)))
 
 
 def _keyed(wallet: SyncedWallet, wish: InvoiceWish) -> StoredInvoice | None:

@@ -12,6 +12,8 @@ from typing import Protocol, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from assent._client.channel_warnings import ChannelWarning
+from assent._client.channels.movable import ENDING, lacks_coins, movable
 from cluster.channels.group import group_of
 from cluster.channels.requests import HostedChannel, Phase, Status
 from cluster.errors import Misbehaviour, UsageError, one_line
@@ -19,7 +21,6 @@ from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from lightning.book import BookHeader
 from lightning.log.certificates import check_certified
-from lightning.log.queries import receivable_msat, spendable_msat
 from lightning.log.state import Channel, Stage
 from lightning.values import Refusal, decode
 from lightning.views import ChannelView, Ending
@@ -30,7 +31,6 @@ __all__ = [
     "ChannelList",
     "MemberInfo",
     "book_info",
-    "capacity_msat",
     "channel_list",
     "dealing_key",
     "find_channel",
@@ -44,7 +44,6 @@ _PHASES = {
     Stage.CLOSED: Phase.CLOSED,
     Stage.ABANDONED: Phase.FAILED,
 }
-_ENDING = (Phase.CLOSING, Phase.FORCE_CLOSING, Phase.CLOSED)
 _MIN_PREFIX = 4
 
 
@@ -133,6 +132,7 @@ class ChannelList(Struct, frozen=True, kw_only=True):
     channels: tuple[ChannelInfo, ...]
     sendable_msat: int = 0
     receivable_msat: int = 0
+    warnings: tuple[ChannelWarning, ...] = ()
 
 
 def read_status(wallet: Wallet, payload: bytes) -> Status:
@@ -158,7 +158,7 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
     group, troubles = group_of(wallet), dict(status.troubles)
     hosted = {channel.channel: channel for channel in status.channels}
     hidden = [_unhosted(channel) for channel in status.state.channels if channel.id not in hosted]
-    sendable, receivable = capacity_msat(status)
+    sendable, receivable, warnings = movable(status, group.w)
     return ChannelList(
         wallet=wallet.charter.name,
         node_id=status.node_id.hex(),
@@ -177,14 +177,8 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
         channels=tuple(_channel_info(channel, status) for channel in (*hosted.values(), *hidden)),
         sendable_msat=sendable,
         receivable_msat=receivable,
+        warnings=warnings,
     )
-
-
-def capacity_msat(status: Status) -> tuple[int, int]:
-    """Return the most that the certified channels can send and receive, without those that the host is closing."""
-    ending = {channel.channel for channel in status.channels if channel.phase in _ENDING}
-    usable = [c for c in status.state.channels if c.stage is Stage.FUNDED and c.id not in ending]
-    return sum(map(spendable_msat, usable)), sum(map(receivable_msat, usable))
 
 
 def book_info(header: BookHeader, roster: Roster | None) -> BookInfo:
@@ -217,6 +211,8 @@ def _unhosted(channel: Channel) -> HostedChannel:
 
 def _channel_info(hosted: HostedChannel, status: Status) -> ChannelInfo:
     view, certified = hosted.view or ChannelView(hosted.channel), status.state.channel(hosted.channel)
+    # A lack of coins is among the wallet's warnings. A channel that only pays is in no trouble for it.
+    trouble = None if lacks_coins(hosted) else hosted.trouble
     info = ChannelInfo(
         id=hosted.channel.hex(),
         peer=hosted.peer.hex(),
@@ -235,8 +231,8 @@ def _channel_info(hosted: HostedChannel, status: Status) -> ChannelInfo:
         waiting_sats=view.waiting_sats,
         sweep_height=view.sweep_height or None,
         returned_sats=view.returned_sats,
-        trouble="" if hosted.trouble is None else one_line(hosted.trouble.reason),
-        trouble_code="" if hosted.trouble is None else hosted.trouble.tag,
+        trouble="" if trouble is None else one_line(trouble.reason),
+        trouble_code="" if trouble is None else trouble.tag,
     )
     return info if certified is None else _as_certified(info, certified)
 
@@ -245,7 +241,7 @@ def _as_certified(info: ChannelInfo, channel: Channel) -> ChannelInfo:
     proposal, terms = channel.proposal, channel.terms
     info = replace(info, peer=proposal.peer.hex(), sats=proposal.sats, we_fund=proposal.we_fund)
     # The host alone must make a channel look neither funded nor unfunded.
-    is_denied = channel.stage is Stage.FUNDED and info.phase not in _ENDING
+    is_denied = channel.stage is Stage.FUNDED and info.phase not in ENDING
     if info.phase is Phase.OPEN or is_denied:
         info = replace(info, phase=_PHASES[channel.stage])
     if terms is not None:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
+from assent._client.channel_warnings import UNCOVERED_MSAT, ChannelWarning, too_few_coins
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
 from cluster.messages.codec import decode
@@ -35,6 +36,7 @@ class Capacity(Struct, frozen=True):
     sendable_msat: int
     receivable_msat: int
     as_of_ms: int
+    warnings: tuple[ChannelWarning, ...] = ()
 
 
 class LightningEntry(Struct, frozen=True):
@@ -73,9 +75,16 @@ def store_capacity(ledger: Ledger, sendable_msat: int, receivable_msat: int) -> 
 
 
 def read_capacity(ledger: Ledger, name: str) -> Capacity | None:
-    """Return the stored figures of the wallet `name`, or None if its host was never asked."""
+    """Return the stored figures of the wallet `name`, or None if its host was never asked.
+
+    No warning is stored, but a wallet whose coins cover no channel shows in its figure.
+    """
     rows = ledger.book.rows("SELECT sendable_msat, receivable_msat, at_ms FROM channel_capacity")
-    return Capacity(name, *rows[0]) if rows else None
+    if not rows:
+        return None
+    sendable_msat, receivable_msat, at_ms = rows[0]
+    warnings = (too_few_coins(receivable_msat),) if receivable_msat == UNCOVERED_MSAT else ()
+    return Capacity(name, sendable_msat, receivable_msat, at_ms, warnings)
 
 
 def lightning_history(ledger: Ledger) -> tuple[LightningEntry, ...]:

@@ -88,7 +88,7 @@ def upload(call: Call, *, wallet: str, file: Path) -> None:
     """
     known = known_channel_wallet(call, wallet)
     data = read_book(file, known.wallet)
-    with linked(call, known, reads=False) as (client, link):
+    with linked(call, known) as (client, link):
         book = upload_book(link, data, client.progress)
         _print_uploaded(call, [book], len(link.ask().books))
 
@@ -96,7 +96,7 @@ def upload(call: Call, *, wallet: str, file: Path) -> None:
 def _deal_and_upload(call: Call, wallet: str, bits: int, count: int) -> None:
     known, books = known_channel_wallet(call, wallet), []
     group = group_of(known.wallet)
-    with linked(call, known, reads=False) as (client, link):
+    with linked(call, known) as (client, link):
         check_room(link.ask(), count)
         for _ in range(count):
             data = deal_book(group.network, group.key, bits, client.keys.identity(), client.progress)

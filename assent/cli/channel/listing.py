@@ -5,9 +5,12 @@ from __future__ import annotations
 import click
 
 from assent._client.channels.listing import ChannelList, find_channel
+from assent._client.channels.showing import list_channels, list_through_service
+from assent._client.coordinator import require_coordinator
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.channel.options import LIMITS, id_argument, known_channel_wallet, linked, wallet_option
+from assent.cli.channel.options import LIMITS, id_argument, known_channel_wallet, wallet_option
 from assent.cli.channel.views import print_channel, print_list
+from assent.cli.client import as_client, client_datadir
 
 __all__ = ["listed", "show"]
 
@@ -17,7 +20,10 @@ __all__ = ["listed", "show"]
 @passphrase_options
 @wallet_option
 def listed(call: Call, *, wallet: str) -> None:
-    """List the channels, with our node id and address, the unused books, and the members that are awake."""
+    """List the channels, with our node id and address, the unused books, and the members that are awake.
+
+    The passphrase is needed only if the wallet service does not run.
+    """
     print_list(call.output, _fetch(call, wallet))
 
 
@@ -35,5 +41,10 @@ def show(call: Call, *, prefix: str, wallet: str) -> None:
 
 
 def _fetch(call: Call, name: str) -> ChannelList:
-    with linked(call, known_channel_wallet(call, name), reads=True) as (_, link):
-        return link.listing(link.demand())
+    known = known_channel_wallet(call, name)
+    if call.passphrase.asks and (
+        served := list_through_service(client_datadir(call), known.wallet.charter.name)
+    ):
+        return served
+    with as_client(call, pays=True, reads=True, before_unlock=require_coordinator) as client:
+        return list_channels(client, known)

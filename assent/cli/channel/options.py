@@ -37,9 +37,9 @@ def known_channel_wallet(call: Call, name: str) -> KnownWallet:
 
 
 @contextmanager
-def linked(call: Call, known: KnownWallet, *, reads: bool) -> Iterator[tuple[ClientSession, HostLink]]:
-    """Unlock the client, and connect to the wallet's host. If it only `reads`, an unlocked terminal is enough."""
-    with as_client(call, pays=reads, reads=reads, before_unlock=require_coordinator) as client:
+def linked(call: Call, known: KnownWallet) -> Iterator[tuple[ClientSession, HostLink]]:
+    """Unlock the client, and connect to the wallet's host."""
+    with as_client(call, before_unlock=require_coordinator) as client:
         client.party.leave()
         with host_link(client, known.wallet) as link:
             yield client, link

@@ -42,6 +42,7 @@ def _wallet_lines(listing: ChannelList) -> Iterator[str]:
         else " (accepts no connections: the host has no `lightning_listen`)"
     )
     yield f"  can send {sats(listing.sendable_msat // 1000)} and receive {sats(listing.receivable_msat // 1000)}"
+    yield from (f"    {warning.message}" for warning in listing.warnings)
     yield f"  dealing key: {listing.dealing_key}"
     yield f"  unused books: {len(listing.books)}" + (
         "" if listing.books else "; make one with `assent channel deal`"

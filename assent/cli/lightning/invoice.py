@@ -14,16 +14,15 @@ from assent._client.channel_money.invoices import (
     OwnInvoice,
     create_invoice,
     find_invoice,
+    invoice_warnings,
     list_invoices,
     refresh_invoices,
     wait_for_invoice,
     watch_invoice,
 )
 from assent._client.lightning.invoices import InvoiceInfo, parse_invoice
-from assent._client.payment_state.channel_history import read_capacity
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.waiting import has_service
-from assent._client.payments.wording import msats
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.invoice_view import invoice_lines, own_invoice_text, own_invoices_text
@@ -85,18 +84,17 @@ def create(
     wish = InvoiceWish(amount_msat, note, duration_s(expires, "--expires"), key)
     with _opened(call, wallet) as command:
         made, is_new = create_invoice(command.unlock(), command.wallet, wish)
-        capacity = read_capacity(command.wallet.ledger, made.wallet)
+        warnings = invoice_warnings(command.wallet, made)
     if made.status is not InvoiceStatus.OPEN:
         call.output.talk(f"the invoice with this key is already {made.status}", Level.WARNING)
-    elif capacity is not None and capacity.receivable_msat < amount_msat:
-        most = call.output.amounts(msats(capacity.receivable_msat // 1000 * 1000))
-        call.output.talk(f"the channels can receive only {most} now, so paying it will fail", Level.WARNING)
+    for warning in warnings:
+        call.output.talk(warning.message, Level.WARNING)
     if qr:
         call.output.talk(qr_text(f"lightning:{made.invoice}".upper()))
     call.output.talk(
         f"`assent invoice status {made.payment_hash[:12]} --wait {expires}` waits for the payment"
     )
-    call.output.give({**asdict(made), "is_new": is_new}, made.invoice)
+    call.output.give({**asdict(made), "is_new": is_new, "warnings": warnings}, made.invoice)
 
 
 @invoice.command()

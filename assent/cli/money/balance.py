@@ -38,7 +38,8 @@ _CURRENT_S = 60
 def balance(call: Call, *, wallet: str) -> None:
     """Show the wallet's balance: what is available, reserved by payments, unconfirmed, frozen and in swaps.
 
-    It also shows what the channels can send and receive, as the wallet service or a command has last seen it.
+    It also shows what the channels can send and receive, as the running wallet service sees it, or else as a
+    command last has.
 
     \b
     Examples:

@@ -65,7 +65,7 @@ function contents({ request, payment, entry }) {
 
 function invoiceOf(app, { wallet, id, payment }) {
   const fetch = async () => invoices.set(id, await app.phone.act("channel-payment", { wallet, holder: wallet, payment: id }));
-  if (app.state.desk && isByChannel(payment)) app.chores.every(60_000, `invoice of ${id} ${payment.status} ${payment.final}`, fetch);
+  if (app.state.desk && isByChannel(payment)) app.chores.every(60_000, `invoice ${id} ${payment.status} ${payment.final}`, fetch);
   return invoices.get(id);
 }
 

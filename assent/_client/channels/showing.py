@@ -1,0 +1,56 @@
+"""Lists a wallet's channels, with the client's keys or through the running wallet service, which has them."""
+
+from __future__ import annotations
+
+from msgspec import msgpack
+
+from assent._client.channels.host_link import ANSWER_S, HostLink, channel_wallet
+from assent._client.channels.listing import ChannelList
+from assent._client.payment_state.channel_history import store_capacity
+from assent._client.records import wallets_of_client
+from assent._client.session import ClientSession
+from assent._client.state import KnownWallet, open_wallet
+from assent.events import ignore
+from cluster.errors import StateError, UsageError
+from cluster.keys.seed import ConnectionKeys
+from cluster.process.control_socket import control_call
+from cluster.process.party import opened
+from cluster.storage.datadir import DataDir
+
+__all__ = ["answer_listing", "list_channels", "list_through_service"]
+
+_SERVICE_ANSWER_S = 5.0
+"""How long a host gets to answer the wallet service. Other devices' requests wait meanwhile."""
+
+
+def list_channels(client: ClientSession, known: KnownWallet, answer_s: float = ANSWER_S) -> ChannelList:
+    """Ask the host of a channel wallet for its channels, and store what they can send and receive."""
+    with open_wallet(client.progress, client.party.datadir, known, client.party) as wallet:
+        with client.line() as connection:
+            link = HostLink(connection, known.wallet, answer_s)
+            listed = link.listing(link.demand())
+        store_capacity(wallet.ledger, listed.sendable_msat, listed.receivable_msat)
+    return listed
+
+
+def list_through_service(datadir: DataDir, name: str, timeout_s: float = 30.0) -> ChannelList | None:
+    """Have the wallet service list a wallet's channels. Return None if it does not run, or is of an older release."""
+    try:
+        answer = control_call(datadir.control_socket, {"do": "channel-list", "wallet": name}, timeout_s)[
+            "answer"
+        ]
+    except UsageError:
+        return None
+    except StateError as error:
+        if error.code != "not-running":
+            raise
+        return None
+    return msgpack.decode(bytes.fromhex(str(answer)), type=ChannelList)
+
+
+def answer_listing(datadir: DataDir, keys: ConnectionKeys, name: str) -> bytes:
+    """Return the wallet service's answer to `list_through_service`."""
+    with opened(datadir, "client") as party:
+        client = ClientSession(ignore, party, keys, wallets_of_client(party))
+        known = KnownWallet.of(channel_wallet(client.book, party.config.network, name))
+        return msgpack.encode(list_channels(client, known, _SERVICE_ANSWER_S))

@@ -1,0 +1,26 @@
+"""Tells why one of our own invoices could not be paid now."""
+
+from __future__ import annotations
+
+from assent._client.channel_warnings import ChannelWarning, ChannelWarningCode, too_little_capacity
+from assent._client.payment_state.channel_history import read_capacity
+from assent._client.state import SyncedWallet
+
+__all__ = ["has_recent_warnings", "warnings_for"]
+
+_RECENT_MS = 20_000
+
+
+def has_recent_warnings(wallet: SyncedWallet) -> bool:
+    """Return True if this process has lately asked the host what keeps the channels from receiving."""
+    return 0 <= wallet.ledger.now_ms() - wallet.channel_warnings[0] < _RECENT_MS
+
+
+def warnings_for(wallet: SyncedWallet, amount_msat: int) -> tuple[ChannelWarning, ...]:
+    """Return why paying an invoice of ours for this amount would fail or may, as the host last showed the channels."""
+    if (capacity := read_capacity(wallet.ledger, wallet.known.wallet.charter.name)) is None:
+        return ()
+    warnings = wallet.channel_warnings[1] if has_recent_warnings(wallet) else capacity.warnings
+    if amount_msat > capacity.receivable_msat:
+        return too_little_capacity(capacity.receivable_msat), *warnings
+    return tuple(each for each in warnings if each.code is not ChannelWarningCode.TOO_FEW_COINS)

@@ -1,0 +1,44 @@
+"""What several channels can receive, when the wallet's coins cover only some of them."""
+
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+from worlds import channel_log
+
+from assent._client.channels.movable import movable
+from cluster.channels.requests import HostedChannel, Phase, Status
+from cluster.host.status import _NO_COINS, _uncovered
+from cluster.host.troubles import shown
+from lightning.log.queries import receivable_msat
+
+
+@pytest.fixture(scope="module")
+def state():
+    opened = channel_log.World(2, 3).open().state
+    [large] = opened.channels
+    last = large.theirs[-1]
+    small = replace(
+        large,
+        proposal=replace(large.proposal, channel=bytes(32)),
+        theirs=(replace(last, balances=replace(last.balances, theirs_msat=100_000_000)),),
+    )
+    return replace(opened, channels=(small, large))
+
+
+@pytest.mark.parametrize("covered", [0, 1, 2])
+def test_only_the_largest_channels_that_the_coins_cover_are_counted(state, covered):
+    members = SimpleNamespace(channels_covered=lambda: covered)
+    uncovered = _uncovered(SimpleNamespace(records=SimpleNamespace(state=state), members=members))
+    hosted = tuple(
+        HostedChannel(
+            each.id, each.proposal.peer, 1, we_fund=False, phase=Phase.OPEN, is_connected=True,
+            trouble=shown(_NO_COINS) if each.id in uncovered else None,
+        )
+        for each in state.channels
+    )  # fmt: skip
+    figures = movable(Status(bytes(33), state, awake=(0, 1, 2), channels=hosted), 3)
+    small_msat, large_msat = map(receivable_msat, state.channels)
+    assert 3_000_000 < small_msat < large_msat
+    assert figures.receivable_msat == (2_999_999, large_msat, small_msat + large_msat)[covered]
+    assert [warning.code for warning in figures.warnings] == ["too-few-coins"] * (covered < 2)
