@@ -24,7 +24,7 @@ class Snapshotting(Protocol):
 
 def index_or_snapshot(archive: Archive, machine: Snapshotting, driver: Driver) -> bool:
     """Do one piece of idle work: index some records, or store a start-up snapshot. Return False if none is due."""
-    if archive.mark_more():
+    if archive.is_worth_marking and archive.mark_more():
         return True
     if not archive.is_due:
         return False

@@ -82,11 +82,17 @@ class Archive:
     @property
     def is_due(self) -> bool:
         """True if all records are indexed and a snapshot, which lets start-up skip old records, is due."""
-        snapshot, height = self._store.snapshot, self._store.height
-        return (
-            height - snapshot.height >= max(EVERY, len(snapshot.standing))
-            and self._index.upto == self._store.head
-        )
+        return self._has_grown and self._index.upto == self._store.head
+
+    @property
+    def is_worth_marking(self) -> bool:
+        """True if a whole batch waits for the index, or a snapshot does. Nothing looks up newer records."""
+        return self._store.height - self._index.upto.height >= AT_ONCE or self._has_grown
+
+    @property
+    def _has_grown(self) -> bool:
+        snapshot = self._store.snapshot
+        return self._store.height - snapshot.height >= max(EVERY, len(snapshot.standing))
 
     def close(self) -> None:
         """Close the index. The store stays open."""
