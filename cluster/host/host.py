@@ -31,7 +31,7 @@ from lightning.node_key import NodeKey
 from lightning.values import Refusal, decode, encode
 
 BUSY_POLL_MS, IDLE_POLL_MS = 250, 1_000
-"""How often timers are checked. A message is acted on at once."""
+"""How often timers are checked. A message is acted on at once, unless its round needs more replies."""
 
 OFFER_EVERY_MS = 1_000
 """Members judge at most one peer's offer in this time, since anybody can connect and make one."""
@@ -95,7 +95,7 @@ class Host:
         if wallet is None:
             return
         self._context.enter(turn)
-        self._due_ms = 0
+        due_ms, self._due_ms = self._due_ms, 0
         if header.kind is Kind.CHANNEL_REQUEST:
             request = _read(message, Request)
             with self._contained():
@@ -109,7 +109,8 @@ class Host:
         elif header.sender in (members := wallet.parts.group.members):
             replies = _read(message, Replies)
             with self._contained():
-                wallet.take_replies(members.index(header.sender), header.session_id, replies)
+                if not wallet.take_replies(members.index(header.sender), header.session_id, replies):
+                    self._due_ms = due_ms
 
     def tick(self, turn: Turn) -> int:
         """Do all that is due, and return the time of the next turn."""

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from statistics import median_low
 
 from msgspec.structs import replace
@@ -31,6 +31,8 @@ class Members:
     def __init__(self, group: Group, context: Context, records: HostRecords) -> None:
         self._group, self._context, self._records = group, context, records
         self._reports: dict[int, tuple[Report, int]] = {}
+        self._recent: tuple[int, dict[int, Report]] | None = None
+        """The result of `reports` and the time of the oldest, until that expires or another comes."""
         self._verdicts: dict[int, dict[Fact, Verdict]] = {}
         self._preferred = list(range(group.n))
         self._reachable: tuple[Turn | None, list[int]] = None, []
@@ -42,7 +44,7 @@ class Members:
         before = self._reports.get(member)
         if self._is_too_old(self._group.members[member]):
             report = replace(report, trouble=_TOO_OLD)
-        self._reports[member] = report, self._context.now_ms
+        self._reports[member], self._recent = (report, self._context.now_ms), None
         if before is None or before[0].views != report.views:
             self._views.clear()
         if before is None or before[0].facts != report.facts:
@@ -76,10 +78,14 @@ class Members:
     def _is_too_old(self, identity: bytes) -> bool:
         return self._context.versions.lacks_channel_payments(identity) and self._records.is_upgrading
 
-    def reports(self) -> dict[int, Report]:
+    def reports(self) -> Mapping[int, Report]:
         """Return the recent reports, by member."""
         oldest_ms = self._context.now_ms - ASLEEP_AFTER_MS
-        return {i: report for i, (report, at_ms) in sorted(self._reports.items()) if at_ms >= oldest_ms}
+        if self._recent is None or self._recent[0] < oldest_ms:
+            recent = {i: heard for i, heard in sorted(self._reports.items()) if heard[1] >= oldest_ms}
+            first_ms = min((at_ms for _, at_ms in recent.values()), default=oldest_ms)
+            self._recent = first_ms, {i: report for i, (report, _) in recent.items()}
+        return self._recent[1]
 
     def awake(self) -> list[int]:
         """Return the members that report, and say that they can acknowledge entries."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import deque
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
+from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from msgspec import Raw
@@ -17,8 +18,15 @@ from cluster.messages.kinds import Kind
 from lightning.group import Group
 from lightning.values import encode
 
-Inbox = deque[tuple[int, int, Reply]]
-"""The replies for one round, each with the index of its order and the member."""
+
+@dataclass(slots=True, eq=False)
+class Inbox:
+    """The unread replies for one round, each with the index of its order and the member."""
+
+    replies: deque[tuple[int, int, Reply]] = field(default_factory=deque)
+    lacking: int | None = 1
+    """How many more members must answer before the round can end, or None once it has."""
+
 
 Asker = tuple[Inbox, int] | None
 
@@ -66,12 +74,17 @@ class Outbox:
             if member in reachable:
                 self._send(member, orders, session_id)
 
-    def take_replies(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> None:
-        """Hand on the replies to one message."""
+    def take_replies(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> bool:
+        """Hand on the replies to one message. Return True if a round may be able to end."""
         _, askers = self._sent.pop((member, session_id), (0, []))
+        may_end, counted = False, set[Inbox]()
         for asker, reply in zip(askers, replies, strict=False):
-            if asker is not None:
-                asker[0].append((asker[1], member, reply))
+            if asker is not None and (inbox := asker[0]).lacking is not None:
+                inbox.replies.append((asker[1], member, reply))
+                inbox.lacking -= inbox not in counted
+                counted.add(inbox)
+                may_end |= inbox.lacking <= 0
+        return may_end
 
     def _send(self, member: int, orders: Sequence[Order | Raw], session_id: bytes) -> None:
         group, body = self._group, ChannelPayload(encode({"orders": orders}))

@@ -48,6 +48,10 @@ class Answers(Generic[_R]):
             self.refused[member] = Refused(Trouble.MEMBER_FAULT.value, "a member's reply is not valid")
         self.waiting.remove(member)
 
+    def lacking(self, need: int, reachable: Iterable[int]) -> int:
+        """Return how many more members must answer before the round has enough replies, or can expect no more."""
+        return min(need - len(self.good), len(self.waiting.intersection(reachable)))
+
     def commonest_refusal(self) -> list[int]:
         """Return the members that refused with the most frequent tag."""
         tags = Counter(refused.tag for refused in self.refused.values()).most_common(1)
@@ -82,11 +86,12 @@ class Rounds:
             self._caught_up_ms[member] = now_ms
             self.tell((member,), CatchUp(records.state, records.certificate))
 
-    def take_replies(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> None:
-        """Keep a member's replies for the rounds that wait for them."""
-        if any(isinstance(reply, Refused) and reply.tag == BEHIND for reply in replies):
+    def take_replies(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> bool:
+        """Keep a member's replies for the rounds that wait for them. Return False if they can wait for others."""
+        tags = [reply.tag for reply in replies if isinstance(reply, Refused)]
+        if BEHIND in tags:
             self.catch_up(member)
-        self._outbox.take_replies(member, session_id, replies)
+        return self._outbox.take_replies(member, session_id, replies) or bool(tags)
 
     def ask(
         self,
@@ -130,8 +135,8 @@ class Rounds:
             now_ms, before, reachable = self._context.now_ms, reachable, self._members.reachable()
             is_late = now_ms - started_ms >= ROUND_MS
             touched = dict.fromkeys(open_ones if is_late or reachable != before else ())
-            while inbox:
-                index, member, reply = inbox.popleft()
+            while inbox.replies:
+                index, member, reply = inbox.replies.popleft()
                 if index in open_ones and member in outcomes[index].waiting:
                     outcomes[index].add(member, reply, kind, partial(is_valid, index))
                     touched[index] = None
@@ -140,6 +145,7 @@ class Rounds:
                 if is_done or is_late or self._is_hopeless(outcomes[index], need, reachable):
                     on_end(index, open_ones.pop(index))
             if not open_ones:
+                inbox.lacking = None
                 return outcomes
             if now_ms >= send_at_ms:
                 send_at_ms = now_ms + pause_ms
@@ -148,6 +154,7 @@ class Rounds:
                     inbox, pause_ms = Inbox(), 2 * pause_ms
                 for index, answers in open_ones.items():
                     self._outbox.put(sorted(answers.waiting), orders[index], (inbox, index))
+            inbox.lacking = min(answers.lacking(need, reachable) for answers in open_ones.values())
             yield
 
     def ask_quorum(

@@ -104,8 +104,8 @@ class HostedWallet:
         )
         workers.main.run(self.parts.context.now_ms)
 
-    def take_replies(self, member: int, session_id: bytes, replies: Replies) -> None:
-        """Take a member's replies or its report."""
+    def take_replies(self, member: int, session_id: bytes, replies: Replies) -> bool:
+        """Take a member's replies or its report. Return False if nothing can follow until others have answered."""
         parts, report = self.parts, replies.report
         if report is not None:
             parts.members.take_report(member, report)
@@ -115,7 +115,8 @@ class HostedWallet:
             if report.height < parts.records.state.height and parts.log.is_at_rest:
                 parts.rounds.catch_up(member)
         if replies.replies and not self._claims.receive(member, session_id, replies.replies):
-            parts.rounds.take_replies(member, session_id, replies.replies)
+            return parts.rounds.take_replies(member, session_id, replies.replies) or report is not None
+        return True
 
     def answer(self, request: Request, message: Message) -> Status | None:
         """Carry out a client's request, and return the status. Return None if the client should ask again."""

@@ -254,7 +254,10 @@ class State(Value, frozen=True):
 
     def channel(self, channel_id: bytes) -> Channel | None:
         """Return the channel with this id, or None."""
-        return next((channel for channel in self.channels if channel.id == channel_id), None)
+        for channel in self.channels:  # several times as fast as `next`, and called for every message
+            if channel.proposal.channel == channel_id:
+                return channel
+        return None
 
     def paying(self, payment_id: bytes) -> Paying | None:
         """Return the payment with this id, or None."""
