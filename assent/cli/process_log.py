@@ -32,6 +32,17 @@ with_log_format = click.option(
 )
 
 _VERDICTS = ("approved by the policy", "needs an approval", "must wait", "refused")
+_ROUTINE = {
+    "clock",
+    "boot",
+    "channel-entry",
+    "channel-state",
+    "channel-htlcs",
+    "channel-host",
+    "channel-item",
+}
+"""The kinds that tell an owner nothing. A payment through a channel stores a dozen."""
+
 _STEPS = {"request": "received", "signed": "signed by this node", "final": "fully signed", "closed": "closed"}
 _SENTENCES = {
     "charter": "a new wallet was proposed",
@@ -55,8 +66,8 @@ _SENTENCES = {
 
 
 def log_records(log: Log, records: Sequence[Record]) -> None:
-    """Log the kinds of newly stored records, except clock and boot records, and what they mean."""
-    if kinds := " ".join(record.kind for record in records if record.kind not in {"clock", "boot"}):
+    """Log the kinds of newly stored records, except the routine ones, and what they mean."""
+    if kinds := " ".join(record.kind for record in records if record.kind not in _ROUTINE):
         message = "; ".join(dict.fromkeys(filter(None, map(_sentence, records))))
         log.info("records stored", kinds=kinds, message=message or f"stored records of the kinds: {kinds}")
 

@@ -305,8 +305,7 @@ class Node(Handlers):
         self.members.sync.send(turn)
         if self.policies.tick(turn):
             self.signing.verdicts.judge_all(turn)
-        if self.channels is not None and self.channels.tick(turn):
-            self.signing.verdicts.judge_all(turn, quietly=True)
+        self._tick_channels(turn)
         self._load_oracles()
         for timer in self.timers:
             timer(turn)
@@ -318,6 +317,10 @@ class Node(Handlers):
             members_due,
             None if self.channels is None else self.channels.due(),
         )
+
+    def _tick_channels(self, turn: Turn) -> None:
+        if self.channels is not None and self.channels.tick(turn):
+            self.signing.verdicts.judge_all(turn, quietly=True)
 
     def _hello(self, turn: Turn) -> Hello:
         return Hello(
@@ -346,7 +349,11 @@ class Node(Handlers):
         else:
             self._holding.heard(opened, turn)
         self.beats.note_coordinator_contact(turn)
-        self._handle(opened, turn)
+        if opened.header.kind is Kind.CHANNEL_ORDERS and self.channels is not None:
+            self.channels.receive(opened, turn)
+            self._tick_channels(turn)  # as in a signing session, the other handlers wait for their timers
+        else:
+            self._handle(opened, turn)
 
     def _greeted(self, message: Message, hello: Hello, turn: Turn) -> None:
         if hello.protocol != PROTOCOL_VERSION or hello.schemes != SCHEMES:

@@ -96,7 +96,7 @@ def catch_up(group: Group, promises: Promises, state: State, certificate: Certif
 
 def accept_certificate(group: Group, promises: Promises, certificate: Certificate) -> Certified | None:
     """Return the event for the certificate of a state that the member holds, or None if that is nothing new."""
-    if certificate.height < promises.state.height:
+    if certificate.height < promises.state.height or certificate == promises.certificate:
         return None
     pending = promises.pending
     state = pending.state if pending and certificate.height > promises.state.height else promises.state
