@@ -11,6 +11,7 @@ from cluster.messages.hello import (
     RESTART_EVERY_MS,
     is_revised,
     reads_channel_payments,
+    reads_channel_recovery,
     reads_channels,
     reads_oracles,
 )
@@ -114,6 +115,14 @@ class Presence:
     def lacks_channel_payments(self, who: bytes) -> bool:
         """Return True if the peer has greeted as a release that would report a payment order as invalid."""
         return who in self._revisions and not self.reads_channel_payments(who)
+
+    def reads_channel_recovery(self, who: bytes) -> bool:
+        """Return True if the peer's latest `Hello` said that it knows the recovery of channels."""
+        return reads_channel_recovery(self._revisions.get(who, b""))
+
+    def lacks_channel_recovery(self, who: bytes) -> bool:
+        """Return True if the peer has greeted as a release without the recovery of channels."""
+        return who in self._revisions and not self.reads_channel_recovery(who)
 
     def cannot_read(self, who: bytes, subject: Subject) -> bool:
         """Return True if a request pays through channels, and the peer's release is too old for that."""

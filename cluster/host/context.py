@@ -31,6 +31,12 @@ class Versions(Protocol):
     def reads_channel_payments(self, who: bytes) -> bool:
         """Return True if the machine has greeted as a release that knows payments through channels."""
 
+    def lacks_channel_recovery(self, who: bytes) -> bool:
+        """Return True if the machine has greeted as a release without the recovery of channels."""
+
+    def reads_channel_recovery(self, who: bytes) -> bool:
+        """Return True if the machine has greeted as a release that knows the recovery of channels."""
+
 
 @dataclass(slots=True)
 class Context:
