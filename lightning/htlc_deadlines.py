@@ -32,6 +32,7 @@ def overdue(state: State, tip: int) -> set[bytes]:
     """Return the ids of the channels that must exit at this height of the chain, because of an HTLC.
 
     A small HTLC forces none: the exit would cost more, and the cap on dust bounds what waiting can lose.
+    Nor does one of ours that the peer has settled, if the peer went away before its last revocation.
     """
     due = set()
     for channel in state.channels:
@@ -40,7 +41,7 @@ def overdue(state: State, tip: int) -> set[bytes]:
             *(theirs.balances for theirs in channel.theirs),
         ):
             late = (htlc for htlc in live.htlcs if htlc.is_ours and tip >= htlc.expiry + GRACE_BLOCKS)
-            if any(not is_small(htlc.msat) for htlc in late):
+            if any(not is_small(htlc.msat) and htlc.id in open_ids(state, channel.id) for htlc in late):
                 due.add(channel.id)
     for accepted in state.accepted:
         for part in (part for part in accepted.parts if tip >= part.expiry - EXIT_BLOCKS):

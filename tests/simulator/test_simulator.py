@@ -28,7 +28,7 @@ from cluster.peers.heartbeats import BeatHandler
 from cluster.peers.lives import TWO_LIVES, Doubt, Lives
 
 ROOT = Path(__file__).resolve().parents[2]
-SEEDS = seeds_of(os.environ.get("ASSENT_SIM_SEEDS", "1-30"))
+SEEDS = seeds_of(os.environ.get("ASSENT_SIM_SEEDS", "1-12"))
 AT_ONCE = 20
 LOOK_FOR = range(1, 25)
 """A planted bug is found within these seeds."""

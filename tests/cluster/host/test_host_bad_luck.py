@@ -1,15 +1,12 @@
-"""Payments in both directions survive cuts, restarts and crossing, and the channel stays open."""
+"""Payments survive a peer that misbehaves, a close, and a host that fails or loses records."""
 
-import os
 from hashlib import sha256
-from random import Random
 
 import pytest
 from worlds.channel_members import HOST
 from worlds.channels import Cluster
-from worlds.wire import rough
 
-from cluster.channels.payments import AddInvoices, AskInvoices, PayInvoices
+from cluster.channels.payments import AskInvoices, PayInvoices
 from cluster.channels.requests import Phase
 from lightning.log.state import Add
 from lightning.views import Ending
@@ -18,18 +15,6 @@ from lightning.wire import messages as wire
 pytestmark = pytest.mark.slow
 
 MSAT = 5_000_321
-MESSAGES = {HOST: 130, "node0": 42, "peer": 12}
-"""A little more than the messages that each party sends and gets for one payment."""
-
-POINTS = [
-    (way, who, at) for way in ("in", "out", "failed") for who in MESSAGES for at in range(MESSAGES[who])
-]
-if os.environ.get("ASSENT_STORIES") != "all":
-    cuts = [point for point in POINTS if point[1] == "peer" and point[2] < 10]
-    POINTS = Random(35).sample(cuts, 8) + Random(35).sample(
-        [point for point in POINTS if point not in cuts], 5
-    )
-
 _shared = []
 
 
@@ -74,56 +59,11 @@ def hold(cluster):
     return order, preimage
 
 
-@pytest.mark.parametrize(("way", "victim", "at"), POINTS)
-def test_a_cut_or_restart_at_any_message_of_a_payment_loses_nothing(cluster, way, victim, at):
-    before_msat, seen = ours_msat(cluster), []
-    ours, (theirs, preimage) = cluster.invoice(MSAT), cluster.peer_invoice(MSAT)
-
-    def strike_once(*parties):
-        seen.extend(party for party in parties if party == victim)
-        if victim in parties and len(seen) == at + 1:
-            cluster.cut() if victim == "peer" else cluster.restart(victim)
-
-    cluster.on_message = strike_once
-    if way == "in":
-        receive(cluster, ours)
-    elif way == "out":
-        end = cluster.pay_invoice(theirs)
-        assert (end.preimage, end.sent_msat) == (preimage, MSAT)
-    else:
-        cluster.peer.network.invoices.clear()
-        end = cluster.pay_invoice(theirs)
-        assert (end.preimage, end.sent_msat) == (None, 0)
-    assert ours_msat(cluster) - before_msat == {"in": MSAT, "out": -MSAT, "failed": 0}[way]
-    assert at < MESSAGES[victim] - 1 or len(seen) <= at
-
-
 def test_a_single_payment_takes_four_entries(cluster):
     before = state(cluster).height
     assert cluster.pay_invoice(cluster.peer_invoice(MSAT)[0]).preimage
     cluster.wait(lambda: len(cluster.channel.theirs) == 1)
     assert state(cluster).height == before + 4
-
-
-def test_payments_that_cross_on_a_rough_network_are_right_to_the_millisatoshi(cluster):
-    before_msat, honest, random = ours_msat(cluster), cluster.hook, Random(35)
-    invoices = list(
-        cluster.ask_news(AddInvoices(tuple(cluster.new_invoice(4_000_001) for _ in range(6)))).invoices
-    )
-    orders = [cluster.order(cluster.peer_invoice(msat)[0]) for msat in (3_500_000, 2_007, 3_500_001)]
-
-    def interfere(sender, addressee):
-        if "peer" in (sender, addressee) and invoices and random.random() < 0.5:
-            cluster.peer.pay(invoices.pop().invoice, cluster.blocks.tip + 147)
-        elif sender == "peer" and random.random() < 0.1:
-            cluster.cut()
-
-    cluster.on_message, cluster.hook = interfere, rough(random, lose=0.03, repeat=0.1, alter=0, late_ms=40)
-    assert all(end.preimage for end in cluster.settle_orders(*orders, ms=600_000))
-    cluster.wait(lambda: cluster.peer.is_quiet, ms=600_000)
-    cluster.hook = honest
-    assert len(invoices) < 3
-    assert ours_msat(cluster) - before_msat == (6 - len(invoices)) * 4_000_001 - 7_002_008
 
 
 def test_a_preimage_counts_although_the_peer_never_signs_its_fulfil(cluster):

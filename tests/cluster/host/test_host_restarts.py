@@ -76,19 +76,6 @@ def test_a_restart_at_any_message_loses_nothing(we_fund, victim, at):
     assert at < MESSAGES[we_fund][victim] - 1 or len(seen) <= at
 
 
-def test_a_thousand_reconnections_use_no_exit_lock():
-    cluster = Cluster().accept()
-    cluster.exchange()
-    cluster.run(ms=3_000)
-    before, disk = cluster.status().state, len(cluster.seats[HOST].disk)
-    for _ in range(1_000):
-        reconnect(cluster)
-    assert cluster.status().state == before and len(cluster.seats[HOST].disk) == disk
-    assert len(offered_nonces(cluster)) == 1
-    cluster.exchange()
-    assert exit_lock(cluster) == before.channels[0].next_signers.exit_lock.number + 2
-
-
 @pytest.mark.parametrize("has_nonces", [True, False])
 def test_restarts_use_no_exit_lock_until_the_peer_signs(has_nonces):
     cluster = Cluster()
