@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
+from assent.events import Event, Progress, ignore
 from cluster.audit import ChainFile, Report, Row, Run, SpokenFile, Unreadable, audit
 from cluster.errors import StateError
 from cluster.messages.transcripts import TRANSCRIPT_HEAD, read_transcript
@@ -22,7 +23,18 @@ __all__ = ["audit_files", "load_record_log", "load_transcript"]
 _DATABASE = "records.sqlite3"
 
 
-def audit_files(paths: Iterable[Path]) -> Report:
+class Replaying(Event, frozen=True):
+    """The audit has replayed `done` of the `total` records about channels."""
+
+    done: int
+    total: int
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return f"replayed {self.done:_} of {self.total:_} records about channels"
+
+
+def audit_files(paths: Iterable[Path], progress: Progress = ignore) -> Report:
     """Check the history in `paths` for protocol and policy violations, and return the report.
 
     Each path is a database, a data directory, or a transcript (recording of messages). Raise StateError if a
@@ -39,7 +51,7 @@ def audit_files(paths: Iterable[Path]) -> Report:
         run = Run.of(logs, transcripts, profile_of_texts)
     except Unreadable as error:
         raise StateError(str(error), code="audit-unreadable") from None
-    return audit(run)
+    return audit(run, lambda done, total: progress(Replaying(done, total)))
 
 
 def load_transcript(file: Path) -> SpokenFile:

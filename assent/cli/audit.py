@@ -31,7 +31,7 @@ def audit_command(output: Output, as_json: bool, debug: bool, files: tuple[Path,
     """
     del debug  # `run` reads it from the arguments
     output.as_json = as_json
-    report = audit_files(files)
+    report = audit_files(files, output.report)
     output.give(_facts(report), "\n".join(map(one_line, report.lines)))
     if report.violated:
         rules = ", ".join(result.rule for result in report.results if result.findings)

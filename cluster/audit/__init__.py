@@ -1,4 +1,4 @@
-"""Audits a cluster's past activity against six rules (N1 to N6), using only its databases and message
+"""Audits a cluster's past activity against the rules N1 to N7, using only its databases and message
 transcripts.
 
 The package does no I/O and takes no part in signing: it takes `ChainFile` and `SpokenFile` values and returns a

@@ -32,7 +32,6 @@ from cluster.records.log import NO_WALLET
 from cluster.requests.approvals import check_person_about, conditions_of, read_approval, read_person
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed, Subject
-from cluster.wallets.channel_wallet import channel_spec
 from policy.profile.later_nodes import with_later_roles
 from policy.quorum import Conditions, Seat
 
@@ -67,10 +66,6 @@ def every_approval(run: Run) -> Result:
     _check_finals(run, signed, result)
     _check_verdicts(run, result)
     check_members(run, result)
-    if any(channel_spec(wallet.charter) for wallet in run.wallets.values()):
-        from cluster.audit.channels import check_exits
-
-        check_exits(run, result)
     if unseen:
         result.gaps.append(f"{unseen:_} signing records cite a signing order that is in no transcript")
     result.gaps += [f"no database of {name}" for name in run.missing("node")]

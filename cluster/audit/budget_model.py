@@ -18,7 +18,7 @@ Coin = tuple[bytes, int]
 
 @dataclass(frozen=True, slots=True)
 class Spend:
-    """A signed transaction's amounts and inputs, for checking spending limits. `at_ms` is when the node counted it."""
+    """A signed transaction or a payment through channels, for spending limits. `at_ms` is when the node counted it."""
 
     spend_id: bytes
     at_ms: int
@@ -27,6 +27,7 @@ class Spend:
     coins: tuple[Coin, ...]
     payments: tuple[tuple[bytes, int], ...]
     initiator: str
+    by_channel: bool = False
 
 
 def layers(profile: Profile) -> Iterator[Profile]:
@@ -37,13 +38,16 @@ def layers(profile: Profile) -> Iterator[Profile]:
         layer = layer.base
 
 
-def part_of(limit: int, profile: Profile, *, t: int, n: int) -> int:
-    """Return how much of a wallet's `limit` one node may sign for: limit * (t-f) // (n-f), with f malicious nodes."""
+def part_of(limit: int, profile: Profile, *, t: int, n: int, w: int = 0) -> int:
+    """Return how much of a wallet's `limit` one node may sign for: limit * (t-f) // (n-f), with f malicious nodes.
+
+    For a limit on payments through channels alone, `w` takes the place of t.
+    """
     f = profile.evil_nodes
     if f is None:
         f = 1 if n >= 3 else 0
     f = min(f, t - 1)
-    return limit * (t - f) // (n - f)
+    return limit * (max(t, w) - f) // (n - f)
 
 
 def inside(window: Window, at_ms: int, now_ms: int) -> bool:
@@ -120,8 +124,10 @@ def _scopes(
     """Yield each set of spends that `rule` adds up with `newest`, as (indexes in `spends`, recipient or None)."""
     everyone = range(len(spends))
     match rule.per:
-        case None | Per.KIND:  # these spends are all transactions
+        case None:
             yield list(everyone), None
+        case Per.KIND:
+            yield [i for i in everyone if spends[i].by_channel == newest.by_channel], None
         case Per.INITIATOR:
             yield [i for i in everyone if spends[i].initiator == newest.initiator], None
         case Per.RECIPIENT:

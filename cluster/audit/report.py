@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass, field
 
 RULES = {
@@ -11,8 +12,12 @@ RULES = {
     "N4": "spending stayed within the policy limits",
     "N5": "every record log is intact and matches its published heads",
     "N6": "every signature has valid approvals",
+    "N7": "every channel log is valid, and its members kept their promises",
 }
-"""The statement of each rule, by rule id."""
+"""The statement of each rule, by rule id. N7 is checked only in a cluster with a channel wallet."""
+
+Progress = Callable[[int, int], None]
+"""Hears how many records about channels have been replayed, and how many there are."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +64,7 @@ class Result:
 
 @dataclass(frozen=True, slots=True)
 class Report:
-    """The results of all six rules, in order."""
+    """The results of all rules, in order."""
 
     results: tuple[Result, ...]
 

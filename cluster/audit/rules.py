@@ -1,4 +1,4 @@
-"""The audit's entry point, which applies all six rules."""
+"""The audit's entry point, which applies all rules."""
 
 from __future__ import annotations
 
@@ -7,12 +7,22 @@ from cluster.audit.approvals import every_approval
 from cluster.audit.ends import every_end
 from cluster.audit.heads import every_head
 from cluster.audit.nonces import every_nonce
-from cluster.audit.report import Report
+from cluster.audit.report import Progress, Report
 from cluster.audit.run import Run
 from cluster.audit.spending import every_budget
+from cluster.wallets.channel_wallet import is_channel_wallet
 
 
-def audit(run: Run) -> Report:
-    """Check the record logs and messages in `run` against all six audit rules, and return the report."""
-    rules = (every_end, every_record, every_nonce, every_budget, every_head, every_approval)
-    return Report(tuple(rule(run) for rule in rules))
+def audit(run: Run, progress: Progress = lambda done, total: None) -> Report:
+    """Check the record logs and messages in `run` against the audit rules, and return the report."""
+    first = every_end(run), every_record(run), every_nonce(run)
+    heads, approvals = every_head(run), every_approval(run)
+    if not any(is_channel_wallet(wallet.charter) for wallet in run.wallets.values()):
+        return Report((*first, every_budget(run), heads, approvals))
+    from cluster.audit.channels.payments import Payments  # imported late: most clusters have no channels
+    from cluster.audit.channels.rule import every_entry
+
+    entries, logs = every_entry(run, progress)
+    payments = Payments(run, logs)
+    payments.check_approvals(approvals)
+    return Report((*first, every_budget(run, payments.spends), heads, approvals, entries))

@@ -9,10 +9,11 @@ sweep) is exempt from the limits, but uses them up for later spends.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, field, replace
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 
-from cluster.audit.budget_model import Spend, at_most, breaches, inside, layers, limits, part_of, start_of
+from cluster.audit.budget_model import Spend, at_most, inside, layers, limits, part_of, start_of
+from cluster.audit.node_books import NodeBook
 from cluster.audit.record_logs import Entry, RecordLog
 from cluster.audit.report import Finding, Result
 from cluster.audit.run import Run
@@ -24,73 +25,30 @@ from cluster.records.members import NodeJoined
 from cluster.records.offline import OfflineRunRecord
 from cluster.records.sources import ChainFactsRecord, UnrequestedSpend
 from cluster.requests.subject import Subject
+from cluster.wallets.channel_wallet import channel_quorum
 from cluster.wallets.wallet import Wallet
 from policy.judging.rescuing import is_rescue
 from policy.profile.profile import Profile
-from policy.profile.windows import Velocity
+from policy.profile.windows import Per, Velocity
+
+PaymentSpends = Callable[[RecordLog, Result], Mapping[int, Spend]]
+"""Returns a node's payments through channels, by the height of the record that books each."""
 
 
-@dataclass(slots=True)
-class _Book:
-    """The signed spends and active policies, per wallet, found so far while replaying one node's record log."""
-
-    policies: dict[bytes, PolicyRecord] = field(default_factory=dict)
-    spends: dict[bytes, list[Spend]] = field(default_factory=dict)
-    used: dict[bytes, tuple[int, int]] = field(default_factory=dict)
-    yes: dict[bytes, bool] = field(default_factory=dict)
-    rescues: set[bytes] = field(default_factory=set)
-    unheard: set[bytes] = field(default_factory=set)
-    heights: dict[bytes, int] = field(default_factory=dict)
-    exhausted_ms: int | None = None
-    exhausted_by: str = "a recovery"
-    signed_in: dict[bytes, Wallet] = field(default_factory=dict)
-    ahead_ms: int = 0
-    is_air_gapped: bool = False
-    booked: set[tuple[bytes, bytes]] = field(default_factory=set)
-    totals: dict[tuple[bytes, Velocity], RuleTotals] = field(default_factory=dict)
-
-    def add(self, wallet_id: bytes, spend: Spend) -> None:
-        """Add the wallet's next spend."""
-        self.spends.setdefault(wallet_id, []).append(spend)
-        self.booked.add((wallet_id, spend.spend_id))
-
-    def breaches(self, wallet_id: bytes, rule: Velocity, part: dict[str, int]) -> list[str]:
-        """Return a text for each spending limit that the wallet's newest spend breaks. `part` has this node's
-        limits.
-        """
-        if (wallet_id, rule) not in self.totals:
-            self.totals[wallet_id, rule] = RuleTotals(rule)
-        spends, totals = self.spends[wallet_id], self.totals[wallet_id, rule]
-        for spend in spends[totals.added :]:
-            totals.add(spend)
-        if totals.surely_within(part, spends[-1].at_ms, self.ahead_ms):
-            return []
-        return list(breaches(rule, self.by_the_hour(wallet_id), part))
-
-    def by_the_hour(self, wallet_id: bytes) -> list[Spend]:
-        """Return a wallet's spends, dated by the wall clock instead of the node's policy clock, for calendar limits."""
-        spends = self.spends.get(wallet_id, [])
-        return (
-            [replace(spend, at_ms=spend.at_ms - self.ahead_ms) for spend in spends]
-            if self.ahead_ms
-            else spends
-        )
-
-
-def every_budget(run: Run) -> Result:
+def every_budget(run: Run, payments: PaymentSpends = lambda chain, result: {}) -> Result:
     """Check rule N4: spending stayed within the policies' limits."""
     result = Result("N4", "spends signed")
-    books: dict[bytes, _Book] = {}
+    books: dict[bytes, NodeBook] = {}
     for chain in run.of_role("node"):
-        books[chain.identity] = _node(run, chain, result)
+        books[chain.identity] = _node(run, chain, payments(chain, result), result)
     for wallet_id in run.wallets:
         _check_wallet_limits(run.sharings.ever(wallet_id), books, run, result)
     result.gaps += [f"no database of {name}" for name in run.missing("node")]
     return result
 
 
-def _node(run: Run, chain: RecordLog, result: Result) -> _Book:
-    book = _Book(is_air_gapped=any(chain.of(OfflineRunRecord)))
+def _node(run: Run, chain: RecordLog, payments: Mapping[int, Spend], result: Result) -> NodeBook:
+    book = NodeBook(is_air_gapped=any(chain.of(OfflineRunRecord)))
     for entry in chain.entries:
         match entry.body:
             case PolicyRecord() as kept:
@@ -118,12 +76,17 @@ def _node(run: Run, chain: RecordLog, result: Result) -> _Book:
                 _note_used(book, entry.wallet_id, kept)
             case FinalRecord() | UsedRecord() as kept:
                 _note_used(book, entry.wallet_id, kept)
+            case _ if (spend := payments.get(entry.height)) is not None:
+                for text in _breaches(run, chain, entry, spend, book):
+                    result.findings.append(
+                        Finding(chain.name, chain.file, text, entry.height, spend.spend_id)
+                    )
             case _:
                 pass
     return book
 
 
-def _note_used(book: _Book, wallet_id: bytes, record: SignedRecord | FinalRecord | UsedRecord) -> None:
+def _note_used(book: NodeBook, wallet_id: bytes, record: SignedRecord | FinalRecord | UsedRecord) -> None:
     receive, change = book.used.get(wallet_id, (0, 0))
     book.used[wallet_id] = (max(receive, record.next_receive), max(change, record.next_change))
 
@@ -133,10 +96,9 @@ def _check_signed(
     chain: RecordLog,
     entry: Entry,
     record: SignedRecord,
-    book: _Book,
+    book: NodeBook,
     result: Result,
 ) -> None:
-    spends = book.spends.setdefault(entry.wallet_id, [])
     if (entry.wallet_id, record.spend_id) in book.booked:
         return  # another session of the same spend, which counts once
     if run.lacks_wallet(record.request_id):
@@ -153,34 +115,47 @@ def _check_signed(
     if isinstance(spend, str):
         broken(spend)
         spend = _from_record(record)
+    for text in _breaches(run, chain, entry, spend, book):
+        broken(text)
+
+
+def _breaches(run: Run, chain: RecordLog, entry: Entry, spend: Spend, book: NodeBook) -> Iterator[str]:
+    """Add a node's next spend to its book, and yield each limit that it breaks."""
+    spends, record = book.spends.get(entry.wallet_id), entry.body
     if spends and spend.at_ms < spends[-1].at_ms:
-        broken("a spend is dated before the previous one: the policy clock ran backwards")
+        yield "a spend is dated before the previous one: the policy clock ran backwards"
     book.add(entry.wallet_id, spend)
     policy = book.policies.get(entry.wallet_id) or book.policies.get(NO_WALLET)
     wallets = run.sharings.at(chain, entry, entry.wallet_id)
     profile = None if policy is None else run.profile(policy)
     if profile is None or not wallets:
-        broken(
+        yield (
             "signed without an active policy"
             if policy is None
             else "signed with an invalid profile or for an unverified wallet"
         )
         return
-    book.signed_in[record.spend_id] = wallets[0]
-    if book.yes.get(record.spend_id) and (_is_rescue(run, record, profile) or _is_refund(run, record)):
-        book.rescues.add(record.spend_id)
+    book.signed_in[spend.spend_id] = wallets[0]
+    if (
+        isinstance(record, SignedRecord)
+        and book.yes.get(record.spend_id)
+        and (_is_rescue(run, record, profile) or _is_refund(run, record))
+    ):
+        book.rescues.add(spend.spend_id)
         return
     for layer, rule in _rules(profile):
         start_ms = start_of(rule.window, spend.at_ms - book.ahead_ms)
         if book.exhausted_ms is not None and (
             start_ms is None or start_ms <= book.exhausted_ms - book.ahead_ms
         ):
-            broken(f"signed after {book.exhausted_by}, before the limit's window ({rule.window}) had passed")
+            yield f"signed after {book.exhausted_by}, before the limit's window ({rule.window}) had passed"
+        of_payments = spend.by_channel and rule.per is Per.KIND
         part = {
-            key: max(_part(limit, layer, wallet) for wallet in wallets) for key, limit in limits(rule).items()
+            key: max(_part(limit, layer, wallet, of_payments=of_payments) for wallet in wallets)
+            for key, limit in limits(rule).items()
         }
         for breach in book.breaches(entry.wallet_id, rule, part):
-            broken(f"exceeded its share of a spending limit: {breach}")
+            yield f"exceeded its share of a spending limit: {breach}"
 
 
 def _is_rescue(run: Run, record: SignedRecord, profile: Profile) -> bool:
@@ -206,7 +181,7 @@ def _rules(profile: Profile) -> Iterator[tuple[Profile, Velocity]]:
             yield layer, rule
 
 
-def _part(limit: int, layer: Profile, wallet: Wallet) -> int:
+def _part(limit: int, layer: Profile, wallet: Wallet, *, of_payments: bool) -> int:
     """Return how much of a wallet's `limit` one node may sign for, assuming the smallest quorum that can spend."""
     allowed = layer.allowed_leaves
     thresholds = [
@@ -214,7 +189,8 @@ def _part(limit: int, layer: Profile, wallet: Wallet) -> int:
         for name, route in wallet.routes.items()
         if not name or allowed is None or name in allowed
     ]
-    return part_of(limit, layer, t=max(1, min(thresholds)), n=wallet.charter.n)
+    w = channel_quorum(wallet.charter) if of_payments else 0
+    return part_of(limit, layer, t=max(1, min(thresholds)), n=wallet.charter.n, w=w)
 
 
 def _spend(run: Run, record: SignedRecord, used: tuple[int, int]) -> Spend | str:
@@ -275,7 +251,7 @@ def _from_chain(spent: UnrequestedSpend) -> Spend:
 
 
 def _check_wallet_limits(
-    wallets: Sequence[Wallet], books: dict[bytes, _Book], run: Run, result: Result
+    wallets: Sequence[Wallet], books: dict[bytes, NodeBook], run: Run, result: Result
 ) -> None:
     """Check a wallet's total spending in each share epoch.
 
@@ -291,7 +267,7 @@ def _check_wallet_limits(
             result.notes.append(f"{name}: across a change of nodes, its spending exceeded a limit: {over}")
 
 
-def _excesses(wallets: Sequence[Wallet], books: dict[bytes, _Book], run: Run) -> Iterator[str]:
+def _excesses(wallets: Sequence[Wallet], books: dict[bytes, NodeBook], run: Run) -> Iterator[str]:
     """Yield how the spends of these share epochs exceed the limits that were always in every holder's policy."""
     members = dict.fromkeys(member.identity for wallet in wallets for member in wallet.charter.members)
     if members.keys() <= books.keys():
@@ -333,7 +309,7 @@ def _first_excess(rule: Velocity, signed: Sequence[tuple[tuple[int, ...], Spend]
     return []
 
 
-def _common(books: Iterable[_Book], wallet_id: bytes, run: Run) -> list[Velocity]:
+def _common(books: Iterable[NodeBook], wallet_id: bytes, run: Run) -> list[Velocity]:
     """Return the spending limits found in every node's policy. Return [] if any node's policy was ever changed."""
     per_node: list[set[Velocity]] = []
     for book in books:
@@ -345,7 +321,7 @@ def _common(books: Iterable[_Book], wallet_id: bytes, run: Run) -> list[Velocity
     return sorted(set.intersection(*per_node), key=lambda rule: str(rule.plain())) if per_node else []
 
 
-def _complete(wallets: Sequence[Wallet], books: Iterable[_Book]) -> list[tuple[tuple[int, ...], Spend]]:
+def _complete(wallets: Sequence[Wallet], books: Iterable[NodeBook]) -> list[tuple[tuple[int, ...], Spend]]:
     """Return each spend that a full quorum signed in these share epochs, with the time at which each node counted it.
 
     A rescue (emergency sweep) is left out only if all its signers treat it as one, so that a single node cannot
@@ -374,7 +350,7 @@ def _complete(wallets: Sequence[Wallet], books: Iterable[_Book]) -> list[tuple[t
     ]
 
 
-def _heights(run: Run, record: SignedRecord, book: _Book) -> set[int | None]:
+def _heights(run: Run, record: SignedRecord, book: NodeBook) -> set[int | None]:
     """Return the block heights with which a spend can have been judged."""
     lock, tip = _lock_of(run, record), book.heights.get(record.request_id)
     if tip is None:

@@ -13,8 +13,8 @@ from typing import NamedTuple
 from cluster.audit.budget_model import Bookings, Coin, Spend, inside, start_of
 from policy.profile.windows import Per, Velocity
 
-_Scope = bytes | str | None
-"""The key for spends that count together: a recipient's script, an initiator's name, or None for all."""
+_Scope = bytes | str | bool | None
+"""The key for spends that count together: a recipient's script, an initiator's name, a kind, or None for all."""
 
 
 class RuleTotals:
@@ -49,6 +49,8 @@ class RuleTotals:
             for script, sats in spend.payments:
                 costs[script] = costs.get(script, 0) + sats
             return costs
+        if self._rule.per is Per.KIND:
+            return {spend.by_channel: spend.leaving_sats}
         return {spend.initiator if self._rule.per is Per.INITIATOR else None: spend.leaving_sats}
 
 

@@ -103,7 +103,7 @@ def test_the_audit_finds_a_commitment_that_was_both_exited_with_and_revoked(memb
         monkeypatch.setattr(promises, "listed", lambda held: ())
     world.receive()
     assert (world.secret(old) is not None) == members_lie
-    assert ["which is revoked" in text for text in findings(world)] == [True] * members_lie
+    assert any("which is revoked" in text for text in findings(world)) == members_lie == bool(findings(world))
 
 
 def test_the_audit_names_a_malformed_record():
