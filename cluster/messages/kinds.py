@@ -265,6 +265,7 @@ class Kind(IntEnum):
     CHANNEL_STATUS = 233
     CHANNEL_PAYMENTS = 234
     CHANNEL_NEWS = 235
+    CHANNEL_FELLOW = 236
 
 
 class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -456,6 +457,9 @@ KINDS: dict[Kind, KindRule] = {
         ChannelPayload, _LARGE, "client", "nothing", "the news of the same payments or invoices"
     ),
     Kind.CHANNEL_NEWS: _rule(ChannelPayload, _LARGE, "coordinator", "payments and invoices", "is ignored"),
+    Kind.CHANNEL_FELLOW: _rule(
+        ChannelPayload, _LARGE, "node", "states, openings and signed transactions", "is rejected"
+    ),
     Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
     Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),
     Kind.BUNDLE_ASK: _rule(BundleAsk, _LARGE, "node client", "nothing", "another answer"),

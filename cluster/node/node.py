@@ -9,6 +9,7 @@ sent.
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from cluster.judge.chain_report import ChainReport
 from cluster.judge.profiles import Texts
@@ -47,6 +48,9 @@ from cluster.records.clocks import BootRecord, ClockRecord
 from cluster.records.log import NO_WALLET
 from cluster.records.standing import snapshot_of
 from cluster.wallets.scheme_table import SCHEMES
+
+if TYPE_CHECKING:
+    from cluster.node.channels.fellows import Fellows
 
 HELLO_EVERY_MS = 5_000
 """The interval between a node's Hello messages."""
@@ -334,8 +338,10 @@ class Node(Handlers):
         )
 
     def handle(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
-        """Verify a coordinator's message and pass it to its handler. Raises BadMessage if it is invalid."""
+        """Verify a message and pass it to its handler. Raises BadMessage if it is invalid."""
         if sender not in self._coordinators:
+            if self.channels is not None and self.channels.fellows.is_node(sender):
+                return self._hear_fellow(self.channels.fellows, sender, message, signature, turn)
             raise BadMessage("letter-stranger", "a node accepts messages only from its coordinators")
         opened = open_message(message, signature, sender)
         if "coordinator" not in KINDS[opened.header.kind].senders:
@@ -354,6 +360,16 @@ class Node(Handlers):
             self._tick_channels(turn)  # as in a signing session, the other handlers wait for their timers
         else:
             self._handle(opened, turn)
+        return None
+
+    def _hear_fellow(
+        self, fellows: Fellows, sender: bytes, message: bytes, signature: bytes, turn: Turn
+    ) -> None:
+        if fellows.admits(sender, len(message), turn.now.monotonic_ms):
+            opened = open_message(message, signature, sender)
+            self._verifier.check(opened.header, turn.now.wall_ms)
+            self._rest.disturb()
+            fellows.receive(opened, turn)
 
     def _greeted(self, message: Message, hello: Hello, turn: Turn) -> None:
         if hello.protocol != PROTOCOL_VERSION or hello.schemes != SCHEMES:

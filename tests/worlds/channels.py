@@ -138,6 +138,7 @@ class Cluster(Nodes):
     `on_message(sender, addressee)` is called before each message about channels arrives.
     `news` has all that the host has told the client. `payments` and `invoices` have the newest of each by id or hash,
     and `ends` each verified `End`.
+    Members reach each other after `listen`. Those in `cut_off` reach no fellow, and those in `dark` no coordinator.
     An unexpected error in the host fails the test, unless `faults` is a list.
     """
 
@@ -146,6 +147,7 @@ class Cluster(Nodes):
     def __init__(self, t=2, n=3, *, books=1, spare=False, chain=None, node_key=NODE_KEY):
         self.is_built, self.books, self.node_id = False, Shelf(), node_key.node_id
         self.node_key, self.graph = node_key, Graph()
+        self.listening, self.cut_off, self.dark = set(), set(), set()
         super().__init__(t, n, seed=int.from_bytes(fresh()[:4]))
         seats, self.now, self.wallet, _ = made(t, n)
         self.group, self.blocks, self.peer = group_of(self.wallet), chain or Chain(), BoltPeer()
@@ -197,7 +199,29 @@ class Cluster(Nodes):
             return super().restart(name)
         self.stop(name)
         super().restart(name)
+        self._link(name)
         return self._look(name) if name in self.node_names else None
+
+    def listen(self, *names):
+        """Let these members, or all, listen for their fellows, who dial them."""
+        self.listening = set(names or self.node_names)
+        for name in self._running_nodes():
+            self._link(name)
+        return self
+
+    def _link(self, name):
+        """Make the connections of a member that has just started, in both directions."""
+        pairs = [(name, other) for other in self.listening] if name in self.node_names else []
+        pairs += [(other, name) for other in self._running_nodes() if name in self.listening]
+        for dialler, listener in pairs:
+            if dialler != listener and (channels := self.node(dialler).channels) is not None:
+                channels.fellows.link(self.seats[listener].identity.public)
+
+    def _is_carried(self, envelope):
+        ends = {envelope.sender, envelope.addressee}
+        if ends <= set(self.node_names):
+            return bool(ends & self.listening) and not ends & self.cut_off
+        return not ends & self.dark
 
     def perform(self, name, step):
         for record in step.store if name == HOST and self.is_built else ():
@@ -277,6 +301,8 @@ class Cluster(Nodes):
         return True
 
     def deliver(self, envelope):
+        if not self._is_carried(envelope):
+            return
         if self.is_built and envelope.kind is Kind.CHANNEL_STATUS:
             message = self._open(envelope)
             self._statuses[message.header.session_id] = decode(message.body.payload, Status)

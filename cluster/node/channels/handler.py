@@ -19,6 +19,7 @@ from cluster.messages.kinds import Kind
 from cluster.node.chain import ChainHandler
 from cluster.node.channels.batches import answer_batch, refuse_stranger
 from cluster.node.channels.continuity import Continuity
+from cluster.node.channels.fellows import Fellows
 from cluster.node.channels.member import Member
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.older import obey_readably, readable_report
@@ -62,6 +63,7 @@ class ChannelHandler:
         self._judge, self._wallets, self._heads = judge, keygen.wallets, heads
         self._chain, self._signing, self._readers, self._records = chain, signing, readers, records
         self.members: dict[bytes, Member] = {}
+        self.fellows = Fellows(roster, identity.public, self._members_of)
         self._reports: dict[bytes, Report] = {}
         self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}
         """By coordinator and wallet, the last report and the time at which it is due again."""
@@ -74,6 +76,9 @@ class ChannelHandler:
         self.members[wallet_id] = Member(
             membership, self._secrets, self._judge, self._chain, self._records, self._signing
         )
+
+    def _members_of(self, wallet_id: bytes) -> tuple[bytes, ...]:
+        return self.members[wallet_id].membership.group.members if wallet_id in self.members else ()
 
     def has_channels(self, wallet_id: bytes) -> bool:
         """Return False if the wallet has no channel that holds coins, or soon may."""
