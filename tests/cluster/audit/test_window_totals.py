@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.audit import spending
+from cluster.audit import node_books, spending
 from cluster.audit.budget_model import Spend, breaches, limits
 from cluster.audit.window_totals import RuleTotals
 from policy.profile.windows import Calendar, Lifetime, Per, Period, Rolling, Velocity, Zone
@@ -32,7 +32,7 @@ def without_totals():
 
 
 def node_findings(rule, steps):
-    book, findings = spending._Book(), []
+    book, findings = node_books.NodeBook(), []
     for spend, is_checked in steps:
         book.add(WALLET, spend)
         findings.append(book.breaches(WALLET, rule, limits(rule)) if is_checked else [])
@@ -70,7 +70,7 @@ def amounts(findings):
 def test_the_findings_about_a_node_are_the_same_without_the_totals(spends, aheads_ms):
     """Each limit is tried at exactly what the model counts, and at one less."""
     every_rule = [Velocity(window, recipients=0, per=per) for window in WINDOWS for per in (None, *Per)]
-    book = spending._Book()
+    book = node_books.NodeBook()
     for spend, ahead_ms in zip(spends, aheads_ms, strict=False):
         book.ahead_ms = ahead_ms
         book.add(WALLET, spend)
@@ -143,7 +143,7 @@ def test_a_history_within_its_limits_is_never_walked_and_an_excess_is_found(rule
 
     spends = [paid(number, number // 2, number // 2) for number in range(2_000)]
     with (
-        mock.patch.object(spending, "breaches", side_effect=AssertionError),
+        mock.patch.object(node_books, "breaches", side_effect=AssertionError),
         mock.patch.object(spending, "at_most", side_effect=AssertionError),
     ):
         assert not any(node_findings(rule, [(spend, True) for spend in spends]))
