@@ -50,7 +50,10 @@ SECTIONS = {
                 "`false`",
                 "Must be `true` to run on mainnet. Read the [threats](threats.md) first.",
             ),
-            "bind": ("the roster's address", "Coordinator: where to listen, if that differs, as behind NAT."),
+            "bind": (
+                "the public address",
+                "Coordinator, or node with `member_listen`: where to listen, if that differs, as behind NAT.",
+            ),
             "coordinators": (
                 "the roster's addresses",
                 "New addresses of coordinators that moved, by name. Their keys still authenticate them.",
@@ -80,6 +83,11 @@ SECTIONS = {
                 "none",
                 "Coordinator: `ADDRESS:PORT` at which the host of a channel wallet accepts Lightning peers. "
                 "Without it, the host only makes connections.",
+            ),
+            "member_listen": (
+                "none",
+                "Node: `tcp://HOST:PORT` at which the other members of its channel wallets reach it. "
+                "`assent channel listen` writes it.",
             ),
             "anchor": (
                 "none",

@@ -23,14 +23,16 @@ _DEVICE_ACCESS = f"""\
 # `BindReadOnlyPaths=` for its directory. The HTTP API needs a `SocketBindAllow=` for its port.
 ProtectHome=tmpfs
 BindPaths={_HOME}
-{_PORTS}"""
+{port_lines([7711, 7712, 7715])}"""
 
 _NODE_ACCESS = f"""\
 # If the node has an anchor or a state store, list their directories, separated by spaces:
 # ReadWritePaths=/media/key
 ProtectHome=yes
-{port_lines([])}
+# Port 7715 is used only after `assent channel listen`.
+{port_lines([7715])}
 # To block every address except your coordinator's, uncomment these. (Its host name must then be in /etc/hosts.)
+# A member of a channel wallet must also allow the other members, and its chain backend.
 #IPAddressDeny=any
 #IPAddressAllow=192.0.2.7"""
 

@@ -7,6 +7,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from cluster.channels.addresses import SignedAddresses
 from cluster.channels.orders import Refused
 from lightning.book import BookHeader
 from lightning.log.state import State
@@ -132,4 +133,5 @@ class Status(Value, frozen=True):
     books: Annotated[tuple[BookHeader, ...], Meta(max_length=MAX_BOOKS)] = ()
     channels: Annotated[tuple[HostedChannel, ...], Meta(max_length=MAX_SHOWN)] = ()
     book_bytes: U63 = 0
+    addresses: SignedAddresses = ()
     refused: Refused | None = None

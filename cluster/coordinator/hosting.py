@@ -21,7 +21,7 @@ from cluster.wallets.wallet import Wallet
 if TYPE_CHECKING:
     from cluster.host.host import Host
 
-HOSTED_KINDS = Kind.CHANNEL_REQUEST, Kind.CHANNEL_REPLIES, Kind.CHANNEL_PAYMENTS
+HOSTED_KINDS = Kind.CHANNEL_REQUEST, Kind.CHANNEL_REPLIES, Kind.CHANNEL_PAYMENTS, Kind.CHANNEL_ADDRESSES
 
 
 class Hosting:

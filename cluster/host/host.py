@@ -95,6 +95,9 @@ class Host:
         if wallet is None:
             return
         self._context.enter(turn)
+        if header.kind is Kind.CHANNEL_ADDRESSES:
+            wallet.addresses.take(message, wallet.parts.group.members)
+            return
         due_ms, self._due_ms = self._due_ms, 0
         if header.kind is Kind.CHANNEL_REQUEST:
             request = _read(message, Request)

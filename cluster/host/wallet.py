@@ -21,6 +21,7 @@ from cluster.channels.requests import (
 )
 from cluster.host import requests
 from cluster.host.accepting import accept_channel
+from cluster.host.addresses import AddressRelay
 from cluster.host.channel import ChannelWorkers
 from cluster.host.claims import ClaimLeader
 from cluster.host.context import Context
@@ -70,6 +71,7 @@ class HostedWallet:
         self._channels: dict[bytes, ChannelWorkers] = {}
         self._awake: set[int] = set()
         self._tidied_height = -1
+        self.addresses = AddressRelay(group.wallet_id, context)
         self.payer = Payer(self.parts)
         self.money = Money(self.parts, self.payer)
 
@@ -141,7 +143,11 @@ class HostedWallet:
                 return None
             refused = shown(refusal)
         self.run()
-        return replace(status_of(self.parts, self._channels), book_bytes=book_bytes, refused=refused)
+        status, addresses = (
+            status_of(self.parts, self._channels),
+            self.addresses.shown_to(message.header.sender),
+        )
+        return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses)
 
     def answer_payments(
         self, asks: AskQuote | PayInvoices | AddInvoices | AskInvoices, message: Message

@@ -266,6 +266,7 @@ class Kind(IntEnum):
     CHANNEL_PAYMENTS = 234
     CHANNEL_NEWS = 235
     CHANNEL_FELLOW = 236
+    CHANNEL_ADDRESSES = 237
 
 
 class Header(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
@@ -459,6 +460,9 @@ KINDS: dict[Kind, KindRule] = {
     Kind.CHANNEL_NEWS: _rule(ChannelPayload, _LARGE, "coordinator", "payments and invoices", "is ignored"),
     Kind.CHANNEL_FELLOW: _rule(
         ChannelPayload, _LARGE, "node", "states, openings and signed transactions", "is rejected"
+    ),
+    Kind.CHANNEL_ADDRESSES: _rule(
+        ChannelPayload, 16 * 1024, "node coordinator", "a member's own address", "is ignored"
     ),
     Kind.RESERVE: _rule(Reserve, 1024, "coordinator", "nothing", "the same reserved nonces"),
     Kind.RESERVED: _rule(Reserved, 150 * 1024, "node", "the verdict", "replaces the older one"),

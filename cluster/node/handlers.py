@@ -212,6 +212,7 @@ class Handlers:
                 self.channel_readers,
                 self._log,
             )
+            self.listeners[Kind.CHANNEL_ADDRESSES] = self.channels.addresses.receive
             self.dealing.has_channels = self.channels.has_channels
             self.chain.is_claim, self.chain.may_be_claim = self.channels.is_claim, self.channels.may_be_claim
         self.channels.join(wallet_id, is_new=self._last is not None)

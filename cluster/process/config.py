@@ -7,6 +7,7 @@ present.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -40,11 +41,11 @@ CONFIG_VERSION = 1
 _KEYS = (
     *("version", "role", "name", "network", "allow_mainnet", "bind"),
     *("state_store", "anchor", "chain", "coordinators", "open_requests", "door", "tell", "socks"),
-    *("oracle", "oracle_from", "oracles", "lightning_listen"),
+    *("oracle", "oracle_from", "oracles", "lightning_listen", "member_listen"),
 )
 
 _OWNERS = {
-    **dict.fromkeys(("state_store", "oracle", "oracle_from"), "node"),
+    **dict.fromkeys(("state_store", "oracle", "oracle_from", "member_listen"), "node"),
     **dict.fromkeys(("door", "tell", "oracles", "lightning_listen"), "coordinator"),
 }
 """The keys that only one role may have."""
@@ -57,6 +58,10 @@ _TELL = "write a command and its arguments, like [/usr/bin/ntfy, publish, our-wa
 
 _LISTEN = "write an IP address of this machine and a port, like 0.0.0.0:9735"
 
+_MEMBER = "write the endpoint at which the other members reach this node, like tcp://192.168.1.20:7715"
+
+_MAX_ENDPOINT = 255
+
 _ANCHOR = "write the full path of a file, like /media/key/assent.anchor"
 
 
@@ -65,7 +70,7 @@ class Config:
     """The settings in config.yaml.
 
     Attributes:
-        bind: the address a coordinator listens at, if it differs from its public endpoint.
+        bind: the address a coordinator or a member listens at, if it differs from its public endpoint.
         state_store: where a node keeps an encrypted copy of its record log, or None.
         anchor: the path of a node's anchor file (rollback detection), or "".
         chain: the chain backends. If empty, a node uses none, and other roles use peers from the DNS seeds.
@@ -79,6 +84,7 @@ class Config:
         oracle_from: the height of that oracle's first block, or None to let it choose.
         oracles: the endpoints of the standalone oracles that a coordinator asks.
         lightning_listen: the address (`ADDRESS:PORT`) at which the host of a channel wallet accepts peers, or "".
+        member_listen: the endpoint at which the other members of a node's channel wallets reach it, or "".
     """
 
     role: str
@@ -98,6 +104,7 @@ class Config:
     oracle_from: int | None = None
     oracles: tuple[str, ...] = ()
     lightning_listen: str = ""
+    member_listen: str = ""
 
     @property
     def is_client_or_viewer(self) -> bool:
@@ -121,6 +128,11 @@ def write_config(config: Config) -> bytes:
         lines += [
             "# Mainnet uses real money. Read docs/threats.md, then set this to true.",
             f"allow_mainnet: {str(config.allow_mainnet).lower()}",
+        ]
+    if config.member_listen:
+        lines += [
+            "# The endpoint at which the other members of a channel wallet reach this node.",
+            f'member_listen: "{config.member_listen}"',
         ]
     if config.bind:
         lines += [
@@ -236,6 +248,7 @@ def _config(tree: Node) -> Config:
         tell=() if tell is None else tuple(need_text(item, _TELL) for item in need_items(tell, _TELL)),
         socks=read_socks(fields.get("socks")),
         lightning_listen=_address(fields.get("lightning_listen"), _LISTEN, listen=True),
+        member_listen=_endpoint(fields.get("member_listen")),
     )
     if all(fields.get(key) is None for key in ("oracle", "oracle_from", "oracles")):
         return config
@@ -308,6 +321,18 @@ def _address(tree: Node | None, hint: str, *, listen: bool = False) -> str:
     except ConfigError:
         raise ProfileError(tree.line, tree.path, hint) from None
     return where
+
+
+def _endpoint(tree: Node | None) -> str:
+    if tree is None:
+        return ""
+    where = need_text(tree, _MEMBER)
+    from cluster.transport import check_endpoint
+
+    with suppress(ConfigError):
+        if len(where) <= _MAX_ENDPOINT:
+            return check_endpoint(where)
+    raise ProfileError(tree.line, tree.path, _MEMBER)
 
 
 def _moved(tree: Node | None) -> Mapping[str, str]:

@@ -15,7 +15,7 @@ from cluster.storage.files import write_private
 from cluster.walletdb.backend_config import BackendConfig, write_chain
 from policy.profile.tree import Mapping
 
-__all__ = ["store_allow_mainnet", "store_chain", "store_gateway"]
+__all__ = ["store_allow_mainnet", "store_chain", "store_gateway", "store_member_listen"]
 
 
 def store_chain(datadir: DataDir, chain: Sequence[BackendConfig], socks: str) -> None:
@@ -29,6 +29,13 @@ def store_chain(datadir: DataDir, chain: Sequence[BackendConfig], socks: str) ->
 def store_gateway(datadir: DataDir, gateway: GatewayConfig) -> None:
     """Set the gateway for phones in a coordinator's config.yaml."""
     _store(datadir, replace(read_config(datadir), door=gateway), {"door": write_gateway(gateway)})
+
+
+def store_member_listen(datadir: DataDir, endpoint: str, bind: str) -> None:
+    """Set `member_listen` and `bind` in a node's config.yaml. An empty value removes the key."""
+    values = {"member_listen": endpoint, "bind": bind}
+    sections = {key: [f'{key}: "{value}"'] if value else [] for key, value in values.items()}
+    _store(datadir, replace(read_config(datadir), member_listen=endpoint, bind=bind), sections)
 
 
 def store_allow_mainnet(datadir: DataDir) -> None:

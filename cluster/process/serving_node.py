@@ -42,10 +42,7 @@ from cluster.settings.files import profile_of_texts
 from cluster.storage.anchor import Anchor
 from cluster.storage.archive import Archive
 from cluster.storage.datadir import DataDir
-from cluster.transport import (
-    NodeEndpoint,
-    NodeLinks,
-)
+from cluster.transport import BothLinks, NodeEndpoint, NodeLinks
 from cluster.wallets.backup import backup_of
 from curve import blind
 
@@ -148,7 +145,7 @@ def serve_node(
         def do(act: Callable[[Now, bytes], Step]) -> None:
             driver.do(act)
 
-        channels = MemberWatch(party, node, do, stack)
+        channels = MemberWatch(party, node, keys.transport().secret, do, stack)
         looks = (
             _link_watch(roster, endpoints, on_link),
             _carrier_watch(party, node, keys, do, stack),
@@ -158,7 +155,7 @@ def serve_node(
         driver = Driver(
             node,
             memory,
-            links,
+            BothLinks(links, channels),
             on_turn=_polling_watches(watch, chain, node, do, looks),
             on_question=on_question,
             on_notice=on_notice,

@@ -31,6 +31,10 @@ class ChannelTxRecord(ChannelRecord, frozen=True):
     """A signed transaction that a member broadcasts for a channel."""
 
 
+class ChannelAddressRecord(ChannelRecord, frozen=True):
+    """A member's signed statement of where it listens for the other members, and which listeners it knows."""
+
+
 class ChannelHtlcsRecord(ChannelRecord, frozen=True):
     """The HTLC outputs of the peer's commitment `number`, which justice needs. It is found by the index."""
 

@@ -39,6 +39,7 @@ from cluster.records.changes import (
 )
 from cluster.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
 from cluster.records.channels import (
+    ChannelAddressRecord,
     ChannelEntryRecord,
     ChannelHostRecord,
     ChannelHtlcsRecord,
@@ -462,6 +463,7 @@ KINDS: dict[str, type[Body]] = {
     "channel-ended": PaymentsEnded,
     "channel-rolled-up": PaymentsRolledUp,
     "channel-tx": ChannelTxRecord,
+    "channel-address": ChannelAddressRecord,
     "channel-htlcs": ChannelHtlcsRecord,
     "channel-unproven": ChannelsUnproven,
     "channel-host": ChannelHostRecord,

@@ -1,4 +1,4 @@
-"""Carries messages over encrypted ZeroMQ (CURVE) connections. Only the coordinator listens; the others connect.
+"""Carries messages over encrypted ZeroMQ (CURVE) connections. Coordinators and channel members listen.
 
 A connection proves only who delivered a message. The author is proven by the message's signature, which is
 checked elsewhere. Sending never blocks. Oversized messages are rejected here, because libzmq would drop them
@@ -62,7 +62,7 @@ __all__ = [
 if not TYPE_CHECKING:  # type checkers must still reject a misspelled name
 
     def __getattr__(name: str) -> object:
-        """Import the listening side on first use, because a node never listens."""
+        """Import the listening side on first use, because most nodes never listen."""
         module = {"CoordinatorEndpoint": "listener", "Counters": "listener", "AllowSet": "zap"}.get(name)
         if module is None:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")

@@ -90,7 +90,7 @@ class NodeEndpoint:
         self._public_key = crypto_scalarmult_base(secret_key)
         self._clock = clock
         self._buckets = PeerBuckets(allowance, clock())
-        self.dropped = 0
+        self.dropped = self.handshakes = 0
         self._refusals = 0
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._open()
@@ -198,6 +198,7 @@ class NodeEndpoint:
         if event == zmq.EVENT_HANDSHAKE_SUCCEEDED:
             self._state = LinkState.CONNECTED
             self._refusals = 0
+            self.handshakes += 1
         elif event in _DOWN:
             self._state = LinkState.CONNECTING
         self._rebuild_at = self._clock() + self._stuck_after_s

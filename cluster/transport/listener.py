@@ -1,4 +1,4 @@
-"""The coordinator's listening socket, to which known nodes and clients connect."""
+"""The listening socket of a coordinator, or of a channel wallet's member, to which known parties connect."""
 
 from __future__ import annotations
 

@@ -20,6 +20,11 @@ chain: 192.168.1.5:8333
 oracle: true
 # oracle_from: 960000           # the first block to attest; by default, one before the oldest wallet was made
 
+# Where the other members of a channel wallet reach this node (docs/howto/hold-a-channel.md). Nothing listens until the
+# node has such a wallet. `bind` is needed only if the local address differs, as behind NAT.
+member_listen: tcp://home.example:7715
+bind: tcp://0.0.0.0:7715
+
 # New addresses of coordinators that have moved, by roster name. The coordinator's key still authenticates it.
 # Clients and approvers can use this section too.
 coordinators:

@@ -12,6 +12,7 @@ from assent._client.channels.events import ChannelProgressed, ChannelVerified, O
 from assent._client.channels.following import Follower
 from assent._client.channels.funding import Funding, load, release, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
+from assent._client.channels.host_reliance import warn_if_host_needed
 from assent._client.channels.listing import ChannelInfo
 from assent._client.channels.peers import Peer
 from assent._client.channels.verifying import check_fundable
@@ -117,6 +118,7 @@ class _Opener:
             payment_id = self._resumed(link, status)
             status = cancel_stopped(link, wallet, status)
             if payment_id is None:
+                warn_if_host_needed(link, status, wallet.progress)
                 self._confirm()
                 payment_id = self._negotiate(link, status)
             command.payment_id = payment_id

@@ -122,9 +122,8 @@ def _folders(*files: Path | None) -> Iterator[Path]:
 
 
 def _ports(party: DataDir, config: Config) -> Iterator[int]:
-    if config.role != "coordinator":
-        return
-    bind = config.bind or read_own_part(party, config).endpoint
-    for address in (bind, config.door.listen if config.door else ""):
+    endpoint = read_own_part(party, config).endpoint if config.role == "coordinator" else config.member_listen
+    bind = endpoint and (config.bind or endpoint)
+    for address in (bind, config.door.listen if config.door else "", config.lightning_listen):
         if (port := address.rpartition(":")[2]).isdigit():
             yield int(port)

@@ -6,6 +6,7 @@ import click
 
 from assent.cli.channel.books import deal, upload
 from assent.cli.channel.closing import close
+from assent.cli.channel.listening import listen
 from assent.cli.channel.listing import listed, show
 from assent.cli.channel.opening import open_command
 from assent.cli.channel.options import LIMITS
@@ -14,7 +15,7 @@ from assent.cli.channel.setup import setup
 __all__ = ["channel"]
 
 
-@click.group(commands=[setup, deal, upload, open_command, listed, show, close], epilog=LIMITS)
+@click.group(commands=[setup, listen, deal, upload, open_command, listed, show, close], epilog=LIMITS)
 def channel() -> None:
     """Open and close Lightning channels whose key is split among the nodes. Not on mainnet.
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import click
 
 from assent._client.channels.host_link import check_network, host_of
+from assent._client.channels.host_reliance import check_new_wallet
 from assent._client.channels.listing import dealing_key
 from assent._client.channels.setup import Wishes, make_channel_wallet, plan_channel_wallet
 from assent._client.keygen import check_wallet_name, with_newest_roster
@@ -87,6 +88,7 @@ def setup(
             wallet = make_channel_wallet(client, proposal, timeout_s, _PROPOSAL_LIFE_S)
         else:
             call.output.talk(f"wallet {name} already exists")
+        check_new_wallet(client, wallet)
     _print_wallet(call.output, wallet, roster, digest(proposal.encoded))
 
 

@@ -17,6 +17,7 @@ from cluster.messages.codec import Identity, Message
 from cluster.messages.hello import reads_channel_payments
 from cluster.messages.kinds import Kind
 from cluster.node.chain import ChainHandler
+from cluster.node.channels.addresses import AddressHandler
 from cluster.node.channels.batches import answer_batch, refuse_stranger
 from cluster.node.channels.continuity import Continuity
 from cluster.node.channels.fellows import Fellows
@@ -28,6 +29,7 @@ from cluster.node.keygen import KeygenHandler
 from cluster.node.signing import SigningHandler
 from cluster.node.vault import Vault
 from cluster.peers.heads import HeadHandler
+from cluster.records.channels import ChannelAddressRecord
 from cluster.records.clocks import ClockRecord
 from cluster.records.log import Body
 from cluster.records.past import RecordLog
@@ -64,6 +66,7 @@ class ChannelHandler:
         self._chain, self._signing, self._readers, self._records = chain, signing, readers, records
         self.members: dict[bytes, Member] = {}
         self.fellows = Fellows(roster, identity.public, self._members_of)
+        self.addresses = AddressHandler(identity.public, readers, self.fellows)
         self._reports: dict[bytes, Report] = {}
         self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}
         """By coordinator and wallet, the last report and the time at which it is due again."""
@@ -73,6 +76,7 @@ class ChannelHandler:
         charter = self._wallets[wallet_id].first_charter
         continuity = Continuity(self._heads, charter, digest(codec.encode(charter)), is_new=is_new)
         membership = Membership(self._roster, self._identity, self._wallets, wallet_id, continuity)
+        self.addresses.join(membership)
         self.members[wallet_id] = Member(
             membership, self._secrets, self._judge, self._chain, self._records, self._signing
         )
@@ -111,11 +115,15 @@ class ChannelHandler:
         if isinstance(entry, SnapshotRecord):
             for member in self.members.values():
                 member.claiming.past.forget_recent()
+        if isinstance(entry, ChannelAddressRecord):
+            self.addresses.apply(entry, wallet_id)
         if wallet_id in self.members:
             self.members[wallet_id].apply(entry)
 
     def needs(self, entry: Body, wallet_id: bytes) -> bool:
         """Return False for a record about channels that a snapshot may archive."""
+        if isinstance(entry, ChannelAddressRecord):
+            return self.addresses.needs(entry, wallet_id)
         return wallet_id not in self.members or self.members[wallet_id].needs(entry)
 
     def receive(self, message: Message, turn: Turn) -> None:
@@ -129,6 +137,7 @@ class ChannelHandler:
 
     def greeted(self, coordinator: bytes) -> None:
         """Make the reports to a coordinator due, since it may have restarted."""
+        self.addresses.greeted(coordinator)
         for wallet_id in self.members:
             self._reported.pop((coordinator, wallet_id), None)
 
@@ -138,6 +147,7 @@ class ChannelHandler:
         Return True if a member's report has changed, since a spend may wait for its state, readiness or view.
         """
         before = dict(self._reports)
+        self.addresses.tick(turn)
         for wallet_id, member in self.members.items():
             if member.membership.continuity.tick(turn):
                 # After a crash the anchor may lack the last promise. A commit moves it before that is sent again.

@@ -1,0 +1,63 @@
+"""`assent channel listen`: let the other members reach this node without a coordinator."""
+
+from __future__ import annotations
+
+import click
+
+from assent._device.member_listening import DEFAULT_PORT, set_member_listening
+from assent.cli.call import Call, common
+from assent.events import Level
+from cluster.errors import UsageError
+
+__all__ = ["listen"]
+
+
+@click.command()
+@common
+@click.argument("address", default="", metavar="[HOST[:PORT]]")
+@click.option(
+    "--bind",
+    default="",
+    metavar="ADDRESS[:PORT]",
+    help=f"Local address to listen on, such as 0.0.0.0:{DEFAULT_PORT}. Needed only if it differs, as behind a router.",
+)
+@click.option(
+    "--off", is_flag=True, help="Stop listening. The node still connects to the members that listen."
+)
+def listen(call: Call, *, address: str, bind: str, off: bool) -> None:
+    """Let the other members connect to this node, so that channels are safe without the host. Run this on a member.
+
+    HOST is the name, IP address or onion service by which the others reach this machine, and PORT is 7715 by default.
+    At least two members must listen, or one more than may be hostile. Only the members' keys are admitted, and they
+    learn the address by themselves, also when it changes.
+
+    \b
+    Examples:
+      assent channel listen 192.168.1.20
+      assent channel listen home.example:7715 --bind 192.168.1.20
+    """
+    if off and (address or bind):
+        raise UsageError("--off takes no address", code="conflicting-options")
+    if not off and not address:
+        raise UsageError(
+            "give the address by which the other members reach this node, such as 192.168.1.20, or --off",
+            code="listen-required",
+        )
+    datadir = call.locate()
+    done = set_member_listening(datadir, address, bind)
+    call.output.talk(f"  saved in {datadir.config_file}")
+    call.output.talk("  restart the node to apply this: `assent stop`, then `assent run`")
+    if done.endpoint:
+        call.output.talk(
+            "  if it runs as a system service, run `assent service install` again to allow the port"
+        )
+    if done.endpoint and not done.has_backend:
+        call.output.talk(
+            "  warning: a listener counts only with its own chain backend; run `assent chain use URL --node`",
+            Level.WARNING,
+        )
+    text = f"the other members will reach this node at {done.endpoint}, and it will listen at {done.bind}"
+    call.output.give(
+        {"endpoint": done.endpoint, "bind": done.bind, "config": str(datadir.config_file)},
+        text if done.endpoint else "this node will not listen for other members",
+    )
