@@ -15,14 +15,14 @@ from cluster.host.troubles import Trouble
 from cluster.machine.turn import Turn
 from lightning.group import Group
 from lightning.log.certificates import check_verdict
-from lightning.log.state import Bounds
+from lightning.log.state import RECOVERY_RULES, Bounds
 from lightning.log.steps import Fact, Verdict
 from lightning.values import Refusal
 from lightning.views import ChannelView
 
 ASLEEP_AFTER_MS = 15_000
 
-_TOO_OLD = "its release of Assent does not know payments through channels; upgrade it"
+_TOO_OLD = "its release of Assent does not know the rules of this wallet's channels; upgrade it"
 
 
 class Members:
@@ -76,7 +76,10 @@ class Members:
         return self._reachable[1]
 
     def _is_too_old(self, identity: bytes) -> bool:
-        return self._context.versions.lacks_channel_payments(identity) and self._records.is_upgrading
+        versions, records = self._context.versions, self._records
+        if versions.lacks_channel_payments(identity):
+            return records.is_upgrading
+        return versions.lacks_channel_recovery(identity) and records.coming_rules >= RECOVERY_RULES
 
     def reports(self) -> Mapping[int, Report]:
         """Return the recent reports, by member."""

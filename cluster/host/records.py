@@ -104,10 +104,15 @@ class HostRecords:
         self._payloads: dict[bytes | str, bytes] = {}
 
     @property
+    def coming_rules(self) -> int:
+        """The version of the rules that the log has, or that the entry in flight brings."""
+        steps = () if self.pending is None else self.pending.steps
+        return max((step.rules for step in steps if isinstance(step, Upgrade)), default=self.state.rules)
+
+    @property
     def is_upgrading(self) -> bool:
         """True if the log has the rules with payments, or the entry in flight brings them."""
-        steps = () if self.pending is None else self.pending.steps
-        return self.state.rules >= PAYMENT_RULES or any(isinstance(step, Upgrade) for step in steps)
+        return self.state.rules >= PAYMENT_RULES or self.coming_rules >= PAYMENT_RULES
 
     def apply(self, payload: bytes) -> None:
         """Take a new or replayed record's payload."""

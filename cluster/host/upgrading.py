@@ -1,25 +1,40 @@
-"""Decides whether a wallet's log may move to the rules that have payments."""
+"""Decides whether a wallet's log may move to a newer version of the rules. It does so only when a step needs them."""
 
 from __future__ import annotations
 
 from cluster.host.hosted import WalletParts
 from cluster.host.troubles import Trouble
-from lightning.log.state import PAYMENT_RULES
+from lightning.log.state import PAYMENT_RULES, RECOVERY_RULES, State
+from lightning.log.steps import Upgrade
 from lightning.values import Refusal
 
+_NEEDED_BY = {
+    PAYMENT_RULES: "payments through channels need",
+    RECOVERY_RULES: "a restored or new member of a channel wallet needs",
+}
 
-def check_upgradable(wallet: WalletParts) -> None:
-    """Raise Refusal unless the log has payments, or w members know them and none is known to be older."""
-    if wallet.records.is_upgrading:
+
+def check_upgradable(wallet: WalletParts, rules: int = PAYMENT_RULES) -> None:
+    """Raise Refusal unless the log has these rules, or w members know them and none is known to be older."""
+    if wallet.records.coming_rules >= rules:
         return
-    context, members, group = wallet.context, wallet.members, wallet.group
-    known = [i for i, key in enumerate(group.members) if context.versions.reads_channels(key)]
-    older = [members.name(i) for i in known if not context.versions.reads_channel_payments(group.members[i])]
-    if older:
-        reason = f"payments through channels need a newer release of Assent; upgrade {', '.join(older)}"
+    versions, members, group = wallet.context.versions, wallet.members, wallet.group
+    knows_rules = (
+        versions.reads_channel_payments if rules == PAYMENT_RULES else versions.reads_channel_recovery
+    )
+    known = [i for i, key in enumerate(group.members) if versions.reads_channels(key)]
+    if older := [members.name(i) for i in known if not knows_rules(group.members[i])]:
+        reason = f"{_NEEDED_BY[rules]} a newer release of Assent; upgrade {', '.join(older)}"
         raise Refusal(Trouble.OLD_MEMBER, reason)
     if len(known) < group.w:
         raise members.too_few(group.w, known)
+
+
+def upgrades(wallet: WalletParts, state: State, rules: int) -> tuple[Upgrade, ...]:
+    """Return the steps that bring `state` to these rules, if it lacks them. Raise Refusal if it may not have them."""
+    if state.rules < rules:
+        check_upgradable(wallet, rules)
+    return tuple(Upgrade(version) for version in range(state.rules + 1, rules + 1))
 
 
 def ask_upgrade(wallet: WalletParts) -> None:

@@ -19,6 +19,7 @@ from lightning.log.steps import (
     Fact,
     Lapsed,
     PaymentVerdict,
+    Returning,
     Verdict,
 )
 from lightning.log.tags import Tag
@@ -27,10 +28,10 @@ from lightning.values import Refusal, digest
 Signer = Callable[[bytes], bytes]
 """Returns the Ed25519 signature of a message by a member's identity key."""
 
-Subject = Proposal | Fact | Lapsed
+Subject = Proposal | Fact | Lapsed | Returning
 """What a plain verdict is about."""
 
-_SUBJECTS = {Proposal: "proposal", Fact: "fact", Lapsed: "lapsed"}
+_SUBJECTS = {Proposal: "proposal", Fact: "fact", Lapsed: "lapsed", Returning: "returning"}
 _DOMAIN = b"assent/channel/statement\x00"
 
 

@@ -14,6 +14,7 @@ from lightning.book import check_header
 from lightning.group import Group
 from lightning.keys import basepoints
 from lightning.log.certificates import check_verdicts
+from lightning.log.returning import check_not_forgotten
 from lightning.log.signers import checked_signers
 from lightning.log.state import MAX_FUNDING_INPUTS, Channel, Proposal, Stage, State
 from lightning.log.steps import Fund, Open
@@ -30,6 +31,8 @@ def open_channel(group: Group, state: State, step: Open) -> State:
     """Return the state with a new channel, whose id, book and key index are then used for good."""
     proposal = step.proposal
     check_verdicts(group, proposal, step.verdicts)
+    for verdict in step.verdicts:
+        check_not_forgotten(group, state, verdict.member, proposal)
     if state.height > proposal.last_height:
         raise Refusal(Tag.LOG_VERDICTS, f"the approval of the channel ended at height {proposal.last_height}")
     check_proposal(group, state, proposal)

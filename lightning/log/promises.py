@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from frost.nested import NestedSession
 from lightning.book import Lock
 from lightning.group import Group
-from lightning.log import commitments, validator
+from lightning.log import commitments, returning, validator
 from lightning.log.certificates import Signer, check_certified, sign_ack, state_hash
 from lightning.log.events import Acknowledged, Certified, CloseSigned, Event, LockOpened
 from lightning.log.mutual import CloseSession, Offer, close_session
@@ -106,9 +106,19 @@ def accept_certificate(group: Group, promises: Promises, certificate: Certificat
 
 
 def acknowledge(
-    group: Group, promises: Promises, entry: Entry, member: int, head: bytes, sign: Signer
+    group: Group,
+    promises: Promises,
+    entry: Entry,
+    member: int,
+    head: bytes,
+    sign: Signer,
+    *,
+    is_lost: bool = False,
 ) -> tuple[tuple[Event, ...], Acknowledged]:
-    """Return the events to store, and the acknowledgement. A repeated entry has no events, and gets the same one."""
+    """Return the events to store, and the acknowledgement. A repeated entry has no events, and gets the same one.
+
+    A member that `is_lost` may have forgotten anything, so it vouches for nothing and makes no exit nonce.
+    """
     if promises.last is not None and promises.last.entry == entry:
         return (), promises.last
     certified = accept_certificate(group, promises, entry.certificate) if entry.certificate else None
@@ -116,8 +126,14 @@ def acknowledge(
         promises = promises.after(certified)
     check_height_is_free(promises, entry.height)
     state = validator.apply(group, promises.state, entry)
-    ack = sign_ack(group, entry, state, member, head, listed(promises), sign)
-    event = Acknowledged(entry, state, ack, _new_exit_nonces(promises, state, member))
+    beneath, promised = promises.state, listed(promises)
+    unvouched = [
+        channel.id
+        for channel in beneath.channels
+        if is_lost or channel.id in promised or returning.is_in_doubt(group, beneath, member, channel)
+    ]
+    ack = sign_ack(group, entry, state, member, head, unvouched, sign)
+    event = Acknowledged(entry, state, ack, () if is_lost else _new_exit_nonces(promises, state, member))
     return ((event,) if certified is None else (certified, event)), event
 
 

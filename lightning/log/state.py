@@ -14,6 +14,7 @@ from lightning.terms import Balances, Htlc, Limits, Terms
 from lightning.values import (
     MAX_CHANNELS,
     MAX_HTLCS,
+    MAX_MEMBERS,
     U16,
     U32,
     U63,
@@ -30,6 +31,12 @@ from lightning.values import (
 
 PAYMENT_RULES = 2
 """The version of the rules from which a wallet pays and is paid."""
+
+RECOVERY_RULES = 3
+"""The version of the rules from which members come back after a loss of records, or are replaced."""
+
+MAX_ENTRIES_AHEAD = 10_000
+"""The most entries of the log for which a verdict on a proposal stays valid."""
 
 MAX_INDEXES = 1_000
 """Each channel takes one key index below this, for good."""
@@ -237,6 +244,20 @@ class Accepted(Value, frozen=True):
     preimage: Bytes32 | None = None
 
 
+class Return(Value, frozen=True):
+    """The newest `back` step, at `height`, of the member with this identity key.
+
+    `doubts` pairs the key index of each channel of that time with the number of our next commitment then.
+    """
+
+    identity: Bytes32
+    count: U32
+    lineage: U32
+    nonce: Bytes32
+    height: U63
+    doubts: Annotated[tuple[tuple[U16, U63], ...], Meta(max_length=MAX_CHANNELS)] = ()
+
+
 class State(Value, frozen=True):
     """A channel wallet after `height` entries. `State()` is the start, which needs no certificate."""
 
@@ -251,6 +272,7 @@ class State(Value, frozen=True):
     entered: Annotated[tuple[tuple[U63, bytes], ...], Meta(max_length=MAX_AHEAD + 1)] = ()
     """By `last_height`, until that has passed, the first 8 bytes of the id of each payment that has entered."""
     accepted: Annotated[tuple[Accepted, ...], Meta(max_length=MAX_CHANNELS * MAX_HTLCS)] = ()
+    returns: Annotated[tuple[Return, ...], Meta(max_length=MAX_MEMBERS)] = ()
 
     def channel(self, channel_id: bytes) -> Channel | None:
         """Return the channel with this id, or None."""

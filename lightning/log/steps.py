@@ -15,6 +15,7 @@ from lightning.values import (
     MAX_HTLCS,
     MAX_MEMBERS,
     U16,
+    U32,
     U63,
     Bytes32,
     Bytes33,
@@ -160,7 +161,7 @@ class Seen(Value, frozen=True, tag="seen"):
 
 
 class Upgrade(Value, frozen=True, tag="upgrade"):
-    """Moves the log to the next version of the rules. Version 2 has payments."""
+    """Moves the log to the next version of the rules. Version 2 has payments, and 3 has `back`."""
 
     rules: U16
 
@@ -193,7 +194,40 @@ class Preimage(Value, frozen=True, tag="preimage"):
     preimage: Bytes32
 
 
-Step = Open | Drop | Fund | Take | Sign | Revoked | Rename | Seen | Upgrade | Pay | End | Accept | Preimage
+class Returning(Value, frozen=True):
+    """A member's statement that it may have lost records, and asks to come back for the `count`th time.
+
+    `lineage` is that of its record log. It draws `nonce` after the loss, and never stores it.
+    """
+
+    count: U32
+    lineage: U32
+    nonce: Bytes32
+
+
+class Back(Value, frozen=True, tag="back"):
+    """Lets the member that signed `statement` take part again, from the next entry on."""
+
+    statement: Returning
+    verdict: Verdict
+
+
+Step = (
+    Open
+    | Drop
+    | Fund
+    | Take
+    | Sign
+    | Revoked
+    | Rename
+    | Seen
+    | Upgrade
+    | Pay
+    | End
+    | Accept
+    | Preimage
+    | Back
+)
 MAX_STEPS = 512
 Steps = Annotated[tuple[Step, ...], Meta(max_length=MAX_STEPS)]
 

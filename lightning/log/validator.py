@@ -8,12 +8,13 @@ from msgspec.structs import replace
 
 from frost.nested import NestedSession
 from lightning.group import Group
-from lightning.log import commitments, exchange, opening, paying, receiving, sizes
+from lightning.log import commitments, exchange, opening, paying, receiving, returning, sizes
 from lightning.log.certificates import check_certified, check_verdicts
 from lightning.log.signers import rename
-from lightning.log.state import PAYMENT_RULES, Channel, Stage, State
+from lightning.log.state import PAYMENT_RULES, RECOVERY_RULES, Channel, Stage, State
 from lightning.log.steps import (
     Accept,
+    Back,
     Certificate,
     Drop,
     End,
@@ -36,7 +37,7 @@ from lightning.log.steps import (
 from lightning.log.tags import Tag
 from lightning.values import MAX_CHANNELS, Refusal, encode
 
-RULES = PAYMENT_RULES
+RULES = RECOVERY_RULES
 """The newest version of the rules in this package. It also follows every older one."""
 
 MAX_ENTRY_BYTES, MAX_STATE_BYTES = 200 * 1024, 780 * 1024
@@ -121,10 +122,26 @@ def _apply_step(group: Group, state: State, step: Step) -> State:
             return state.with_channel(rename(group, known_channel(state, step.channel), step.signers))
         case Seen():
             return _seen(group, state, step)
+        case _:
+            return _apply_later_step(group, state, step)
+
+
+def _apply_later_step(
+    group: Group, state: State, step: Upgrade | Back | Pay | End | Accept | Preimage
+) -> State:
+    match step:
         case Upgrade():
             return _upgrade(state, step.rules)
-        case _:
+        case Pay() | End() | Accept() | Preimage():
             return _apply_payment_step(group, state, step)
+        case _:
+            return _apply_recovery_step(group, state, step)
+
+
+def _apply_recovery_step(group: Group, state: State, step: Back) -> State:
+    if state.rules < RECOVERY_RULES:
+        raise Refusal(Tag.LOG_STEP, f"version {state.rules} of the rules has no restored or new members")
+    return returning.back(group, state, step)
 
 
 def _apply_payment_step(group: Group, state: State, step: Pay | End | Accept | Preimage) -> State:
@@ -144,6 +161,8 @@ def _apply_payment_step(group: Group, state: State, step: Pay | End | Accept | P
 def _upgrade(state: State, rules: int) -> State:
     if not state.rules + 1 == rules <= RULES:
         raise Refusal(Tag.LOG_STEP, f"the log cannot go from version {state.rules} of the rules to {rules}")
+    if rules > PAYMENT_RULES:
+        return replace(state, rules=rules)
     channels = (replace(channel, first_payable_id=channel.their_next_htlc_id) for channel in state.channels)
     return _with_room(replace(state, rules=rules, channels=tuple(channels)))
 
