@@ -7,12 +7,13 @@ records still signs them.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from functools import partial
+from typing import TypeVar
 
 from cluster.channels.orders import (
     MAX_ORDERS,
-    NOT_READY,
     AskClaimNonces,
     ClaimParts,
     Done,
@@ -24,6 +25,7 @@ from cluster.channels.orders import (
 from cluster.judge.chain_report import Spent
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
+from cluster.node.channels.claim_view import ClaimView
 from cluster.node.channels.known_preimages import KnownPreimages
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.outlook import OnChainReport, Outlook
@@ -31,15 +33,14 @@ from cluster.node.channels.past_htlcs import Find, PastHtlcs
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.records.channels import ChannelHtlcsRecord, ChannelTxRecord
 from cluster.records.log import Body
-from lightning import claims, publishing
+from lightning import publishing
 from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Outpoint, Tx
-from lightning.claim_fees import Held, Pricing
+from lightning.claim_fees import Held
 from lightning.claims import ClaimTag, ClaimTx
-from lightning.duties import is_anchor_child, is_our_point, is_second_level
+from lightning.duties import is_anchor_child, is_second_level
 from lightning.htlc_duties import Knowledge
 from lightning.log.state import PAYMENT_RULES, Channel
-from lightning.preimages import hash_of
 from lightning.sightings import Sight, Watch, watch_of
 from lightning.values import Refusal, Value, decode, encode
 from lightning.views import ChannelView, Claim, HtlcClue
@@ -47,7 +48,7 @@ from lightning.views import ChannelView, Claim, HtlcClue
 FRESH_MS = 120_000
 """How long a view of the chain counts as fresh after the chain backend last confirmed it."""
 
-_NO_VIEW = "this node has no view of the channel on the chain yet"
+_T = TypeVar("_T")
 
 
 class Kept(Value, frozen=True):
@@ -90,17 +91,17 @@ class Claiming:
         self._is_reserved, self._is_chain_doubted = is_reserved, is_chain_doubted
         self._held: dict[bytes, tuple[Held, ...]] = {}
         self._children: set[bytes] = set()
-        self._points: dict[bytes, bytes] = {}
-        """By channel, the per-commitment point of our mined commitment, as a claim has shown it."""
-        self._clues: dict[bytes, dict[int, HtlcClue]] = {}
-        """By the txid of a mined commitment, the HTLC outputs that only claims have shown."""
         self._preimages = KnownPreimages(membership)
         self.past = PastHtlcs(membership.wallet_id, find)
-        self._sight: Sight | None = None
+        self._own = self._new_view()
+        self._shown: dict[bytes, ClaimView] = {}
+        self._of_backend: Sight | None = None
+        self._proven: tuple[Sight, Now | None] | None = None
+        self.is_behind = False
+        """True while fellow members show that this member's view misses blocks."""
         self._searched: Sight | None = None
         self._confirmed: Now | None = None
         self._channels: tuple[Channel, ...] = ()
-        self._outlook: Outlook | None = None
         self._work: ChainWork | None = None
 
     # The chain.
@@ -119,15 +120,43 @@ class Claiming:
 
     def see(self, sight: Sight, confirmed: Now) -> None:
         """Take the view that the chain backend confirmed at that time. The same object again only renews it."""
-        if sight is not self._sight:
-            self._sight, self._outlook = sight, None
-        self._confirmed = confirmed
+        self._of_backend, self._confirmed = sight, confirmed
+        self._choose_sight()
+
+    def see_proven(self, sight: Sight | None, fresh_at: Now | None) -> None:
+        """Take the view that attested blocks prove, and when it was last fresh. It displaces the backend's if it is."""
+        self._proven = None if sight is None else (sight, fresh_at)
+        self._choose_sight()
+
+    def show(self, source: bytes, sight: Sight | None) -> Outlook | None:
+        """Take what unattested headers and branches of one source show, and return what follows from it.
+
+        Such a view only makes this member exit and sign claims. Nothing of it is stored or reported.
+        """
+        if sight is None:
+            self._shown.pop(source, None)
+            return None
+        self._refresh()
+        view = self._shown[source] = self._shown.get(source) or self._new_view()
+        view.see(sight)
+        return view.look()
+
+    def _choose_sight(self) -> None:
+        proven = self._proven
+        self._own.see(proven[0] if proven and (proven[1] or self._of_backend is None) else self._of_backend)
+
+    @property
+    def _sight(self) -> Sight | None:
+        return self._own.sight
 
     def fresh_sight(self, now: Now) -> Sight | None:
         """Return the member's view of the chain, or None if it has none, or may be missing blocks."""
-        if self._confirmed is None or self._is_chain_doubted():
+        confirmed = None if self._is_chain_doubted() else self._confirmed
+        if self._proven is not None and self._proven[0] is self._sight:
+            confirmed = self._proven[1]
+        if confirmed is None or self.is_behind:
             return None
-        age_ms = now.monotonic_ms - self._confirmed.monotonic_ms + now.asleep_ms - self._confirmed.asleep_ms
+        age_ms = now.monotonic_ms - confirmed.monotonic_ms + now.asleep_ms - confirmed.asleep_ms
         return self._sight if age_ms <= FRESH_MS else None
 
     def remember(self, turn: Turn) -> None:
@@ -152,9 +181,9 @@ class Claiming:
         return self._preimages.is_stored(payment_hash)
 
     def is_overdue(self, channel_id: bytes) -> bool:
-        """Return True if an HTLC forces the channel to exit, by this member's own view."""
-        outlook = self.look()
-        return outlook is not None and channel_id in outlook.overdue
+        """Return True if an HTLC forces the channel to exit, by this member's own view or by one that it is shown."""
+        outlooks = (self.look(), *(view.look() for view in self._shown.values()))
+        return any(outlook is not None and channel_id in outlook.overdue for outlook in outlooks)
 
     def report(self, now: Now) -> OnChainReport:
         """Return the member's views and claims, and with a fresh view also its tip and facts."""
@@ -233,7 +262,10 @@ class Claiming:
             self._keep_preimages(
                 (item for spend in tx.inputs for item in spend.witness if len(item) == 32), turn
             )
-            new = self._signed_claim(channel.id, tx)
+            view, new = self._by_any_view(lambda view: view.signed_claim(channel.id, tx))
+            if view is not self._own:  # a claim on a false chain must not displace one on the real chain
+                view.note_signed(new)
+                return Done()
         if new is not None and publishing.keep(held, new) != held:
             self._store(Kept(new), turn)
         return Done()
@@ -248,101 +280,53 @@ class Claiming:
         for preimage in self._preimages.new_among(items):
             self._store(Kept(preimage=preimage), turn)
 
-    def _learn_point(self, claim: Claim) -> None:
-        """Note a point that fits the mined commitment. A host can get one published that a single member knows."""
-        trace = self._sight.traces.get(claim.channel) if self._sight else None
-        if trace is None or trace.closing is None or claim.point == self._points.get(claim.channel):
-            return
-        if claim.point is not None and is_our_point(trace.watch.terms, trace.closing.tx, claim.point):
-            self._points[claim.channel], self._outlook = claim.point, None
-
-    def _learn_htlcs(self, claim: Claim) -> None:
-        """Note the clues and preimages that fit the mined commitment. A member may have slept through them."""
-        outputs = self._outlook_of(claim.channel).htlcs(claim.channel)
-        if outputs is None:
-            return
-        for clue in claim.htlcs:
-            known = outputs.clues.get(clue.vout)
-            if known is None and outputs.fits(clue):
-                known, self._outlook = (
-                    self._clues.setdefault(outputs.txid, {}).setdefault(clue.vout, clue),
-                    None,
-                )
-            is_right = known and clue.preimage and hash_of(clue.preimage) == known.payment_hash
-            if is_right and clue.preimage and self._preimages.add(clue.preimage, is_stored=False):
-                self._outlook = None
+    def _learn_preimage(self, preimage: bytes) -> None:
+        if self._preimages.add(preimage, is_stored=False):
+            self._outdate()
 
     def _approved(self, claim: Claim) -> ClaimTx:
-        self._learn_point(claim)
-        self._learn_htlcs(claim)
-        outlook = self._outlook_of(claim.channel)
-        pricing = next((p for p in outlook.pricings(claim.channel) if p.duty.is_meant_by(claim)), None)
-        if pricing is None:
-            raise Refusal(ClaimTag.DUTY, "this member does not see that output as ours to spend now")
-        pricing.check(claim.fee_sats, len(claim.fee_coins))
-        if not outlook.coins_kept_from(pricing.duty).isdisjoint(claim.fee_coins):
-            raise Refusal(ClaimTag.INPUTS, "a fee coin is needed for a claim with a deadline")
-        return self._built(outlook, pricing, claim.fee_coins, claim.fee_sats)
+        return self._by_any_view(lambda view: view.approved(claim))[1]
 
-    def _signed_claim(self, channel_id: bytes, tx: Tx) -> Held | None:
-        """Return the claim to hold, or None if it cannot replace the held one. Raise Refusal if it is no claim."""
-        outlook, outpoints = self._outlook_of(channel_id), [spend.outpoint for spend in tx.inputs]
-        pricings = outlook.pricings(channel_id)
-        pricing = next((p for p in pricings if p.duty.source.spend.outpoint == outpoints[0]), None)
-        if pricing is None:
-            raise Refusal(ClaimTag.DUTY, "this member does not see that output as ours to spend now")
-        others = outpoints[len(pricing.duty.sources) :]
-        fee_sats = self._built(outlook, pricing, others, 0).output.sats - tx.outputs[-1].sats
-        built = self._built(outlook, pricing, others, fee_sats)
-        if not built.is_signed_as(self._membership.group, tx):
-            raise Refusal(
-                ClaimTag.PUBLISHED, "the transaction is not the claim that this member builds, signed"
-            )
-        if not pricing.replaces(fee_sats, len(others)):
-            return None
-        signed = built.signed(built.signatures_in(tx))
-        return Held(
-            channel_id, pricing.duty.kind, signed, outlook.sight.tip, pricing.steps, pricing.duty.vout
-        )
-
-    def _built(self, outlook: Outlook, pricing: Pricing, coins: Sequence[Outpoint], fee_sats: int) -> ClaimTx:
-        confirmed = {coin.outpoint: coin for coin in outlook.sight.coins}
-        if not confirmed.keys() >= set(coins):
-            raise Refusal(ClaimTag.INPUTS, "a fee coin is not a confirmed, unspent coin of the wallet")
-        script = outlook.sight.traces[pricing.duty.channel].watch.wallet_script
-        spent = [confirmed[outpoint] for outpoint in coins]
-        return claims.build(self._membership.group, pricing.duty, spent, fee_sats, script)
-
-    def _outlook_of(self, channel_id: bytes) -> Outlook:
-        if self._membership.channel(channel_id) is None:
-            raise Refusal(ClaimTag.DUTY, "this member knows no such channel")
-        outlook = self.look()
-        if outlook is None or not outlook.covers(channel_id):
-            raise Refusal(NOT_READY, _NO_VIEW)
-        return outlook
+    def _by_any_view(self, judge: Callable[[ClaimView], _T]) -> tuple[ClaimView, _T]:
+        """Return the first view that does not refuse, with its result. Else raise the own view's Refusal."""
+        self._refresh()
+        try:
+            return self._own, judge(self._own)
+        except Refusal:
+            for view in self._shown.values():
+                with suppress(Refusal):
+                    return view, judge(view)
+            raise
 
     def look(self) -> Outlook | None:
-        """Return what follows from the member's latest view, fresh or not, or None if it has none."""
+        """Return what follows from the member's own latest view, fresh or not, or None if it has none."""
         self._refresh()
-        if self._outlook is None and self._sight is not None:
-            self._outlook = Outlook(
-                self._membership, self._sight, self._held, self._points, self._is_reserved, self._knowledge
-            )
-        return self._outlook
+        return self._own.look()
 
-    def _knowledge(self, channel_id: bytes) -> Knowledge | None:
+    def _new_view(self) -> ClaimView:
+        return ClaimView(
+            self._membership, lambda: self._held, self._is_reserved, self._knowledge, self._learn_preimage
+        )
+
+    def _outdate(self) -> None:
+        for view in (self._own, *self._shown.values()):
+            view.outdate()
+
+    def _knowledge(
+        self, channel_id: bytes, clues: Mapping[bytes, Mapping[int, HtlcClue]]
+    ) -> Knowledge | None:
         states = self._membership.state, self._membership.newest
         if (
             states[-1].rules < PAYMENT_RULES
         ):  # a coordinator of release 10 could not read the claims, not even the others
             return None
         accepted = {each.invoice.payment_hash for state in states for each in state.accepted}
-        return Knowledge(self._preimages.by_hash(), accepted, partial(self.past.of, channel_id), self._clues)
+        return Knowledge(self._preimages.by_hash(), accepted, partial(self.past.of, channel_id), clues)
 
     def _refresh(self) -> None:
         if self._channels is not self._membership.channels:
-            self._channels, self._outlook, self._work = self._membership.channels, None, None
-            self._searched = None
+            self._channels, self._work, self._searched = self._membership.channels, None, None
+            self._outdate()
             self._held = {key: held for key, held in self._held.items() if not self._is_gone(key)}
 
     def _is_gone(self, channel_id: bytes) -> bool:
@@ -365,10 +349,11 @@ class Claiming:
             self._children.add(kept.confirmed_child)
         if kept.preimage is not None:
             self._preimages.add(kept.preimage, is_stored=True)
-            self._outlook = None
+            self._outdate()
         if kept.held is not None:
             self._held[kept.held.channel] = publishing.keep(self._held.get(kept.held.channel, ()), kept.held)
-            self._outlook = self._work = None
+            self._work = None
+            self._outdate()
 
     def needs(self, entry: Body) -> bool:
         """Return False for what is found by the index, was replaced, or is about a resolved channel."""

@@ -7,7 +7,7 @@ from worlds.channel_htlcs import HtlcWatchers, htlc
 
 from assent.demo.regtest import RegtestChain
 from cluster.channels.orders import AskClaimNonces
-from cluster.node.channels.claiming import Claiming
+from cluster.node.channels.claim_view import ClaimView
 from cluster.process import channel_scan
 from lightning.claims import ClaimTag
 from lightning.log.state import Stage
@@ -55,7 +55,7 @@ def test_if_signers_read_no_clues_an_htlc_that_one_member_knows_would_stay(
     world, monkeypatch, reads_clues, count
 ):
     if not reads_clues:
-        monkeypatch.setattr(Claiming, "_learn_htlcs", lambda *_: None)
+        monkeypatch.setattr(ClaimView, "_learn_htlcs", lambda *_: None)
     world.revoke(*HTLCS[:1], asleep=(1, 2))
     assert len(world.claim(**SILENT)) == count
 
