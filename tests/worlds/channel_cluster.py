@@ -204,8 +204,9 @@ def channel_cluster(
     kind: type[AnchoredCluster] = AnchoredCluster,
     policy: str = "",
     people: Mapping[str, Sequence[str]] | None = None,
+    listeners: Sequence[str] = (),
 ) -> Iterator[ChannelCluster]:
-    """Run a cluster with a funded channel wallet and no books. Its host listens on loopback."""
+    """Run a cluster with a funded channel wallet and no books. Its host and `listeners` listen on loopback."""
     profiles = dict.fromkeys(MEMBERS[:members], policy or (REPOSITORY / "configs" / "home.yaml").read_text())
     with kind(root, profiles, kdf_memory_mib=19, people=people or {}) as cluster:
         gateway = f"127.0.0.1:{free_port()}" if people else ""
@@ -217,6 +218,8 @@ def channel_cluster(
         _configure(cluster, COORDINATOR, door=gateway and f"{{listen: '{gateway}'}}")
         for name in cluster.nodes:
             _configure(cluster, name, chain=btcd.where)
+        for name in listeners:
+            cluster.run(name, "channel", "listen", f"127.0.0.1:{free_port()}").need()
         cluster.start(COORDINATOR, *cluster.nodes)
         _set_up(cluster, threshold)
         address = cluster.run(CLIENT, "receive", "--wallet", WALLET).need()["address"]

@@ -29,13 +29,15 @@ Coin = tuple[str, int]
 class Contested:
     """One channel, from when it is open. `preimage` settles the invoice `settled`."""
 
-    def __init__(self, world: ChannelCluster, lnd: Lnd, channel: Mapping[str, Any]) -> None:
+    def __init__(
+        self, world: ChannelCluster, lnd: Lnd, channel: Mapping[str, Any], settled_blocks: int = 0
+    ) -> None:
         self.world, self.lnd, self.channel, self.btcd = world, lnd, channel, world.btcd
         self.funding: Coin = channel["funding_txid"], channel["funding_vout"]
         self._before_sats, self._height = world.balance_sats(), self.btcd("getblockcount")
         self._mined: dict[str, list[Coin]] = {}
         self.preimage = os.urandom(32)
-        self.settled = lnd.hold_invoice(SETTLED_SATS, self.preimage)
+        self.settled = lnd.hold_invoice(SETTLED_SATS, self.preimage, settled_blocks)
         self.unsettled = lnd.hold_invoice(UNSETTLED_SATS, os.urandom(32))
         self.incoming = world.invoice(INCOMING_SATS)
 

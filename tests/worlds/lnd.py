@@ -95,6 +95,7 @@ class Lnd:
         assert btcd.certificate, "lnd needs Btcd(..., tls=True)"
         root.mkdir(parents=True, exist_ok=True)
         self.root, self.btcd, self.log = root, btcd, root / "lnd.log"
+        self.database = root / "data" / "graph" / "regtest" / "channel.db"
         self._flags = (*_FLAGS, *flags)
 
     # REST.
@@ -150,9 +151,11 @@ class Lnd:
         """Return True if an invoice that this node issued has been paid."""
         return bool(self.lookup(invoice)["state"] == "SETTLED")
 
-    def hold_invoice(self, sats: int, preimage: bytes) -> str:
-        """Create an invoice whose HTLCs stay open until `settle` or `cancel`."""
-        made = self("POST", "/v2/invoices/hodl", value=sats, hash=sha256(preimage).digest())
+    def hold_invoice(self, sats: int, preimage: bytes, blocks: int = 0) -> str:
+        """Create an invoice whose HTLCs stay open until `settle` or `cancel`. `blocks` is their life, if not lnd's."""
+        made = self(
+            "POST", "/v2/invoices/hodl", value=sats, hash=sha256(preimage).digest(), cltv_expiry=blocks
+        )
         return str(made["payment_request"])
 
     def settle(self, preimage: bytes) -> None:
