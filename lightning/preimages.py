@@ -7,7 +7,7 @@ from hashlib import sha256
 
 from curve import Point, SecretScalar, tagged_hash
 from frost.locks import check_lock, holds_secret, make_lock, unlock
-from lightning.values import Bytes32, LockBytes, Msat, Refusal, Value
+from lightning.values import Bytes32, Bytes33, LockBytes, Msat, Refusal, Value
 
 PURPOSE = 2
 """The purpose in the label of a preimage. Those of a book's locks are 0 and 1."""
@@ -21,6 +21,13 @@ class InvoiceLock(Value, frozen=True):
     payment_hash: Bytes32
     msat: Msat
     lock: LockBytes
+
+
+class Opened(Value, frozen=True):
+    """A member's statement that `point` is its opening of an invoice's lock."""
+
+    invoice: InvoiceLock
+    point: Bytes33
 
 
 def hash_of(preimage: bytes) -> bytes:

@@ -5,19 +5,16 @@ An exit needs t members and the certified state, which any of them can supply. I
 
 from __future__ import annotations
 
-from collections.abc import Mapping
 from functools import partial
 
+from cluster.channels.exits import complete_exit, latest_take
 from cluster.channels.orders import AskExit, Done, ExitOpening, Publish
 from cluster.host.hosted import Hosted
 from cluster.host.jobs import Action, Job
 from cluster.host.rounds import Answers
 from cluster.host.troubles import Trouble, shown
-from frost.locks import unlock
-from lightning.book import Purpose
-from lightning.log.sessions import exit_tx, label_of
 from lightning.log.state import Stage
-from lightning.log.steps import Entry, Take
+from lightning.log.steps import Entry
 from lightning.values import Refusal
 
 
@@ -57,11 +54,11 @@ def _publish(hosted: Hosted, tx: bytes, members: list[int]) -> Job[None]:
 def _exit(hosted: Hosted) -> Job[None]:
     wallet, forcing = hosted.wallet, hosted.note.forcing
     t = wallet.group.t
-    answers = yield from _ask(hosted, _revoking(hosted, [wallet.records.pending]))
+    answers = yield from _ask(hosted, latest_take(hosted.id, [wallet.records.pending]))
     if not hosted.note.exit_tx and answers.good and (forcing or len(answers.good) >= t):
         # Members who differ over the last entry open different locks, until all are shown the later one.
         logs = yield from wallet.log.gather()
-        answers = yield from _ask(hosted, _revoking(hosted, wallet.log.held_entries(logs.values())))
+        answers = yield from _ask(hosted, latest_take(hosted.id, wallet.log.held_entries(logs.values())))
     if hosted.note.exit_tx:
         return
     if len(answers.good) >= t:
@@ -73,41 +70,16 @@ def _exit(hosted: Hosted) -> Job[None]:
     raise wallet.rounds.failure(answers, t)
 
 
-def _revoking(hosted: Hosted, entries: list[Entry | None] | list[Entry]) -> Entry | None:
-    """Return the entry that takes the channel's commitment with the latest exit lock, if any takes one."""
-    takes = [
-        (step.next_signers.exit_lock.lock.number, entry)
-        for entry in entries
-        if entry is not None
-        for step in entry.steps
-        if isinstance(step, Take) and step.offered.channel == hosted.id
-    ]
-    return max(takes, key=lambda take: take[0])[1] if takes else None
-
-
 def _ask(hosted: Hosted, entry: Entry | None) -> Job[Answers[ExitOpening]]:
     """Ask all members for openings, and store the signed commitment as soon as t of them complete one."""
     forcing, tried = hosted.note.forcing, set[int]()
 
     def is_enough(answers: Answers[ExitOpening]) -> bool:
-        if len(answers.good) not in tried and (tx := _complete(hosted, answers.good)) is not None:
+        channel = None if len(answers.good) in tried else hosted.logged
+        if channel and (tx := complete_exit(hosted.wallet.group, channel, answers.good)) is not None:
             hosted.amend(exit_tx=tx, forcing=None, closing=None, trouble=None)
         tried.add(len(answers.good))
         return bool(hosted.note.exit_tx)
 
     order = AskExit(hosted.id, forcing.request if forcing else None, entry)
     return hosted.wallet.rounds.ask(order, ExitOpening, need=hosted.wallet.group.t, is_enough=is_enough)
-
-
-def _complete(hosted: Hosted, replies: Mapping[int, ExitOpening]) -> bytes | None:
-    group, channel = hosted.wallet.group, hosted.logged
-    for commitment in {reply.commitment for reply in replies.values()}:
-        openings = {
-            member: reply.point for member, reply in replies.items() if reply.commitment == commitment
-        }
-        if channel is not None and len(openings) >= group.t:
-            lock = commitment.signers.exit_lock
-            secret = unlock(group.t, openings, lock.data, label_of(group, channel, Purpose.EXIT, lock))
-            if secret is not None:
-                return exit_tx(group, channel, commitment, secret).to_bytes()
-    return None

@@ -7,6 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
+from cluster.channels.claims import ClaimLeader
 from cluster.channels.orders import Replies
 from cluster.channels.payments import AddInvoices, AskInvoices, AskQuote, PayInvoices
 from cluster.channels.requests import (
@@ -23,7 +24,6 @@ from cluster.host import requests
 from cluster.host.accepting import accept_channel
 from cluster.host.addresses import AddressRelay
 from cluster.host.channel import ChannelWorkers
-from cluster.host.claims import ClaimLeader
 from cluster.host.context import Context
 from cluster.host.hosted import Hosted, WalletParts
 from cluster.host.jobs import Worker

@@ -11,6 +11,7 @@ import zlib
 from cluster.records.channels import ChannelEntryRecord, ChannelOpenedRecord, ChannelStateRecord
 from cluster.records.log import Body
 from lightning.log.events import Acknowledged, Certified, CloseSigned, Event, LockOpened
+from lightning.log.openings import SignedOpenings
 from lightning.log.state import PAYMENT_RULES
 from lightning.log.steps import Certificate
 from lightning.values import Bytes32, Bytes33, Value, decode, encode
@@ -35,6 +36,8 @@ class PreimageOpened(Value, frozen=True, tag="preimage-opened"):
 
     payment_hash: Bytes32
     point: Bytes33
+    shown: SignedOpenings = ()
+    """The openings of other members that let it judge by an older chain. It must pass them on."""
 
 
 class _Promise(Value, frozen=True):

@@ -23,15 +23,16 @@ from lightning.log.steps import (
     Verdict,
 )
 from lightning.log.tags import Tag
+from lightning.preimages import Opened
 from lightning.values import Refusal, digest
 
 Signer = Callable[[bytes], bytes]
 """Returns the Ed25519 signature of a message by a member's identity key."""
 
-Subject = Proposal | Fact | Lapsed | Returning
+Subject = Proposal | Fact | Lapsed | Returning | Opened
 """What a plain verdict is about."""
 
-_SUBJECTS = {Proposal: "proposal", Fact: "fact", Lapsed: "lapsed", Returning: "returning"}
+_SUBJECTS = {Proposal: "proposal", Fact: "fact", Lapsed: "lapsed", Opened: "opened", Returning: "returning"}
 _DOMAIN = b"assent/channel/statement\x00"
 
 

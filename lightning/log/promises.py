@@ -245,8 +245,11 @@ def exit_to_open(
         if (channel := state.channel(channel_id)) is not None:
             choices.append(LockOpened(channel, promises.state, entry))
     chosen = choose_lock([choice for choice in choices if choice.channel.ours])
-    # A repeat returns the stored event, so that there is nothing new to store.
-    same = (o for o in promises.opened if o.channel.id == channel_id and o.commitment == chosen.commitment)
+    # A repeat returns the stored event. Else endless rivals of one pre-signed commitment could fill the disk.
+    of_channel = (opened for opened in promises.opened if opened.channel.id == channel_id)
+    same = (
+        opened for opened in of_channel if opened.commitment.presignature == chosen.commitment.presignature
+    )
     return next(same, chosen)
 
 

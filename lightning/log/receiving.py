@@ -120,17 +120,37 @@ def blocks_needed(group: Group) -> int:
     return EXIT_BLOCKS + REACH_BLOCKS * group.t
 
 
-def check_in_time(
-    group: Group, state: State, accepted: Accepted, tip: int, is_unspent: Callable[[bytes], bool]
-) -> None:
-    """Raise Refusal unless we can still claim every HTLC of an invoice, by one member's fresh view of the chain.
+def blocks_back(group: Group, shown: int) -> int:
+    """Return by how old a chain a member judges an invoice, if it is shown the openings of so many others.
 
-    `is_unspent` tells by a channel's id whether that view has its funding coin, confirmed and unspent.
+    Each of them may have opened at its last moment, and may have taken `REACH_BLOCKS` to reach the next.
+    """
+    return REACH_BLOCKS * min(shown, group.t)
+
+
+def may_be_out(group: Group, shown: int) -> bool:
+    """Return True if so many openings, with those of f hostile members, give the preimage."""
+    return shown + group.f >= group.t
+
+
+def check_in_time(
+    group: Group,
+    state: State,
+    accepted: Accepted,
+    tip: int,
+    is_unspent: Callable[[bytes], bool],
+    back: int = 0,
+) -> None:
+    """Raise Refusal unless we can still claim every HTLC of an invoice, by one member's view of `back` blocks ago.
+
+    `is_unspent` tells by a channel's id whether its funding coin is confirmed, and was unspent then.
     """
     for part in accepted.parts:
         channel = state.channel(part.channel)
-        if channel is None or channel.stage is not Stage.FUNDED or not is_unspent(part.channel):
+        if channel is None or not (back or channel.stage is Stage.FUNDED) or not is_unspent(part.channel):
             raise Refusal(Tag.HTLC_IN_TIME, f"channel {part.channel.hex()[:16]} is closed or closing")
-        if part.expiry - tip < blocks_needed(group):
+        if part.expiry - (tip - back) < blocks_needed(group):
             reason = f"HTLC {part.id} expires at block {part.expiry}, and the chain is at {tip}"
-            raise Refusal(Tag.HTLC_IN_TIME, f"{reason}; it must have {blocks_needed(group)} blocks left")
+            raise Refusal(
+                Tag.HTLC_IN_TIME, f"{reason}; it must have {blocks_needed(group) - back} blocks left"
+            )

@@ -68,6 +68,11 @@ def _answer(raw: msgspec.Raw, obey: Callable[[Order], Reply], counts: Counter[tu
     counts[alike] += 1
     if counts[alike] > MAX_ALIKE and not isinstance(order, _PER_PAYMENT):
         return Refused(TOO_MANY, f"a message holds at most {MAX_ALIKE} orders of one kind about one channel")
+    return reply_to(order, obey)
+
+
+def reply_to(order: Order, obey: Callable[[Order], Reply]) -> Reply:
+    """Carry out an order, and return its result or why it was refused."""
     try:
         return obey(order)
     except Refusal as refusal:

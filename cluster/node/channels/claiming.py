@@ -91,7 +91,7 @@ class Claiming:
         self._is_reserved, self._is_chain_doubted = is_reserved, is_chain_doubted
         self._held: dict[bytes, tuple[Held, ...]] = {}
         self._children: set[bytes] = set()
-        self._preimages = KnownPreimages(membership)
+        self.preimages = KnownPreimages(membership)
         self.past = PastHtlcs(membership.wallet_id, find)
         self._own = self._new_view()
         self._shown: dict[bytes, ClaimView] = {}
@@ -164,21 +164,21 @@ class Claiming:
         self.past.store(turn)
         self._refresh()
         if self._sight is not None and self._sight is not self._searched:
-            self._keep_preimages(self._preimages.in_opened(), turn)
+            self.keep_preimages(self.preimages.in_opened(), turn)
             # A reorganisation may remove the witness, and the preimage stays good.
             self._searched, traces = self._sight, self._sight.traces.values()
-            self._keep_preimages(
+            self.keep_preimages(
                 (item for trace in traces for taken in trace.taken for item in taken.items), turn
             )
 
     def preimages_for_log(self) -> tuple[bytes, ...]:
         """Return the preimages and mined commitments' secrets that this member has, and the certified state lacks."""
         secrets = outlook.uncertified_secrets if (outlook := self.look()) else []
-        return (*secrets, *self._preimages.lacking_in_log())[:MAX_ORDERS]
+        return (*secrets, *self.preimages.lacking_in_log())[:MAX_ORDERS]
 
     def has_preimage(self, payment_hash: bytes) -> bool:
         """Return True if the chain or a coordinator has shown this member a preimage that the log lacked."""
-        return self._preimages.is_stored(payment_hash)
+        return self.preimages.is_stored(payment_hash)
 
     def is_overdue(self, channel_id: bytes) -> bool:
         """Return True if an HTLC forces the channel to exit, by this member's own view or by one that it is shown."""
@@ -259,7 +259,7 @@ class Claiming:
             tx = publishing.check_funding_spend(channel, channel.terms, tx)
             new = Held(channel.id, None, tx, self._sight.tip if self._sight else 0)
         else:
-            self._keep_preimages(
+            self.keep_preimages(
                 (item for spend in tx.inputs for item in spend.witness if len(item) == 32), turn
             )
             view, new = self._by_any_view(lambda view: view.signed_claim(channel.id, tx))
@@ -273,15 +273,16 @@ class Claiming:
     def show_preimage(self, order: ShowPreimage, turn: Turn) -> Done:
         """Store a preimage if an HTLC has its hash, or note the secret of a commitment that the peer has revoked."""
         self._membership.learn_secret(order.preimage)
-        self._keep_preimages((order.preimage,), turn)
+        self.keep_preimages((order.preimage,), turn)
         return Done()
 
-    def _keep_preimages(self, items: Iterable[bytes], turn: Turn) -> None:
-        for preimage in self._preimages.new_among(items):
+    def keep_preimages(self, items: Iterable[bytes], turn: Turn) -> None:
+        """Store those of the items that are new preimages of HTLCs."""
+        for preimage in self.preimages.new_among(items):
             self._store(Kept(preimage=preimage), turn)
 
     def _learn_preimage(self, preimage: bytes) -> None:
-        if self._preimages.add(preimage, is_stored=False):
+        if self.preimages.add(preimage, is_stored=False):
             self._outdate()
 
     def _approved(self, claim: Claim) -> ClaimTx:
@@ -315,13 +316,13 @@ class Claiming:
     def _knowledge(
         self, channel_id: bytes, clues: Mapping[bytes, Mapping[int, HtlcClue]]
     ) -> Knowledge | None:
-        states = self._membership.state, self._membership.newest
-        if (
-            states[-1].rules < PAYMENT_RULES
-        ):  # a coordinator of release 10 could not read the claims, not even the others
+        # A coordinator of release 10 could not read the claims, not even the others.
+        if self._membership.newest.rules < PAYMENT_RULES:
             return None
-        accepted = {each.invoice.payment_hash for state in states for each in state.accepted}
-        return Knowledge(self._preimages.by_hash(), accepted, partial(self.past.of, channel_id), clues)
+        accepted = {
+            each.invoice.payment_hash for state in self._membership.possible for each in state.accepted
+        }
+        return Knowledge(self.preimages.by_hash(), accepted, partial(self.past.of, channel_id), clues)
 
     def _refresh(self) -> None:
         if self._channels is not self._membership.channels:
@@ -348,7 +349,7 @@ class Claiming:
         if kept.confirmed_child is not None:
             self._children.add(kept.confirmed_child)
         if kept.preimage is not None:
-            self._preimages.add(kept.preimage, is_stored=True)
+            self.preimages.add(kept.preimage, is_stored=True)
             self._outdate()
         if kept.held is not None:
             self._held[kept.held.channel] = publishing.keep(self._held.get(kept.held.channel, ()), kept.held)
@@ -361,7 +362,7 @@ class Claiming:
             return not isinstance(entry, ChannelHtlcsRecord)
         kept = decode(entry.payload, Kept)
         if kept.preimage is not None:
-            return self._preimages.needs(kept.preimage)
+            return self.preimages.needs(kept.preimage)
         held = kept.held
         return held is None or (held in self._held.get(held.channel, ()) and not self._is_gone(held.channel))
 

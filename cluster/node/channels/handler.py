@@ -20,6 +20,7 @@ from cluster.node.chain import ChainHandler
 from cluster.node.channels.addresses import AddressHandler
 from cluster.node.channels.batches import answer_batch, refuse_stranger
 from cluster.node.channels.continuity import Continuity
+from cluster.node.channels.exchange import Exchange
 from cluster.node.channels.fellows import Fellows
 from cluster.node.channels.member import Member
 from cluster.node.channels.membership import Membership
@@ -67,6 +68,8 @@ class ChannelHandler:
         self.members: dict[bytes, Member] = {}
         self.fellows = Fellows(roster, identity.public, self._members_of)
         self.addresses = AddressHandler(identity.public, readers, self.fellows)
+        self.exchanges: dict[bytes, Exchange] = {}
+        Exchange.register(self.fellows, self.exchanges)
         self._reports: dict[bytes, Report] = {}
         self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}
         """By coordinator and wallet, the last report and the time at which it is due again."""
@@ -80,6 +83,7 @@ class ChannelHandler:
         self.members[wallet_id] = Member(
             membership, self._secrets, self._judge, self._chain, self._records, self._signing
         )
+        self.exchanges[wallet_id] = Exchange(self.members[wallet_id], self.fellows)
 
     def _members_of(self, wallet_id: bytes) -> tuple[bytes, ...]:
         return self.members[wallet_id].membership.group.members if wallet_id in self.members else ()
@@ -154,11 +158,14 @@ class ChannelHandler:
                 turn.store(ClockRecord(turn.now.wall_ms, self._judge.budget_time(turn.now)))
             self._reports[wallet_id] = member.report(turn)
             self._report(wallet_id, self._reports[wallet_id], turn)
+            self.exchanges[wallet_id].tick(self._reports[wallet_id], turn)
         return self._reports != before
 
     def due(self) -> int | None:
         """Return the next deadline on the monotonic clock, or None."""
-        return min((due for (to, _), (_, due) in self._reported.items() if to in self._readers), default=None)
+        dues = [due for (to, _), (_, due) in self._reported.items() if to in self._readers]
+        dues += [each.due_ms for each in self.exchanges.values() if each.due_ms is not None]
+        return min(dues, default=None)
 
     def _is_older(self, coordinator: bytes) -> bool:
         return coordinator in self._readers and not reads_channel_payments(self._readers[coordinator])

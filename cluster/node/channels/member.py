@@ -9,6 +9,7 @@ from cluster.channels.orders import Done, Order, Reply, Report
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
+from cluster.messages.types import SignedMessage
 from cluster.node.chain import ChainHandler
 from cluster.node.channels.claiming import Claiming
 from cluster.node.channels.exits import Exits
@@ -35,6 +36,9 @@ NOT_THE_HOST = "channel-not-the-host"
 
 AT_RISK = "channel-at-risk"
 """The code of the alarm for what keeps this member from watching or closing a channel."""
+
+_MAX_REQUEST_BYTES = 1_024
+"""The largest request for a forced close that is passed on to fellows. Only padding makes one larger."""
 
 _SUSPENDED = "this node's owner has suspended the host, so channels can only be closed by force"
 
@@ -82,11 +86,13 @@ class Member:
         self.exits = Exits(membership, secrets, self.claiming.is_overdue)
         self.judging = Judging(membership, judge, self.claiming.view)
         self.preimages = PreimageOpener(
-            membership, secrets, self.claiming.fresh_sight, self.judging.gate.channels_covered
+            membership, secrets, self.claiming, self.judging.gate.channels_covered
         )
         self.payments = Payments(membership, judge, signing, self.claiming.has_preimage)
         self.follower.listeners.append(self.payments.ends.certified)
         self.warnings: tuple[str, ...] = ()
+        self.exit_requests: dict[bytes, SignedMessage] = {}
+        """By channel, the client's request on which this member has approved an exit in this run."""
 
     def _is_reserved(self, coin: Outpoint) -> bool:
         return bool(self._judge.book_of(self.membership.wallet_id).conflicting([OutPoint(*coin)]))
@@ -225,8 +231,15 @@ class Member:
         return self.signer.close(order, turn)
 
     def _exit(self, order: orders.AskExit, turn: Turn) -> Reply:
-        self.exits.check_possible(order.channel)
-        if order.request is not None and not self.exits.is_wanted(order.channel):
-            self.judging.check_close(order.channel, order.request, turn, force=True)
-            self.exits.approve(order.channel, turn)
+        if order.request is not None:
+            self.approve_exit(order.channel, order.request, turn)
         return self.exits.open(order, turn)
+
+    def approve_exit(self, channel_id: bytes, request: SignedMessage, turn: Turn) -> None:
+        """Approve a client's request for a forced close, whoever has brought it, or raise Refusal."""
+        self.exits.check_possible(channel_id)
+        if not self.exits.is_wanted(channel_id):
+            self.judging.check_close(channel_id, request, turn, force=True)
+            self.exits.approve(channel_id, turn)
+            if len(request.letter) <= _MAX_REQUEST_BYTES:
+                self.exit_requests[channel_id] = request

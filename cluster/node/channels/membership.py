@@ -12,6 +12,7 @@ from cluster.channels.group import group_of
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Identity
 from cluster.node.channels.continuity import Continuity
+from cluster.node.channels.shown_entries import Shown
 from cluster.records.channel_payloads import (
     ExitApproved,
     PreimageOpened,
@@ -59,6 +60,8 @@ class Membership:
         self.exits_approved: set[bytes] = set()
         self.preimages_opened: set[PreimageOpened] = set()
         """The openings for invoices that the certified state still holds."""
+        self.shown: tuple[Shown, ...] = ()
+        """The valid entries on top of the certified state that fellows have shown."""
         self._last_record: Body | None = None
         self._state_records: tuple[Body | None, ...] = ()
         self._nonce_records: dict[bytes, Body] = {}
@@ -127,6 +130,19 @@ class Membership:
         """The state after the newest entry that this member has acknowledged or seen certified."""
         return self.state if self.pending is None else self.pending.state
 
+    @property
+    def possible(self) -> list[State]:
+        """The states that may be the newest certified one.
+
+        Any t honest members include more than f that have acknowledged that. Fewer could have made an entry up.
+        """
+        own = [self.state] if self.pending is None else [self.state, self.pending.state]
+        return own + [each.state for each in self.shown if len(each.acks) > self.group.f]
+
+    def show(self, shown: tuple[Shown, ...]) -> None:
+        """Take the entries that fellows have shown, in place of those before."""
+        self.shown, self._channels = shown, None
+
     def opened(self, channel_id: bytes) -> tuple[Channel, ...]:
         """Return each version of a channel whose newest commitment's exit lock this member has opened."""
         return tuple(opened.channel for opened in self.promises.opened if opened.channel.id == channel_id)
@@ -136,17 +152,24 @@ class Membership:
         """The channels as duties must read them. It is the same object until a record changes it.
 
         Each has every commitment that may be mined as far as this member knows: the certified ones, those of the
-        pending entry, and those that it has opened. So `ours` and `theirs` may be longer than in a state, and two of
-        their commitments may have one number. The stage is the certified one, if there is one.
+        pending and shown entries, and those that it has opened. So `ours` and `theirs` may be longer than in a
+        state, and two of their commitments may have one number. The stage is the certified one, if there is one.
         """
         if self._channels is None:
             versions: dict[bytes, list[Channel]] = {}
             for channel in (*self.state.channels, *self.newest.channels):
                 versions.setdefault(channel.id, []).append(channel)
             self._channels = tuple(
-                _merged(known, self.opened(key), self._secrets.get(key)) for key, known in versions.items()
+                _merged(known, self._shown_of(key), self.opened(key), self._secrets.get(key))
+                for key, known in versions.items()
             )
         return self._channels
+
+    def _shown_of(self, channel_id: bytes) -> list[Channel]:
+        # Before our first commitment is certified, a rival may name another funding coin, and nothing is at stake.
+        certified = self.state.channel(channel_id)
+        versions = (each.state.channel(channel_id) for each in self.shown if certified and certified.ours)
+        return [version for version in versions if version is not None]
 
     def channel(self, channel_id: bytes) -> Channel | None:
         """Return the channel with this id as duties must read it, or None."""
@@ -190,6 +213,7 @@ class Membership:
                 self._forget_ended()
 
     def _forget_ended(self) -> None:
+        self.shown = tuple(each for each in self.shown if each.entry.height > self.state.height)
         accepted = {each.invoice.payment_hash for each in self.state.accepted}
         self.preimages_opened = {
             opened for opened in self.preimages_opened if opened.payment_hash in accepted
@@ -204,20 +228,26 @@ class Membership:
         return not isinstance(event, PreimageOpened) or event in self.preimages_opened
 
 
-def _merged(known: Sequence[Channel], opened: Sequence[Channel], secret: tuple[int, bytes] | None) -> Channel:
-    """Join the certified and the pending version of a channel, and add the opened commitments and a shown secret."""
-    versions = (*known, *opened)
+def _merged(
+    known: Sequence[Channel],
+    shown: Sequence[Channel],
+    opened: Sequence[Channel],
+    secret: tuple[int, bytes] | None,
+) -> Channel:
+    """Join the certified and the pending version of a channel, and add the other commitments and secrets."""
+    versions = (*known, *shown, *opened)
     funded = next(
         (version for version in (*reversed(known), *opened) if version.terms is not None), known[-1]
     )
     ours = _distinct(commitment for version in versions for commitment in version.ours)
-    theirs = _distinct(commitment for version in known for commitment in version.theirs)
+    theirs = _distinct(commitment for version in (*known, *shown) for commitment in version.theirs)
+    secrets = _distinct(each for version in (funded, *shown) for each in version.their_secrets)
     return replace(
         funded,
         stage=known[0].stage,
         ours=tuple(sorted(ours, key=lambda commitment: commitment.signers.exit_lock.number)),
         theirs=theirs,
-        their_secrets=(*funded.their_secrets, secret) if secret else funded.their_secrets,
+        their_secrets=(*secrets, secret) if secret else secrets,
     )
 
 

@@ -101,8 +101,7 @@ class Outlook:
     @cached_property
     def overdue(self) -> set[bytes]:
         """The channels that an HTLC forces to exit. A view that is old has a lower tip, so it is safe to use."""
-        member, tip = self._membership, self.sight.tip
-        return overdue(member.state, tip) | (overdue(member.newest, tip) if member.pending else set())
+        return {key for state in self._membership.possible for key in overdue(state, self.sight.tip)}
 
     def report(self, *, is_fresh: bool, states_facts: bool) -> OnChainReport:
         """Return what to report. A view that is not fresh has no tip and no fee rate."""

@@ -4,8 +4,8 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_chain import PEER_SCRIPT, Parties, Watchers
 
+from cluster.channels.claims import MAX_ATTEMPTS, REPLY_WAIT_MS, REPORT_LIFE_MS, ClaimLeader
 from cluster.channels.orders import AskClaimNonces, ClaimParts, Done, Nonces, Publish, Refused
-from cluster.host.claims import MAX_ATTEMPTS, REPLY_WAIT_MS, REPORT_LIFE_MS, ClaimLeader
 from lightning.bolt3.tx import Output
 from lightning.claims import ClaimTx
 from lightning.views import Claim, ClaimKind

@@ -37,7 +37,8 @@ MAX_ATTEMPTS = 4
 _Output = tuple[bytes, ClaimKind, int | None]
 
 
-def _output(claim: Claim) -> _Output:
+def output_of(claim: Claim) -> _Output:
+    """Return what identifies the output that a claim spends, whatever its fee."""
     return claim.channel, claim.kind, claim.vout
 
 
@@ -75,7 +76,7 @@ class _Attempt:
 
 
 class ClaimLeader:
-    """A coordinator's part in the claims of one wallet. It stores nothing, since members repeat their reports.
+    """A leader's part in the claims of one wallet. It stores nothing, since members repeat their reports.
 
     Give it reports and replies, then call `tick` and send what that returns. All times are monotonic.
     """
@@ -93,7 +94,7 @@ class ClaimLeader:
         """Take the claims of a member's report in place of its earlier ones. Call it for empty reports too."""
         before, wishes = self._wishes.get(member, {}), {}
         for claim in claims:
-            output = _output(claim)
+            output = output_of(claim)
             wishes[output] = before.get(output) or _Wish(claim)
             wishes[output].claim = claim
         self._wishes[member], self._heard_ms[member] = wishes, now_ms
@@ -199,13 +200,13 @@ class ClaimLeader:
         return built.signed(signatures).to_bytes()
 
     def _fail(self, attempt: _Attempt, culprits: Iterable[int], now_ms: int) -> list[Batch]:
-        del self._attempts[_output(attempt.claim)]
+        del self._attempts[output_of(attempt.claim)]
         attempt.wish.failures.update(culprits)
         attempt.wish.not_before_ms = now_ms + RETRY_MS
         return []
 
     def _succeed(self, attempt: _Attempt, now_ms: int) -> None:
-        output = _output(attempt.claim)
+        output = output_of(attempt.claim)
         del self._attempts[output]
         attempt.wish.tries[attempt.signers] -= 1
         self._faulty.difference_update(attempt.signers)
