@@ -161,6 +161,12 @@ def watch_of(group: Group, channel: Channel) -> Watch | None:
     return Watch(channel.id, proposal.birth_height, channel.terms, wallet_script)
 
 
+def before_birth(watch: Watch) -> int:
+    """Return the last height that need not be read for a channel."""
+    # The block at the birth height may be replaced by one that has the funding transaction, and so may its parents.
+    return max(watch.birth_height - 7, -1)
+
+
 def watched_scripts(trace: Trace) -> set[bytes]:
     """Return the scripts of all coins whose creation or spend changes the trace."""
     terms = trace.watch.terms

@@ -9,6 +9,7 @@ from cluster.judge.profiles import Profiles, Texts
 from cluster.records.journal import PolicyRecord
 from cluster.records.log import NO_WALLET
 from cluster.requests.policy_changes import rule_of
+from policy.profile.oracles import MAX_AGE_MS, OracleRule
 from policy.profile.profile import ChangeRule
 from policy.profile.wording import duration
 
@@ -65,7 +66,8 @@ _DEALER_CAP = '"{}": 0.5btc'
 def first_channel_texts(profiles: Profiles, network: str, dealers: tuple[str, ...]) -> Texts | None:
     """Return the built-in policy with these dealers, or None if the node's own policy already has `channels:`.
 
-    It is as hard to change as the node's own policy, and stays receive-only if that is.
+    It is as hard to change as the node's own policy, stays receive-only if that is, and keeps its oracles if they
+    attest blocks.
     """
     own = profiles.profile_for(NO_WALLET)
     if own is not None and own.channel_rules:
@@ -79,7 +81,7 @@ def first_channel_texts(profiles: Profiles, network: str, dealers: tuple[str, ..
         dealers=", ".join(map(_DEALER_CAP.format, dict.fromkeys(dealers))),
         change=_change_text(ChangeRule() if own is None else rule_of(own)),
     )
-    return Texts(text)
+    return Texts(text + _chain_text(None if own is None else own.oracles))
 
 
 def first_channel_policy(
@@ -115,6 +117,18 @@ def _change_text(rule: ChangeRule) -> str:
         "or_after": rule.or_after_ms and duration(rule.contested_delay_ms),
     }
     return "\n".join(f"  {key}: {value}" for key, value in values.items() if value)
+
+
+def _chain_text(rule: OracleRule | None) -> str:
+    if rule is None or not rule.by_filters:
+        return ""
+    is_named = any(oracle.name != oracle.key.hex()[:8] for oracle in rule.oracles)
+    lines = ["", "chain:", "  use: filters", f"  need: {rule.need}", "  oracles:"]
+    for oracle in rule.oracles:
+        signs = "" if oracle.max_age_ms == MAX_AGE_MS else ", signs: each-block"
+        name = f'"{oracle.name}":' if is_named else "-"
+        lines.append(f'    {name} {{key: "{oracle.key.hex()}"{signs}}}')
+    return "\n".join(lines) + "\n"
 
 
 def _quoted(names: tuple[str, ...]) -> str:

@@ -7,9 +7,11 @@ from cluster.judge.profiles import Profiles
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, stored_message
 from cluster.node.wallet_proposals import WalletProposal
+from cluster.oracles.independence import blinding_fault
+from cluster.records.log import NO_WALLET
 from cluster.roster.roster import Roster
 from cluster.wallets.channel_shape import AIR_GAPPED_ROLE, check_channel_shape
-from cluster.wallets.channel_wallet import ChannelSpec, Fitness
+from cluster.wallets.channel_wallet import ChannelSpec, Fitness, channel_spec
 from cluster.wallets.charter import Charter
 
 
@@ -27,10 +29,26 @@ def check_proposal(charter: Charter, spec: ChannelSpec, roster: Roster, fitness:
         raise BadMessage(
             "channel-no-anchor", "a member of a channel wallet needs an anchor; see `assent doctor`"
         )
-    if not fitness.has_backend:
+
+
+def check_view(charter: Charter, roster: Roster, me: bytes, fitness: Fitness, profiles: Profiles) -> None:
+    """Raise BadMessage unless this node can watch channels, by its own chain backend or by oracles."""
+    spec, own = channel_spec(charter), profiles.profile_for(NO_WALLET)
+    assert spec is not None  # the caller has checked
+    rule = own.oracles if own is not None and own.oracles and own.oracles.by_filters else None
+    if rule is not None and (fault := blinding_fault(rule, roster, charter, me, {})):
+        raise BadMessage("channel-oracles", fault)
+    if fitness.has_backend:
+        return
+    if rule is None:
         raise BadMessage(
             "channel-no-backend",
-            "a member of a channel wallet needs a chain backend; see `assent chain use --node`",
+            "a member of a channel wallet needs a chain backend, or oracles with `use: filters` in its policy",
+        )
+    if (count := sum(member.identity in fitness.others_with_backend for member in charter.members)) <= spec.f:
+        raise BadMessage(
+            "channel-few-backends",
+            f"{spec.f + 1} members need a chain backend to broadcast for this one, and {count} show one",
         )
 
 

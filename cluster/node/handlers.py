@@ -51,6 +51,7 @@ from cluster.roster.roster import Roster
 from cluster.wallets.channel_wallet import Fitness, channel_spec
 
 if TYPE_CHECKING:
+    from cluster.messages.oracles import AttestationsAnswer, AttestationsQuery
     from cluster.node.channels.handler import ChannelHandler
     from cluster.node.oracles.handler import OracleHandler
 
@@ -64,6 +65,9 @@ class Handlers:
 
     asks_oracles = True
     """False on an air-gapped signer, which finds the oracles' statements in its bundle."""
+
+    attester: tuple[bytes, Callable[[AttestationsQuery, Now], AttestationsAnswer | None]] | None = None
+    """If this node is an oracle that attests blocks: its key, and what answers a fellow member's query."""
 
     def __init__(
         self,
@@ -148,7 +152,10 @@ class Handlers:
         """Give handlers what they need of those that are built after them."""
         self.members.check = self.dealing.check
         self.keygen.fitness = lambda: Fitness(
-            self.members.counts_delays, not self.heads.anchor_fault, self.chain.has_backend
+            self.members.counts_delays,
+            not self.heads.anchor_fault,
+            self.chain.has_backend,
+            frozenset(key for key, peer in self.beats.peers.items() if peer.beat and peer.beat.tip_height),
         )
 
     @property

@@ -130,9 +130,10 @@ class KeygenHandler:
 
     def _check_channels(self, charter: Charter) -> None:
         if (spec := channel_spec(charter)) is not None:
-            from cluster.node.channel_keygen import check_proposal
+            from cluster.node.channel_keygen import check_proposal, check_view
 
             check_proposal(charter, spec, self._roster, self.fitness())
+            check_view(charter, self._roster, self._me, self.fitness(), self._profiles)
 
     def _repeat(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
         """Send this node's latest answer to a wallet proposal, such as its consent, to a coordinator."""

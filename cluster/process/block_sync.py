@@ -35,6 +35,7 @@ from cluster.messages.blocks import (
 from cluster.node.oracles.claims import Claims
 from cluster.node.oracles.proven_coins import MAX_UNDONE, ProvenCoins
 from cluster.oracles.addresses import Addresses
+from cluster.oracles.attestations import hash256
 from cluster.oracles.proofs import AttestedBlock, check_proof, coin_tag
 from taproot import PublicWallet
 
@@ -141,9 +142,7 @@ class BlockSync:
         heights = range(proven.height + 1, min(goal, proven.height + MAX_PROOFS) + 1)
         if heights[0] > self._headers.height:
             raise ChainFault(f"it does not have block {heights[0]} yet")
-        if not (yield from self._fetch_attestations(heights)):
-            raise Unattested(heights[0])
-        blocks = [block for block in takewhile(bool, map(self._attested, heights)) if block is not None]
+        blocks = yield from self._attested_blocks(heights)
         yield from self._derive(proven.addresses)
         tags = b"".join(map(coin_tag, islice(proven.coins, MAX_TAGGED_COINS)))
         query = ProofsQuery(heights[0], len(blocks), proven.addresses, tags)
@@ -151,12 +150,30 @@ class BlockSync:
         for block, proof in zip(blocks, proofs, strict=False):
             found: Sequence[ChainTx] | None = None if proof is None else self._check(proven, block, proof)
             if found is None:
-                found = yield from _whole_block(proven.height + 1, block)
+                found = yield from _whole_block(proven.height + 1, block.block_hash)
             # The block may also pay addresses that its own coins bring within the gap limit, so ask for it again.
             if self._search_further(proven, found):
                 return
             self._apply(proven, block, found)
             yield None
+
+    def filters(self, heights: range) -> Steps[list[bytes]]:
+        """Return the attested filters of the first of these blocks. If there is none, the first must come whole."""
+        blocks = yield from self._attested_blocks(heights)
+        proofs = (yield from _ask(ProofsQuery(heights[0], len(blocks), (0, 0), b""), ProofsAnswer)).proofs
+        for height, block, proof in zip(heights, blocks, proofs, strict=False):
+            if hash256(proof.spend_filter) != block.filter_hash:
+                raise ChainFault(f"the filter of block {height} is not the one that the oracles attest")
+        return [proof.spend_filter for proof in proofs[: len(blocks)]]
+
+    def whole_block(self, height: int) -> Steps[Sequence[ChainTx]]:
+        """Return the transactions, with their witnesses, of a block of the chain that was last shown."""
+        return _whole_block(height, self.hash_at(height))
+
+    def _attested_blocks(self, heights: range) -> Steps[list[AttestedBlock]]:
+        if not (yield from self._fetch_attestations(heights)):
+            raise Unattested(heights[0])
+        return [block for block in takewhile(bool, map(self._attested, heights)) if block is not None]
 
     def _attested(self, height: int) -> AttestedBlock | None:
         return self._claims.attested(height, self.hash_at(height))
@@ -202,14 +219,14 @@ def _ask(query: ChainQuery, expected: type[_T]) -> Steps[_T]:
     raise ChainFault("it did not answer a query for blocks")
 
 
-def _whole_block(height: int, block: AttestedBlock) -> Steps[Sequence[ChainTx]]:
+def _whole_block(height: int, block_hash: bytes) -> Steps[Sequence[ChainTx]]:
     pieces = []
     for number in range(MAX_PIECES):
         pieces.append((yield from _ask(BlockQuery(height, number), BlockPiece)).data)
         if len(pieces[-1]) < PIECE_BYTES:
             break
     try:
-        return transactions(b"".join(pieces), block.block_hash[::-1])
+        return transactions(b"".join(pieces), block_hash[::-1])
     except ValueError as error:
         raise ChainFault(f"block {height} was refused: {error}") from None
 

@@ -8,12 +8,11 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from chain.blocks import without_witness
-from chain.source import ChainTx, Source
+from chain.source import Source
 from cluster.errors import StateError
+from cluster.node.channels.mined import take_block
 from cluster.storage.files import read_private, write_private
-from lightning.bolt3.tx import Output, Tx
-from lightning.sightings import Mined, Trace, Watch, advance, rewind, watched_scripts, watched_txids
+from lightning.sightings import Trace, Watch, before_birth, rewind, watched_scripts
 from lightning.values import Value, decode, digest, encode
 
 BATCH_BLOCKS = 1_000
@@ -130,7 +129,7 @@ def _checked(source: Source, tip: int, progress: _Progress | None, watch: Watch)
     for height, mark in progress.marks if progress else ():
         if progress and mark and height <= tip and source.hash_at(height) == mark:
             return _rewound(progress, height)
-    return _Progress(Trace(watch), _before_birth(watch))
+    return _Progress(Trace(watch), before_birth(watch))
 
 
 def _following(progress: _Progress, second_scripts: Mapping[bytes, bytes]) -> _Progress:
@@ -145,18 +144,13 @@ def _following(progress: _Progress, second_scripts: Mapping[bytes, bytes]) -> _P
     )
 
 
-def _before_birth(watch: Watch) -> int:
-    # The block at the birth height may be replaced by one that has the funding transaction, and so may its parents.
-    return max(watch.birth_height - 7, -1)
-
-
 def _rewound(progress: _Progress, height: int) -> _Progress:
     """Return the progress up to the newest mark at or below `height`, so that its own block stays checkable."""
     if progress.height <= height:
         return progress
     marks = tuple(mark for mark in progress.marks if mark[0] <= height)
-    if not marks or marks[0][0] <= _before_birth(progress.trace.watch):
-        return _Progress(Trace(progress.trace.watch), _before_birth(progress.trace.watch))
+    if not marks or marks[0][0] <= before_birth(progress.trace.watch):
+        return _Progress(Trace(progress.trace.watch), before_birth(progress.trace.watch))
     return _Progress(rewind(progress.trace, marks[0][0]), marks[0][0], marks)
 
 
@@ -164,7 +158,7 @@ def _scan_until_new_scripts(source: Source, traces: list[Trace], first: int, las
     """Advance `traces` in place. Return the height to go on from if a block brought new scripts, or None at the end."""
     scripts = _scripts(traces)
     for height, transactions in source.blocks(sorted(scripts), first, last):
-        _take_block(traces, height, transactions)
+        take_block(traces, height, transactions)
         if _scripts(traces) != scripts:
             return height
     return None
@@ -172,21 +166,3 @@ def _scan_until_new_scripts(source: Source, traces: list[Trace], first: int, las
 
 def _scripts(traces: Iterable[Trace]) -> set[bytes]:
     return {script for trace in traces for script in watched_scripts(trace)}
-
-
-def _take_block(traces: list[Trace], height: int, transactions: Sequence[ChainTx]) -> None:
-    wanted = {txid for trace in traces for txid in watched_txids(trace)}
-    for tx in transactions:
-        if tx.txid in wanted or any(spend.txid in wanted for spend in tx.spends):
-            spends = [(spend.txid, spend.vout) for spend in tx.spends]
-            outputs = [Output(sats, script) for script, sats in tx.pays]
-            mined = Mined(tx.txid, spends, outputs, tx.minted, tx.raw and without_witness(tx), _witnesses(tx))
-            traces[:] = [advance(trace, height, mined) for trace in traces]
-            wanted = {txid for trace in traces for txid in watched_txids(trace)}
-
-
-def _witnesses(tx: ChainTx) -> list[tuple[bytes, ...]]:
-    try:
-        return [spend.witness for spend in Tx.parse(tx.raw, most=len(tx.raw)).inputs]
-    except ValueError:  # the block is pruned
-        return []

@@ -15,6 +15,7 @@ from cluster.messages.blocks import (
     MAX_ADDRESSES,
     BlockQuery,
     ChainAnswer,
+    ChainQuery,
     HeadersQuery,
     ProofsQuery,
 )
@@ -84,7 +85,7 @@ class Follower:
         self._sent = deque[tuple[bytes, bytes, int]](maxlen=8)
         """The coordinator, session id and time of the latest queries."""
         self._patience_ms: dict[bytes, int] = {}
-        self._coordinator, self._failures = NO_ID, 0
+        self._source, self._failures = NO_ID, 0
         self._now_ms = self._resume_ms = self._poll_ms = self._look_back_ms = 0
         self._trouble = self._file_trouble = ""
         self._shown: ProvenView | None = None
@@ -92,31 +93,33 @@ class Follower:
         self._stored = self._state()
 
     def receive(self, message: Message, turn: Turn) -> None:
-        """Take an oracle's attestations, or the coordinator's answer to the open query."""
-        header, body = message.header, message.body
+        """Take a coordinator's message."""
+        self.take(message.header.sender, message.header.session_id, message.body, turn)
+
+    def take(self, sender: bytes, session_id: bytes, body: object, turn: Turn) -> None:
+        """Take an oracle's attestations, or a source's answer to the open query."""
         if isinstance(body, AttestationsAnswer):
-            tip = self._claims.receive(body, header.sender, turn.now.wall_ms, partial(self._accuse, turn))
+            tip = self._claims.receive(body, sender, turn.now.wall_ms, partial(self._accuse, turn))
             if tip is not None and tip.time_s:
                 self._oracles.saw_tip(body.key, tip.height, tip.time_s * 1000, body.backends)
             wanted, sync = self._awaited, self._sync
             if isinstance(wanted, range) and sync is not None and all(map(sync.is_attested, wanted)):
                 self._resume_ms = 0
-        elif (header.sender, header.session_id) == (self._coordinator, self._awaited):
-            assert isinstance(body, ChainAnswer)
+        elif (sender, session_id) == (self._source, self._awaited) and isinstance(body, ChainAnswer):
             self._answer, self._resume_ms = body, 0
         else:
-            for coordinator, session_id, sent_ms in self._sent:
-                if (coordinator, session_id) == (header.sender, header.session_id):
+            for source, sent_id, sent_ms in self._sent:
+                if (source, sent_id) == (sender, session_id):
                     took_ms = turn.now.monotonic_ms - sent_ms
-                    self._patience_ms[coordinator] = max(ANSWER_MS, min(_MAX_ANSWER_MS, 2 * took_ms))
+                    self._patience_ms[sender] = max(ANSWER_MS, min(_MAX_ANSWER_MS, 2 * took_ms))
 
     def tick(self, turn: Turn) -> bool:
         """Do the work that is due, and return True if more can be done at once."""
-        now_ms, routers = turn.now.monotonic_ms, self._node.routers
-        if routers and now_ms >= self._resume_ms:
+        now_ms, sources = turn.now.monotonic_ms, self._sources()
+        if sources and now_ms >= self._resume_ms:
             self._step(turn)
-        is_busy = bool(routers) and now_ms >= self._resume_ms and self._attempt is not None
-        is_poll_due = bool(routers) and now_ms >= self._poll_ms
+        is_busy = bool(sources) and now_ms >= self._resume_ms and self._attempt is not None
+        is_poll_due = bool(sources) and now_ms >= self._poll_ms
         if is_poll_due or not is_busy:
             self._show(turn)
         if is_poll_due:
@@ -131,7 +134,23 @@ class Follower:
             self._headers.close()
         self._headers = self._sync = self._attempt = None
 
-    # Attempts to reach the oracles' tip, each with one coordinator.
+    def leave(self) -> None:
+        """Stop following the wallet for good."""
+        self.close()
+
+    # Sources of proofs and attestations.
+
+    def _sources(self) -> list[bytes]:
+        return sorted(self._node.routers)
+
+    def _send_query(self, source: bytes, query: ChainQuery, session_id: bytes, turn: Turn) -> None:
+        turn.send(_KINDS[type(query)], source, query, wallet_id=self._wallet_id, session_id=session_id)
+
+    def _send_to_oracles(self, query: AttestationsQuery, turn: Turn) -> None:
+        for coordinator in self._node.routers:
+            turn.send(Kind.ATTESTATIONS_QUERY, coordinator, query)
+
+    # Attempts to reach the oracles' tip, each with one source.
 
     def _step(self, turn: Turn) -> None:
         answer, self._answer, self._awaited = self._answer, None, None
@@ -140,8 +159,8 @@ class Follower:
             if self._attempt is None:
                 if (goal := self._claims.height) is None:
                     return
-                routers = sorted(self._node.routers)
-                self._coordinator = routers[self._failures % len(routers)]
+                sources = self._sources()
+                self._source = sources[self._failures % len(sources)]
                 self._attempt, answer = self._catch_up(goal, turn.now), None
             self._send(self._attempt.send(answer), turn)
         except StopIteration:
@@ -153,7 +172,8 @@ class Follower:
         except Unwritable as fault:
             self._start_over(str(fault), turn)
         except ChainFault as fault:
-            self._end(f"coordinator {self._node.roster.name_of(self._coordinator)}: {fault}", turn)
+            role = self._node.roster.role_of(self._source) or "coordinator"
+            self._end(f"{role} {self._node.roster.name_of(self._source)}: {fault}", turn)
         except Exception as error:  # damaged headers fail in many ways, and none may stop the node
             self._start_over(f"{self._headers_file}: {type(error).__name__}: {error}", turn)
 
@@ -167,28 +187,26 @@ class Follower:
         self._replace(self._load())
         self._end(f"{trouble}; the headers are fetched again", turn)
 
-    def _send(self, asked: HeadersQuery | ProofsQuery | BlockQuery | range | None, turn: Turn) -> None:
+    def _send(self, asked: ChainQuery | range | None, turn: Turn) -> None:
         if isinstance(asked, range):
             self._claims.wanted = self._awaited = asked
             self._resume_ms = turn.now.monotonic_ms + ATTESTED_MS
             self._ask_oracles(asked, turn)
         elif asked is not None:
             self._awaited = session_id = turn.random()
-            self._sent.append((self._coordinator, session_id, turn.now.monotonic_ms))
-            self._resume_ms = turn.now.monotonic_ms + self._patience_ms.get(self._coordinator, ANSWER_MS)
-            kind = _KINDS[type(asked)]
-            turn.send(kind, self._coordinator, asked, wallet_id=self._wallet_id, session_id=session_id)
+            self._sent.append((self._source, session_id, turn.now.monotonic_ms))
+            self._resume_ms = turn.now.monotonic_ms + self._patience_ms.get(self._source, ANSWER_MS)
+            self._send_query(self._source, asked, session_id, turn)
 
     def _end(self, trouble: str, turn: Turn) -> None:
         self._attempt, self._trouble = None, trouble
         self._failures += bool(trouble)
-        pause_ms = RETRY_MS if trouble else 0 if self._earlier else PAUSE_MS
+        pause_ms = RETRY_MS if trouble else 0 if self._has_more_to_read() else PAUSE_MS
         self._resume_ms = turn.now.monotonic_ms + pause_ms
 
     def _ask_oracles(self, heights: range, turn: Turn) -> None:
         query = AttestationsQuery(self._node.me, self.rule.keys, heights.start, len(heights))
-        for coordinator in self._node.routers:
-            turn.send(Kind.ATTESTATIONS_QUERY, coordinator, query)
+        self._send_to_oracles(query, turn)
 
     def _catch_up(self, goal: int, now: Now) -> Steps[None]:
         sync = self._opened()
@@ -204,7 +222,7 @@ class Follower:
             proven.addresses = max(addresses[0], proven.addresses[0]), max(addresses[1], proven.addresses[1])
             yield from sync.reorganise(proven, goal)
         while (proven := self._proven) is None or proven.height < goal:
-            if self._now_ms - now.monotonic_ms > _TURN_MS and len(self._node.routers) > 1:
+            if self._now_ms - now.monotonic_ms > _TURN_MS and len(self._sources()) > 1:
                 raise ChainFault(f"it has not brought this node to block {goal} yet")
             try:
                 if proven is None:
@@ -219,9 +237,12 @@ class Follower:
                 self._keep_stopped(proven, start)
                 self._keep_stopped(self._earlier, start)
                 self._replace(ProvenCoins(start, start - 1, addresses))
-        yield from self._look_back(sync, proven, now.monotonic_ms)
+        yield from self._at_goal(sync, proven, now.monotonic_ms)
 
-    def _look_back(self, sync: BlockSync, proven: ProvenCoins, now_ms: int) -> Steps[None]:
+    def _has_more_to_read(self) -> bool:
+        return self._earlier is not None
+
+    def _at_goal(self, sync: BlockSync, proven: ProvenCoins, now_ms: int) -> Steps[None]:
         """Check some more blocks of a second pass, or begin one if it is due."""
         self._search.update(proven, self._oracles.take_unproven(self._wallet_id))
         if self._search.is_needless:
@@ -324,7 +345,7 @@ class Follower:
 
     def _why_behind(self) -> str:
         goal, proven = self._claims.height, self._proven
-        if not self._node.routers:
+        if not self._sources():
             return "no coordinator that carries messages for oracles is connected; it needs release 9"
         if goal is None:
             return f"{len(self._claims.tips)} of the {self.rule.need} needed oracles answered"

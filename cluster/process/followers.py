@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
 from cluster.messages.kinds import Kind
@@ -9,6 +11,10 @@ from cluster.node.node import Node
 from cluster.node.oracles.handler import OracleHandler
 from cluster.process.follower import Follower
 from cluster.storage.datadir import DataDir
+from policy.profile.oracles import OracleRule
+
+if TYPE_CHECKING:
+    from cluster.node.channels.member import Member
 
 _ANSWERS = (
     Kind.ATTESTATIONS_ANSWER,
@@ -41,20 +47,31 @@ class Followers:
         followed = self._oracles.followed() if now_ms >= self._from_ms else {}
         rules = {wallet_id: rule for wallet_id, rule in followed.items() if wallet_id not in own}
         for wallet_id, follower in list(self._followers.items()):
-            if rules.get(wallet_id) != follower.rule:
-                self._followers.pop(wallet_id).close()
+            has_joined = type(follower) is Follower and self._member(wallet_id) is not None
+            if rules.get(wallet_id) != follower.rule or has_joined:
+                self._followers.pop(wallet_id).leave()
         self._oracles.is_busy = False
         for wallet_id, rule in rules.items():
             if wallet_id not in self._followers:
-                self._followers[wallet_id] = Follower(
-                    self._node, self._oracles, self._datadir, wallet_id, rule
-                )
+                self._followers[wallet_id] = self._new_follower(wallet_id, rule)
             self._oracles.is_busy |= self._followers[wallet_id].tick(turn)
 
     def close(self) -> None:
         """Close the followers' files."""
         for follower in self._followers.values():
             follower.close()
+
+    def _member(self, wallet_id: bytes) -> Member | None:
+        channels = self._node.channels
+        return None if channels is None else channels.members.get(wallet_id)
+
+    def _new_follower(self, wallet_id: bytes, rule: OracleRule) -> Follower:
+        node = self._node
+        if (member := self._member(wallet_id)) is None:
+            return Follower(node, self._oracles, self._datadir, wallet_id, rule)
+        from cluster.process.channel_follower import ChannelFollower
+
+        return ChannelFollower(node, self._oracles, self._datadir, member, rule)
 
     def _receive(self, message: Message, turn: Turn) -> None:
         for follower in self._followers.values():

@@ -13,6 +13,7 @@ from cluster.transport import Arrived, Pollable
 if TYPE_CHECKING:
     from cluster.node.node import Node
     from cluster.process.channel_watch import ChannelWatch
+    from cluster.process.fellow_chain import FellowChain
     from cluster.process.member_sockets import MemberSockets
 
 __all__ = ["MemberWatch"]
@@ -32,6 +33,7 @@ class MemberWatch:
         self._party, self._node, self._do, self._stack = party, node, do, stack
         self._secret_key = secret_key
         self._watch: ChannelWatch | None = None
+        self._shared: FellowChain | None = None
         self._sockets: MemberSockets | None = None
 
     @property
@@ -63,6 +65,16 @@ class MemberWatch:
             )
             self._stack.callback(self._sockets.links.close)
         self._sockets.look()
+        if self._shared is None:
+            from cluster.process import fellow_chain
+
+            party = self._party
+            self._shared = fellow_chain.FellowChain.of(
+                self._node, self._node.channels, party.datadir, party.config
+            )
+            self._stack.callback(self._shared.close)
+        if self._shared.has_answers:
+            self._do(self._node.tick)
         self._watch_chain()
 
     def _watch_chain(self) -> None:

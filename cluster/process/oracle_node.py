@@ -8,10 +8,11 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from cluster.keys.seed import Keys
+from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
 from cluster.messages.kinds import Kind
-from cluster.messages.oracles import AttestationsQuery
+from cluster.messages.oracles import AttestationsAnswer, AttestationsQuery
 from cluster.node.coin_oracle import CoinOracle
 from cluster.process.attest_thread import NO_BLOCKS, AttestThread, backend_tags, serves_blocks
 from cluster.process.attester import CONFIRMED_MS, QUERY_COST, Attester, is_recent
@@ -56,6 +57,7 @@ class NodeOracle:
         connect = partial(connect_backends, datadir.headers_file, config.network, config.chain, config.socks)
         stack.callback(AttestThread(self._attester, connect, report, self._since_s).close)
         node.listeners[Kind.ATTESTATIONS_QUERY] = self._answer
+        node.attester = self._attester.key, self._attest
 
     def status(self) -> dict[str, object]:
         """Return the field `oracle` of the node's status."""
@@ -87,13 +89,16 @@ class NodeOracle:
         return min(made) - _SLACK_S if made else None
 
     def _answer(self, message: Message, turn: Turn) -> None:
-        query, now_s = message.body, turn.now.monotonic_ms / 1000
-        assert isinstance(query, AttestationsQuery)
-        if not self._node.roster.role_of(query.asker) or self._coins.silence(turn.now):
-            return
+        assert isinstance(message.body, AttestationsQuery)
+        if (answer := self._attest(message.body, turn.now)) is not None:
+            turn.reply(message, Kind.ATTESTATIONS_ANSWER, answer)
+
+    def _attest(self, query: AttestationsQuery, now: Now) -> AttestationsAnswer | None:
+        now_s = now.monotonic_ms / 1000
+        if not self._node.roster.role_of(query.asker) or self._coins.silence(now):
+            return None
         bucket = self._askers.setdefault(query.asker, Bucket(_ASKER_PER_SECOND, _ASKER_AT_ONCE, now_s))
         if bucket.refill(now_s) < QUERY_COST + query.count:
-            return
+            return None
         bucket.spend(QUERY_COST + query.count)
-        if (answer := self._attester.answer(query, turn.now)) is not None:
-            turn.reply(message, Kind.ATTESTATIONS_ANSWER, answer)
+        return self._attester.answer(query, now)

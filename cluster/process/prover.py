@@ -1,4 +1,4 @@
-"""Answers nodes' queries for headers, block proofs and blocks from a coordinator's chain backend."""
+"""Answers nodes' queries for headers, block proofs and blocks from a chain backend."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from typing import TypeVar
 
 from chain.blocks import raw_block
 from chain.source import ChainFault, ChainTx, Source
@@ -37,9 +38,11 @@ from cluster.storage.datadir import DataDir
 from cluster.walletdb.backends import connect_backends
 from cluster.wallets.wallet import Wallet
 
+_T = TypeVar("_T")
+
 _CACHED_BLOCKS = 4
 
-_ANSWER_S = 3.0
+ANSWER_S = 3.0
 """After this long, a query is answered with the proofs made so far."""
 
 
@@ -78,18 +81,24 @@ class Prover:
 
     def answer(self, query: ChainQuery, wallet: Wallet) -> ChainAnswer:
         """Return the answer to a node's query about `wallet`, or the reason why there is none."""
+        return self._with_source(lambda source: self._answer(source, query, wallet))
+
+    def _answer(self, source: Source, query: ChainQuery, wallet: Wallet) -> ChainAnswer:
+        if isinstance(query, HeadersQuery):
+            return self._headers(source, query)
+        first = query.height if isinstance(query, BlockQuery) else query.first
+        if not max(source.first, source.stored_from) <= first <= self._height:
+            return ChainUnavailable(f"its chain backend does not have block {first}")
+        if isinstance(query, ProofsQuery):
+            return self._proofs(source, query, wallet)
+        block, start = next(self._blocks(source, first, first)), query.piece * PIECE_BYTES
+        return BlockPiece(raw_block(block.header, block.transactions)[start : start + PIECE_BYTES])
+
+    def _with_source(self, read: Callable[[Source], _T]) -> _T | ChainUnavailable:
         try:
             source = self._source = self._source or self._connect()
             self._height = source.follow().height
-            if isinstance(query, HeadersQuery):
-                return self._headers(source, query)
-            first = query.height if isinstance(query, BlockQuery) else query.first
-            if not max(source.first, source.stored_from) <= first <= self._height:
-                return ChainUnavailable(f"its chain backend does not have block {first}")
-            if isinstance(query, ProofsQuery):
-                return self._proofs(source, query, wallet)
-            block, start = next(self._blocks(source, first, first)), query.piece * PIECE_BYTES
-            return BlockPiece(raw_block(block.header, block.transactions)[start : start + PIECE_BYTES])
+            return read(source)
         except (ChainFault, ClusterError) as fault:
             self.close()
             return ChainUnavailable(str(ChainFault(str(fault)))[:200])  # escapes what cannot be encoded
@@ -116,7 +125,7 @@ class Prover:
         for _ in addresses.derive(query.addresses):
             pass
         tags = {query.coins[at : at + COIN_TAG_BYTES] for at in range(0, len(query.coins), COIN_TAG_BYTES)}
-        proofs, size, end_s = list[BlockProof](), 0, time.monotonic() + _ANSWER_S
+        proofs, size, end_s = list[BlockProof](), 0, time.monotonic() + ANSWER_S
         for block in self._blocks(source, query.first, min(self._height, query.first + query.count - 1)):
             proof = make_proof(block.header, block.spend_filter, block.transactions, tags, addresses.paths)
             if proof is None or len(proof.transactions) > MAX_PROVEN_TXS:

@@ -31,6 +31,8 @@ class Fitness(NamedTuple):
     stays_on: bool
     has_anchor: bool
     has_backend: bool
+    others_with_backend: frozenset[bytes] = frozenset()
+    """The nodes whose last heartbeat shows the tip of a chain backend."""
 
 
 def channel_spec(charter: Charter) -> ChannelSpec | None:

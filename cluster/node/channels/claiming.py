@@ -128,18 +128,21 @@ class Claiming:
         self._proven = None if sight is None else (sight, fresh_at)
         self._choose_sight()
 
-    def show(self, source: bytes, sight: Sight | None) -> Outlook | None:
-        """Take what unattested headers and branches of one source show, and return what follows from it.
+    def show(self, source: bytes, sight: Sight | None) -> None:
+        """Take what the unattested headers and branches of one source show.
 
         Such a view only makes this member exit and sign claims. Nothing of it is stored or reported.
         """
         if sight is None:
             self._shown.pop(source, None)
-            return None
+        else:
+            self._shown.setdefault(source, self._new_view()).see(sight)
+
+    def shown_scripts(self, source: bytes) -> Mapping[bytes, bytes]:
+        """Return the scripts of the second levels in a source's view, by the txid of their commitment."""
         self._refresh()
-        view = self._shown[source] = self._shown.get(source) or self._new_view()
-        view.see(sight)
-        return view.look()
+        outlook = self._shown[source].look() if source in self._shown else None
+        return {} if outlook is None else outlook.second_scripts
 
     def _choose_sight(self) -> None:
         proven = self._proven

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator
 
 from cluster.channels.orders import NOT_READY
-from cluster.judge.chain_report import WalletOnChain
+from cluster.judge.chain_report import ChainReport, WalletOnChain
 from cluster.judge.judgement import Gated, Judge
 from cluster.machine.turn import Turn
 from cluster.node.channels.decisions import Decisions, SignedSpend
@@ -38,9 +38,7 @@ FINAL_BLOCKS = 6
 Views = Callable[[bytes], ChannelView | None]
 """Returns what this member sees on the chain of the channel with an id."""
 
-_NO_VIEW = Reason(
-    CHAIN_FRESH, 0, "this member's chain backend has not reported the wallet's coins", Outcome.WAIT
-)
+_NO_VIEW = Reason(CHAIN_FRESH, 0, "this member has no fresh view of the wallet's coins", Outcome.WAIT)
 _GIVEN_UP = Reason(
     tags.ABANDONED,
     0,
@@ -58,6 +56,8 @@ class FundingGate:
         self._decisions = decisions
         self._views = views
         self._covered: tuple[object, int] = None, 0
+        self.proven: ChainReport | None = None
+        """The wallet by attested blocks, while this member watches by oracles and that view is fresh."""
 
     # What the judge calls.
 
@@ -97,13 +97,13 @@ class FundingGate:
     @property
     def tip(self) -> int:
         """The height of this member's chain tip, or 0."""
-        report = self._judge.chain_report
+        report = self.proven or self._judge.chain_report
         return 0 if report is None else report.height
 
     @property
     def on_chain(self) -> WalletOnChain | None:
-        """The wallet's confirmed coins by this member's own chain backend, or None."""
-        report = self._judge.chain_report
+        """The wallet's confirmed coins by this member's own chain backend or by its oracles, or None."""
+        report = self.proven or self._judge.chain_report
         return None if report is None else report.wallets.get(self._membership.wallet_id)
 
     def is_mined(self, channel: Channel) -> bool:

@@ -34,6 +34,7 @@ from policy.judging.channels import (
     opening_violations,
 )
 from policy.judging.exit_coins import exit_rate, exit_violations
+from policy.profile.oracles import OracleRule
 from policy.profile.profile import Profile
 
 MAX_ENTRIES_AHEAD = 10_000
@@ -74,6 +75,11 @@ class Judging:
     def exit_feerate(self) -> int:
         """The policy's fee rate for exits, in sat per 1,000 weight."""
         return exit_rate(self._profile) // 4
+
+    @property
+    def oracle_rule(self) -> OracleRule | None:
+        """The oracles that the policy names, or None."""
+        return None if self._profile is None else self._profile.oracles
 
     def wishes(self) -> Wishes | None:
         """Return the terms that this member would approve, or None if its policy allows no channels."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 from cluster.channels import orders
 from cluster.channels.orders import Done, Order, Reply, Report
@@ -16,6 +17,7 @@ from cluster.node.channels.exits import Exits
 from cluster.node.channels.following import Follower
 from cluster.node.channels.judging import Judging
 from cluster.node.channels.membership import Membership
+from cluster.node.channels.outlook import AT_RISK
 from cluster.node.channels.payment_failures import FailureCheck
 from cluster.node.channels.payments import Payments
 from cluster.node.channels.preimages import PreimageOpener
@@ -32,10 +34,10 @@ from lightning.log.steps import Fact, FactKind, Verdict
 from lightning.values import MAX_CHANNELS, Refusal
 from taproot import OutPoint
 
-NOT_THE_HOST = "channel-not-the-host"
+if TYPE_CHECKING:
+    from cluster.node.channels.shared_chain import SharedChain
 
-AT_RISK = "channel-at-risk"
-"""The code of the alarm for what keeps this member from watching or closing a channel."""
+NOT_THE_HOST = "channel-not-the-host"
 
 _MAX_REQUEST_BYTES = 1_024
 """The largest request for a forced close that is passed on to fellows. Only padding makes one larger."""
@@ -88,8 +90,10 @@ class Member:
         self.preimages = PreimageOpener(
             membership, secrets, self.claiming, self.judging.gate.channels_covered
         )
-        self.payments = Payments(membership, judge, signing, self.claiming.has_preimage)
+        self.payments = Payments(membership, judge, signing, self.claiming.has_preimage, self.judging.gate)
         self.follower.listeners.append(self.payments.ends.certified)
+        self.chain: SharedChain | None = None
+        """The exchange with its fellows about the chain, once the node's process has started it."""
         self.warnings: tuple[str, ...] = ()
         self.exit_requests: dict[bytes, SignedMessage] = {}
         """By channel, the client's request on which this member has approved an exit in this run."""

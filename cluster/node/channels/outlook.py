@@ -18,6 +18,9 @@ from lightning.sightings import Sight, watch_of
 from lightning.values import MAX_CHANNELS
 from lightning.views import ChannelView, Claim
 
+AT_RISK = "channel-at-risk"
+"""The code of the alarm for what keeps this member from watching or closing a channel."""
+
 MAX_CLAIMS, MAX_CLUES = 3 * MAX_CHANNELS, 240
 """The most claims in a report, and the most HTLC outputs in them. The others wait until these are signed."""
 
@@ -80,6 +83,16 @@ class Outlook:
                 kept.update(claim.fee_coins if claim else ())
                 kept.update(spend.outpoint for spend in (pricing.held.tx.inputs if pricing.held else ()))
         return kept
+
+    @cached_property
+    def needs_coins(self) -> bool:
+        """True if a claim that is due takes wallet coins."""
+        return any(pricing.duty.kind.needs_coins for listed in self._pricings.values() for pricing in listed)
+
+    def fee_coins(self) -> set[Outpoint]:
+        """Return the coins of the claims that the member proposes, and the inputs of those that it holds."""
+        held = {spend.outpoint for it, _ in self._proposals if it.held for spend in it.held.tx.inputs}
+        return held.union(*(claim.fee_coins for _, claim in self._proposals if claim))
 
     def htlcs(self, channel_id: bytes) -> HtlcOutputs | None:
         """Return the HTLC outputs of the channel's mined commitment, or None if the member cannot place one."""
@@ -150,7 +163,7 @@ class Outlook:
         """Each duty and its claim, the most urgent first. No two share a coin, or they would replace each other."""
         pricings = [pricing for listed in self._pricings.values() for pricing in listed]
         pricings.sort(key=lambda pricing: self._urgency(pricing.duty))
-        reserved = self._reserved() if any(pricing.duty.kind.needs_coins for pricing in pricings) else set()
+        reserved = self._reserved() if self.needs_coins else set()
         users = {spend.outpoint: p.duty for p in reversed(pricings) if p.held for spend in p.held.tx.inputs}
         proposals = []
         for pricing in pricings:

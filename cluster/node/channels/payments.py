@@ -12,6 +12,7 @@ from cluster.judge.judgement import Judge
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import Kind, Request, SignedMessage
+from cluster.node.channels.funding_gate import FundingGate
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.payment_ends import PaymentEnds
 from cluster.node.channels.payment_quorums import PaymentQuorums
@@ -40,7 +41,9 @@ class Payments:
         judge: Judge,
         signing: SigningHandler,
         has_preimage: Callable[[bytes], bool],
+        gate: FundingGate,
     ) -> None:
+        self._gate = gate
         self._membership, self._judge, self._paid = membership, judge, judge.with_payments()
         self._tickets, self._verdicts = signing.tickets, signing.verdicts
         self._quorums = PaymentQuorums(membership, judge, signing.orders)
@@ -150,10 +153,10 @@ class Payments:
 
     def _check_able(self, payment: Payment) -> None:
         """Raise Refusal for what passes by itself, before the policy could refuse the request for good."""
-        report, wallet_id = self._judge.chain_report, self._membership.wallet_id
+        wallet_id = self._membership.wallet_id
         if self._judge.clock_in_doubt:
             raise Refusal(NOT_READY, "this member's clock is not confirmed yet; see `assent status`")
-        if report is None or wallet_id not in report.wallets:
+        if self._gate.on_chain is None:
             raise Refusal(
                 NOT_READY, "this member's chain backend is missing or behind; see `chain:` in its config.yaml"
             )

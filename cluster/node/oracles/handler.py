@@ -104,6 +104,12 @@ class OracleHandler:
             watched.unproven |= {coin.outpoint for coin in subject.spend.inputs} - facts.coins.keys()
         return replace(facts, from_oracles=is_proven, is_lower_bound=is_proven)
 
+    def fresh_report(self, wallet_id: bytes, now: Now) -> ChainReport | None:
+        """Return the wallet as blocks show it, or None unless that view is fresh."""
+        watched = self._watch(wallet_id)
+        view = None if watched is None else self._view(wallet_id, watched, NO_ID, now)
+        return view if isinstance(view, ChainReport) else None
+
     def _topic(self, subject: Subject) -> bytes:
         """Return the id of the statements to judge by. A dry run or draft has none, but the balance may be enough."""
         needs_coins = self._needs_coins(subject.wallet.wallet_id)

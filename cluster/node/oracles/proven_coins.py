@@ -129,17 +129,22 @@ class ProvenCoins(Struct, array_like=True):
         }
         return {point for point in points - spent if point not in self.coins or point in withheld}
 
+    def spendable(self) -> dict[OutPoint, ProvenCoin]:
+        """Return the unspent coins, without those of spends that a reorganisation undid."""
+        withheld = frozenset().union(*self.unconfirmed.values())
+        return {point: coin for point, coin in self.coins.items() if point not in withheld}
+
     def report(self, wallet_id: bytes, spends_above: int) -> ChainReport | None:
         """Return the wallet as a chain backend would report it, or None if no block is checked yet."""
         if (tip := self.blocks.get(self.height)) is None:
             return None
-        withheld = frozenset().union(*self.unconfirmed.values())
-        coins = {point: coin for point, coin in self.coins.items() if point not in withheld}
+        coins = self.spendable()
         wallet = WalletOnChain(
             sum(coin.amount_sats for coin in coins.values()),
             {point: CoinFacts(coin.height, coin.time_s * 1000) for point, coin in coins.items()},
             tuple(spend for height, spend in self.spends if height > spends_above),
-            spent=frozenset(self.spent_at),
+            {point: (coin.script, coin.amount_sats) for point, coin in coins.items()},
+            frozenset(self.spent_at),
         )
         return ChainReport(
             "block proofs",

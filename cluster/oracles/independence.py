@@ -1,0 +1,40 @@
+"""Checks that the host's device and f members of a channel wallet hold too few oracle keys to blind a member."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from cluster.roster.roster import Roster
+from cluster.wallets.channel_wallet import channel_spec
+from cluster.wallets.charter import Charter
+from policy.profile.oracles import OracleRule
+
+_COORDINATOR_SUFFIX = "-coordinator"
+
+
+def blinding_fault(
+    rule: OracleRule, roster: Roster, charter: Charter, me: bytes, claimed: Mapping[bytes, bytes]
+) -> str:
+    """Return a line if they are known to hold `need` of the keys, or "".
+
+    A key does not show who holds it. It counts as a device's if the profile calls it by that device's name, or if
+    `claimed` has it under that member's identity.
+    """
+    spec = channel_spec(charter)
+    assert spec is not None  # the callers have a channel wallet
+    hosts = (entry.name for entry in roster.coordinators if entry.identity.startswith(spec.host_prefix))
+    of_host = {name for host in hosts for name in (host, host.removesuffix(_COORDINATOR_SUFFIX))}
+    members = {roster.name_of(member.identity) for member in charter.members if member.identity != me}
+    claims = {(roster.name_of(member), key) for member, key in claimed.items()}
+    holders = {
+        name
+        for name in members | of_host
+        if any(oracle.name == name or (name, oracle.key) in claims for oracle in rule.oracles)
+    }
+    together = [*sorted(holders & of_host), *sorted(holders - of_host)[: spec.f]]
+    if len(together) < rule.need:
+        return ""
+    return (
+        f"the oracles of {' and '.join(together)} are enough to hide blocks from this member; the host's device and "
+        f"any {spec.f} of the members must hold fewer than `need` keys, so add oracles to its policy and raise `need`"
+    )
