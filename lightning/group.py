@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
-from lightning.values import MAX_MEMBERS, Value
+from msgspec.structs import replace
+
+from lightning.values import MAX_MEMBERS, Refusal, Value
+
+UNKNOWN_MEMBERS = "channel-members-unknown"
 
 
 def certifying_quorum(t: int, n: int, f: int) -> int:
@@ -23,7 +27,9 @@ def certifying_quorum(t: int, n: int, f: int) -> int:
 class Group(Value, frozen=True):
     """A channel wallet. `key` is its threshold key X, which with `chain_code` forms its xpub.
 
-    `members` holds the Ed25519 identity keys by participant index. Up to `f` of them may be hostile.
+    `members` holds the Ed25519 identity keys by participant index. Up to `f` of them may be hostile. `epoch` is
+    the id of their share epoch, or empty for the first. Once the key has been dealt again, `sharings` has the groups
+    of all epochs that this machine has verified, oldest first.
     """
 
     network: str
@@ -33,6 +39,24 @@ class Group(Value, frozen=True):
     t: int
     f: int
     members: tuple[bytes, ...]
+    epoch: bytes = b""
+    sharings: tuple[Group, ...] = ()
+
+    @property
+    def bare(self) -> Group:
+        """The group as hashes and signatures cover it. Machines differ in the `sharings` that they know."""
+        return replace(self, sharings=()) if self.sharings else self
+
+    def of_epoch(self, epoch: bytes) -> Group:
+        """Return the wallet's group in a share epoch. Raise Refusal if this machine does not know that."""
+        if epoch == self.epoch:
+            return self
+        for group in self.sharings:
+            if group.epoch == epoch:
+                return replace(group, sharings=self.sharings)
+        raise Refusal(
+            UNKNOWN_MEMBERS, "the log has members that this device does not know; see `assent member list`"
+        )
 
     @property
     def n(self) -> int:

@@ -62,10 +62,10 @@ def check_effects(board: Board, edits: Edits, known: KnownPolicies, *, now_ms: i
 def _advice(first: Charter, edits: Edits) -> str:
     if not isinstance(edits, NodeEdits):
         return "replace the member instead, or only suspend it (`assent member suspend`)"
-    if is_channel_wallet(first):
-        return "it gets no new shares, so change its policies first (`assent policy set`)"
     if any(wallet.origin.describes(first) for wallet in edits.wallets):
         return "replace a node instead of removing it, choose another threshold, or change the policies first"
+    if is_channel_wallet(first):
+        return "it gets no new shares, so change its policies first (`assent policy set`)"
     return "it gets no new shares, so first move its coins (`assent wallet move`), and suspend the node meanwhile"
 
 

@@ -47,7 +47,9 @@ def members_at(node: Node, judge: Judge, now: Now) -> MembersShown:
 def origins_at(node: Node) -> list[Origin]:
     """Return the node's finished wallets whose keys can be dealt again."""
     finished = (plan.charter.wallet_id for plan in node.keygen.begun if plan.stage is Stage.COMPLETE)
-    return [origin for wallet_id in finished if (origin := origin_of(node.keygen.wallets[wallet_id]))]
+    channels = node.dealing.channels
+    free = (wallet_id for wallet_id in finished if channels is None or not channels.obstacle(wallet_id))
+    return [origin for wallet_id in free if (origin := origin_of(node.keygen.wallets[wallet_id]))]
 
 
 def answer_request(

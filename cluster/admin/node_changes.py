@@ -9,6 +9,7 @@ from cluster.admin.resharing_advice import for_distrusted, too_few_dealers
 from cluster.admin.resharing_replies import NewcomerShown, NodeChange, Risk, WalletLeftOut
 from cluster.errors import Refused
 from cluster.members.board import Board
+from cluster.members.channel_changes import CLOSE_FIRST, change_obstacle
 from cluster.members.effective import current_charter
 from cluster.members.holders import LIMIT, key_holders, targets_of
 from cluster.members.nodes import Exit
@@ -104,12 +105,16 @@ def _left_out(board: Board, edits: Edits) -> Iterator[WalletLeftOut]:
         left = _count_left(
             board, [member.identity for member in charter.members], (*edits.lost, *edits.stolen)
         )
-        if why := resharing_obstacle(first) or (
+        if is_channel_wallet(first):
+            why = (
+                change_obstacle(board, first, edits)
+                or "this device cannot tell that its members could hand it over"
+            )
+            do = f"for other members, {CLOSE_FIRST}; then empty it, and make another with `assent channel setup`"
+        elif why := resharing_obstacle(first) or (
             "too few of its holders are left" if left < charter.t else ""
         ):
             do = f"it keeps its old keys until you run `assent wallet move --wallet {first.name}`"
-            if is_channel_wallet(first):
-                do = "for other members, empty it and make another with `assent channel setup`"
         else:
             why = "the change does not name it"
             do = (

@@ -30,6 +30,14 @@ _HOLDS = {
         "`assent wallet move --wallet {wallet}`"
     ),
     "no-wallet": "{node} does not have wallet {wallet} yet; keep it and a dealer connected to a coordinator",
+    "channels": (
+        "{node} does not deal wallet {wallet}, because its channels could not pass safely to these nodes; close "
+        "them first (`assent channel close`), empty the wallet, and make another with `assent channel setup`"
+    ),
+    "unfit": (
+        "{node} can join channel wallet {wallet} only as a computer that stays on, with an anchor and a chain backend "
+        "or oracles; see `assent doctor` there"
+    ),
     "locked": "unlock {node}, so that it can do its part",
 }
 """The advice for a `Hold`, and for the reason in a `Declined`. The other holds are about other nodes."""
@@ -113,6 +121,14 @@ def when_done(wallet: str, target: Target) -> Iterator[str]:
     yield for_new_backup(wallet)
     if target.gone(Exit.STOLEN):
         yield for_stolen_share(wallet)
+
+
+def for_handover(wallet: str) -> str:
+    """Return what a channel wallet needs after its new shares are final."""
+    return (
+        f"keep the host and all old and new members of wallet {wallet} running until `assent channel list` shows the "
+        "new members and no trouble"
+    )
 
 
 def for_new_backup(wallet: str) -> str:

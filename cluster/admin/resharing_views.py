@@ -12,6 +12,7 @@ from cluster.admin import resharing_advice as advice
 from cluster.admin.resharing_replies import DeclineShown, LieShown, ResharingShown, ResharingStage
 from cluster.members.attempt import Attempt
 from cluster.members.board import Board
+from cluster.members.channel_changes import is_handed_over
 from cluster.members.dealing_statements import Declined
 from cluster.members.holders import holder_names, holders_between
 from cluster.members.nodes import Exit
@@ -59,7 +60,10 @@ def _counting(chain: ShareChain, board: Board, own: OwnPart, older: Collection[b
     is_done, hold = epoch is chain.final, ""
     if board.me in awaited and own.book is not None and not own.book.may_acknowledge(chain):
         hold = "forgot" if own.book.has_forgotten else "outnumbered"
+    first = board.charters.get(chain.origin.wallet_id)
+    is_passing = is_done and first is not None and not is_handed_over(board, first)
     steps = (
+        *([advice.for_handover(chain.origin.name)] if is_passing else ()),
         *advice.for_hold(hold, chain.origin.name, board.roster.name_of(board.me)),
         *advice.for_older(map(board.roster.name_of, older)),
         *(

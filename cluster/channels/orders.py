@@ -10,6 +10,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from cluster.channels.handover import HandoverOrder, PastPage, Retirements
 from cluster.messages.types import SignedMessage
 from lightning.log.state import Bounds, OurCommitment, Proposal, State
 from lightning.log.steps import (
@@ -251,6 +252,7 @@ Order = (
     | ShowEnded
     | AskPreimage
     | ShowPreimage
+    | HandoverOrder
 )
 
 
@@ -349,6 +351,8 @@ Reply = (
     | ClaimParts
     | Opening
     | ExitOpening
+    | Retirements
+    | PastPage
 )
 
 

@@ -150,7 +150,7 @@ class Coordinator:
         self._carriers[Kind.MEMBERS] = self.members
         self._desk = PaymentDesk(self.keygen.wallets, self.signing, self._closing, records)
         self._hosting = Hosting(
-            roster, identity.public, self._presence, self.keygen.wallets, self._desk, records
+            roster, identity.public, self._presence, self.keygen.wallets, self._desk, records, self.board
         )
         self._carriers |= dict.fromkeys(HOSTED_KINDS, self._hosting)
         self.complaints = Complaints(roster)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from cluster.coordinator.payments import PaymentDesk
 from cluster.coordinator.presence import Presence
 from cluster.machine.turn import Turn
+from cluster.members.board import Board
 from cluster.messages.codec import Message
 from cluster.messages.kinds import Kind
 from cluster.records.channels import ChannelHostRecord, ChannelItemRecord
@@ -35,9 +36,11 @@ class Hosting:
         wallets: Mapping[bytes, Wallet],
         desk: PaymentDesk,
         past: RecordLog,
+        board: Board,
     ) -> None:
         self._roster, self._identity, self._presence, self._wallets = roster, identity, presence, wallets
         self._desk, self._past, self._known_wallets = desk, past, 0
+        self._board = board
         self.host: Host | None = None
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
@@ -65,7 +68,11 @@ class Hosting:
 
     def tick(self, turn: Turn) -> int | None:
         """Let the host do what is due, and return the time of its next turn."""
-        return None if self.host is None else self.host.tick(turn)
+        if self.host is None:
+            return None
+        due_ms = self.host.tick(turn)
+        self.host.keep_shares(self._board, turn)
+        return due_ms
 
     def _load(self) -> Host:
         if self.host is None:

@@ -6,7 +6,8 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from typing import TypeVar
 
-from cluster.channels.group import group_of
+from cluster.channels.group import group_of, successor_of
+from cluster.channels.kept import keep_shares
 from cluster.channels.orders import Replies
 from cluster.channels.payments import PaymentRequest
 from cluster.channels.requests import Request
@@ -18,6 +19,7 @@ from cluster.host.troubles import Trouble, unexpected
 from cluster.host.wallet import HostedWallet
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
+from cluster.members.board import Board
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import NO_ID, Kind
@@ -57,14 +59,16 @@ class Host:
         """Serve a channel wallet. On mainnet this coordinator never acts as its host."""
         spec = channel_spec(wallet.charter)
         if spec is not None and isinstance(wallet.key, FrostKey) and wallet.wallet_id not in self.wallets:
-            group = group_of(wallet)
+            group = group_of(wallet, self._context.roster)
             try:
                 certifying_quorum(group.t, group.n, group.f)
             except ValueError:
                 return  # honest nodes make no such wallet, but one hostile node can make and offer it alone
             leads = self._context.identity.startswith(spec.host_prefix) and group.network != "mainnet"
-            key = wallet.key.threshold_key
-            self.wallets[wallet.wallet_id] = HostedWallet(group, key, self._context, self._peers, leads)
+            key, successor = wallet.key.threshold_key, successor_of(wallet, self._context.roster)
+            self.wallets[wallet.wallet_id] = HostedWallet(
+                group, key, self._context, self._peers, leads, successor
+            )
 
     def apply(self, record: ChannelHostRecord | ChannelItemRecord, wallet_id: bytes) -> None:
         """Take a new or replayed record."""
@@ -112,8 +116,17 @@ class Host:
         elif header.sender in (members := wallet.parts.group.members):
             replies = _read(message, Replies)
             with self._contained():
-                if not wallet.take_replies(members.index(header.sender), header.session_id, replies):
+                is_awaited = wallet.handover.take_replies(header.sender, header.session_id, replies.replies)
+                member = members.index(header.sender)
+                if not wallet.take_replies(member, header.session_id, replies) and not is_awaited:
                     self._due_ms = due_ms
+        elif wallet.parts.records.state.retiring is not None:
+            wallet.handover.take_replies(header.sender, header.session_id, _read(message, Replies).replies)
+
+    def keep_shares(self, board: Board, turn: Turn) -> None:
+        """Keep each wallet's members in the share epoch that its log has reached."""
+        for wallet_id, wallet in self.wallets.items():
+            keep_shares(board, wallet_id, wallet.parts.records.state, turn)
 
     def tick(self, turn: Turn) -> int:
         """Do all that is due, and return the time of the next turn."""

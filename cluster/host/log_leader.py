@@ -76,7 +76,13 @@ class LogLeader:
     def is_working(self) -> bool:
         """True while this coordinator can get entries certified."""
         has_quorum = len(self._members.awake()) >= self._group.w
-        return self.leads and self._is_current and has_quorum and self.worker.trouble is None
+        is_free = self._is_current and not self._is_changing
+        return self.leads and is_free and has_quorum and self.worker.trouble is None
+
+    @property
+    def _is_changing(self) -> bool:
+        state = self._records.state
+        return state.retiring is not None or state.epoch != self._group.epoch
 
     @property
     def is_at_rest(self) -> bool:
@@ -98,6 +104,10 @@ class LogLeader:
             return self.worker.trouble
         if len(awake) < self._group.w:
             return self._members.too_few(self._group.w, awake)
+        if self._is_changing:
+            return Refusal(
+                Trouble.MEMBERS_ASLEEP, "the members are changing; keep the old and the new ones running"
+            )
         return Refusal(
             Trouble.MEMBERS_ASLEEP, "the host is still reading the members' logs; try again shortly"
         )
@@ -148,6 +158,8 @@ class LogLeader:
         if ahead > (self._group.f if self.leads else 0) and now_ms - self._read_at_ms >= READ_EVERY_MS:
             return self._read
         if not self.leads or len(self._members.awake()) < self._group.w:
+            return None
+        if records.state.epoch != self._group.epoch:
             return None
         if not self._is_read:
             return self._read

@@ -25,6 +25,7 @@ from cluster.host.accepting import accept_channel
 from cluster.host.addresses import AddressRelay
 from cluster.host.channel import ChannelWorkers
 from cluster.host.context import Context
+from cluster.host.handover import HandoverLeader
 from cluster.host.hosted import Hosted, WalletParts
 from cluster.host.jobs import Worker
 from cluster.host.log_leader import LogLeader
@@ -60,7 +61,15 @@ _OLD_CLIENT = Refusal(
 class HostedWallet:
     """One channel wallet at one coordinator. A coordinator that is not its host leads only exits and claims."""
 
-    def __init__(self, group: Group, key: ThresholdKey, context: Context, peers: Peers, leads: bool) -> None:
+    def __init__(
+        self,
+        group: Group,
+        key: ThresholdKey,
+        context: Context,
+        peers: Peers,
+        leads: bool,
+        successor: Group | None = None,
+    ) -> None:
         records, shelves = HostRecords(), Shelves(context, group.wallet_id)
         members, preimages = Members(group, context, records), Preimages(context, records, shelves)
         rounds = Rounds(group, context, members, records)
@@ -74,6 +83,7 @@ class HostedWallet:
         self.addresses = AddressRelay(group.wallet_id, context)
         self.payer = Payer(self.parts)
         self.money = Money(self.parts, self.payer)
+        self.handover = HandoverLeader(self.parts, successor)
 
     @property
     def is_busy(self) -> bool:
@@ -174,6 +184,7 @@ class HostedWallet:
                 break
         self.money.end_turn()
         parts.rounds.flush()
+        self.handover.flush()
         self._delete_used_books()
         for batch in self._claims.tick(now_ms, parts.context.turn.random):
             parts.rounds.send((batch.member,), batch.orders, batch.session_id)
@@ -182,6 +193,7 @@ class HostedWallet:
     def _workers(self) -> Iterator[Worker]:
         for workers in self._channels.values():
             yield from workers.all
+        yield self.handover.worker
         yield self.parts.log.worker
         yield self._relay.worker
 

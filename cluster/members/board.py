@@ -30,12 +30,14 @@ from cluster.messages.members import Statement
 from cluster.records.held import WalletHeld
 from cluster.records.journal import CharterRecord, RosterRecord, WalletRecord, read
 from cluster.records.log import Body, Record
-from cluster.records.members import LinkRecord, StatementRecord
+from cluster.records.members import LinkRecord, SharesKept, StatementRecord
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter
 from cluster.wallets.origin import Origin
 
-RECORD_KINDS = frozenset({"roster", "roster-link", "member-statement", "charter", "wallet", "wallet-held"})
+RECORD_KINDS = frozenset(
+    {"roster", "roster-link", "member-statement", "charter", "wallet", "wallet-held", "shares-kept"}
+)
 """The kinds of record from which a board is rebuilt."""
 
 MAX_VERSIONS = 16
@@ -94,6 +96,8 @@ class Board:
         self._proposed_charters: set[bytes] = set()
         self.removed_before: dict[bytes, frozenset[bytes]] = {}
         """By wallet id, the keys that had been removed when this device helped to make that wallet."""
+        self.kept: dict[bytes, SharesKept] = {}
+        """By wallet id, the share epoch that a channel wallet's log has reached here."""
         self._roster: Roster | None = None
         self._open: dict[bytes, Change] | None = None
         self._dealings = Dealings(self.history)
@@ -122,6 +126,8 @@ class Board:
             self._roster = self._open = None
         elif isinstance(entry, WalletRecord | WalletHeld):
             self._add_wallet(entry)
+        elif isinstance(entry, SharesKept):
+            self.kept[entry.wallet_id], self._roster = entry, None
         else:
             if isinstance(entry, CharterRecord):
                 self._proposed_charters.add(digest(entry.charter))
@@ -176,7 +182,7 @@ class Board:
         """The roster that this device must obey."""
         if self._roster is None:
             self._roster = effective_roster(
-                self.history, self.charters.values(), self.me, self.removed_before
+                self.history, self.charters.values(), self.me, self.removed_before, self.kept
             )
         return self._roster
 

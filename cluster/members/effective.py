@@ -15,6 +15,7 @@ from cluster.members.history import History
 from cluster.members.nodes import Exit, Nodes
 from cluster.members.share_chain import ShareChain
 from cluster.members.statements import Edits, Member
+from cluster.records.members import SharesKept
 from cluster.roster.roster import ClientEntry, Entry, LaterRoster, NodeEntry, PersonEntry, Reachable, Roster
 from cluster.wallets.charter import Charter
 from cluster.wallets.origin import charter_with
@@ -98,11 +99,13 @@ def effective_roster(
     charters: Collection[Charter],
     me: bytes,
     removed_before: Mapping[bytes, Collection[bytes]] | None = None,
+    kept: Mapping[bytes, SharesKept] | None = None,
 ) -> Roster:
     """Return the roster for the device with the identity key `me`, which holds the wallets of these first charters.
 
     The device's own entry is kept even after its removal, so that it can still open its data. `removed_before`
-    has, by wallet id, the keys that had been removed when the wallet was made.
+    has, by wallet id, the keys that had been removed when the wallet was made. `kept` has the share epochs that
+    the logs of channel wallets have reached.
     """
     if not history.links:
         return history.first
@@ -112,6 +115,12 @@ def effective_roster(
     counted = {
         c.wallet_id: _parties_of(history, c, (removed_before or {}).get(c.wallet_id, ())) for c in charters
     }
+    kept = kept or {}
+    following = {
+        chain: kept[key] for chain in history.shares.values() if (key := chain.origin.wallet_id) in kept
+    }
+    for chain, reached in following.items():
+        counted.get(reached.wallet_id, set()).update(_handing_over(history, chain, reached))
     keys = ({*current.members, *current.nodes.present} - history.removed).union(*counted.values())
     if not any(ever[key].kind == "coordinator" for key in keys & ever.keys()):  # rivals have each removed one
         keys |= {key for key, member in current.members.items() if member.kind == "coordinator"}
@@ -120,7 +129,10 @@ def effective_roster(
     members = [member for key, member in (dict(current.members) | ever).items() if key in keys]
     nodes = {**current.nodes.present, **history.nodes, **current.nodes.present}
     plain = with_members(history.first, members, (node for key, node in nodes.items() if key in keys))
-    shares = (chain.epoch_for(me) for chain in history.shares.values())
+    shares = (
+        chain.epoch_for(me, following[chain].epoch if chain in following else None)
+        for chain in history.shares.values()
+    )
     return LaterRoster(
         plain.version,
         plain.network,
@@ -138,7 +150,20 @@ def effective_roster(
         ),
         leaving=tuple(node for node in _leaving(history) if node.identity not in keys),
         shares=tuple(epoch.holders for epoch in shares if epoch.parent is not None),
+        newest_shares=tuple(chain.current.holders for chain in following if chain.current.parent),
+        final_shares=tuple(chain.final.holders for chain in following if chain.final.parent),
     )
+
+
+def _handing_over(history: History, chain: ShareChain, reached: SharesKept) -> set[bytes]:
+    """Return the retired nodes that stay in a channel wallet, because its log has not resumed without them."""
+    target = history.current.targets.get(chain.origin.key_id)
+    epoch_id = reached.epoch if reached.retiring is None else reached.retiring
+    epoch = chain.epochs.get(epoch_id or chain.origin.key_id)
+    if epoch is None or target is None:
+        return set()
+    barred = {key for each in history.epochs.values() for key in (*each.edits.lost, *each.edits.stolen)}
+    return {key for key in epoch.target.holders if target.exits.get(key) is Exit.RETIRED} - barred
 
 
 def _leaving(history: History) -> Iterator[NodeEntry]:

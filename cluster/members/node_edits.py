@@ -7,6 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 from msgspec.structs import replace
 
 from cluster.members.board import Board
+from cluster.members.channel_changes import without_unsafe
 from cluster.members.nodes import Exit
 from cluster.members.statements import (
     MAX_RESHARED,
@@ -41,7 +42,7 @@ def node_edits(
 
     Args:
         origins: the wallets that may be dealt again. Those that the change does not concern are left out, and so
-            are the last ones if not all fit into a proposal.
+            are channel wallets that it would deal unsafely, and the last ones if not all fit into a proposal.
         leaving: how each removed node has left, by identity key. It must list those that `joining` replaces.
         t: the new threshold of the wallets, or 0 to keep it.
         others: edits of parties without a share that are made in the same change.
@@ -62,6 +63,7 @@ def node_edits(
         wallets=tuple(Resharing(origin, t) for origin in concerned)[:MAX_RESHARED],
         number=next_number(board, wall_ms),
     )
+    edits = without_unsafe(board, edits)
     while edits.wallets and len(encode(proposal_of(MAX_SERIAL, edits))) > MAX_STATEMENT_BYTES:
         edits = replace(edits, wallets=edits.wallets[:-1])
     return edits

@@ -70,6 +70,7 @@ class ShareEpoch:
             self.public.key,
             self.link,
             earlier,
+            self.parent.holders if self.parent and self.parent.parent else None,
         )
 
     def line(self) -> Iterator[ShareEpoch]:
@@ -165,10 +166,14 @@ class ShareChain:
         """Return True if the shares that count were dealt for this target, or after it."""
         return any(epoch.target.id == target.id for epoch in self.current.line())
 
-    def epoch_for(self, me: bytes) -> ShareEpoch:
-        """Return the epoch that counts, or for a node that no longer holds a share the last in which it did."""
+    def epoch_for(self, me: bytes, kept: bytes | None = None) -> ShareEpoch:
+        """Return the epoch that counts, or the one with the id `kept`, which is empty for the first.
+
+        For a node that holds no share in that, return the last in which it does.
+        """
+        wanted = self.current if kept is None else self.epochs.get(kept or self.origin.key_id, self.current)
         own = [epoch for epoch in self.epochs.values() if me in epoch.target.holders]
-        return max(own, key=lambda epoch: epoch.rank) if own and self.current not in own else self.current
+        return max(own, key=lambda epoch: epoch.rank) if own and wanted not in own else wanted
 
     def needed_links(self) -> Iterator[tuple[bytes, Link]]:
         """Yield the links with their ids, parents first, except those that have lost for good."""

@@ -6,9 +6,10 @@ Receiving gives nothing away, and needs no approval. Each step is stored togethe
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import StrEnum
+from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
@@ -22,7 +23,7 @@ from cluster.members.nodes import Exit
 from cluster.members.share_chain import ShareChain
 from cluster.members.statements import ACKNOWLEDGEMENT, Edits
 from cluster.members.targets import Target
-from cluster.messages.codec import Identity
+from cluster.messages.codec import Identity, decode
 from cluster.node.keygen import KeygenHandler
 from cluster.node.members import MEMBER_CHANGE, MemberHandler
 from cluster.node.share_book import ShareBook
@@ -33,9 +34,13 @@ from cluster.records.journal import UsedRecord, WalletComplete, WalletCreationTi
 from cluster.records.members import LinkRecord, ShareCertified, ShareDealt
 from cluster.roster.roster import Roster
 from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.wallets.charter import Charter
 from cluster.wallets.origin import Origin, origin_of
 from cluster.wallets.wallet import Wallet
 from frost.reshare import BadShare
+
+if TYPE_CHECKING:
+    from cluster.node.channels.changes import ChannelChanges
 
 
 class Hold(StrEnum):
@@ -57,6 +62,10 @@ class Hold(StrEnum):
     NO_WALLET = "no-wallet"
     NO_DEALERS = "no-dealers"
     """Fewer than t have dealt, or no coordinator has chosen among them."""
+    CHANNELS = "channels"
+    """The log of this channel wallet could not pass safely to the new holders."""
+    UNFIT = "unfit"
+    """It is to join a channel wallet, and lacks what a member needs."""
     LOCKED = "locked"
     """Only the owner's unlock is missing, on a phone."""
 
@@ -95,14 +104,17 @@ class DealingHandler:
         self.book = ShareBook(self._me)
         self._origins: dict[bytes, Origin | None] = {}
         self._has_copy: dict[bytes, tuple[int, bool]] = {}
+        self._for_channels: dict[bytes, bool] = {}
         self._unusable: set[bytes] = set()
-        self.has_channels: Callable[[bytes], bool] = lambda wallet_id: True
-        """Returns False if the channel wallet with this id is known to have no coins in channels."""
+        self.channels: ChannelChanges | None = None
+        """The further rules of channel wallets, once this node is a member of one."""
 
     def tick(self, turn: Turn) -> None:
         """Take every step that is due."""
         if not self._board.history.shares and not self._board.highest_number:
             return
+        if self.channels is not None:
+            self.channels.tick(turn)
         self._acknowledge_all(turn)  # before dealing for a later change, which would forbid it
         for is_dealing in (True, False):
             for duty in [duty for duty in self.duties() if duty.is_dealing is is_dealing]:
@@ -113,17 +125,11 @@ class DealingHandler:
     def check(self, edits: Edits) -> None:
         """Raise ValueError if a change gives the id, name or index of a wallet of this node to another key.
 
-        Also if it would take a working member away from open channels.
+        Also if a channel wallet's channels must close first.
         """
         charters = [wallet.charter for wallet in self._keygen.wallets.values()]
-        # Nothing may delay the report of a loss or a theft, which other wallets need.
-        working = set(edits.removed).difference(edits.lost, edits.stolen)
-        for charter in filter(is_channel_wallet, charters):
-            if charter.participants(working) and self.has_channels(charter.wallet_id):
-                raise ValueError(
-                    f"the change removes a member of wallet {charter.name}, which has channels; close them with "
-                    "`assent channel close`, and wait until their coins are back"
-                )
+        if self.channels is not None:
+            self.channels.check(edits)
         for origin in (wallet.origin for wallet in edits.wallets if self._wallet_of(wallet.origin) is None):
             if any(origin.wallet_id == own.wallet_id or origin.name == own.name for own in charters):
                 raise ValueError(
@@ -170,6 +176,8 @@ class DealingHandler:
             return Hold.OUTNUMBERED
         if not (self._board.history.removed | self._judge.suspensions.keys).isdisjoint(target.holders):
             return Hold.DISTRUSTED
+        if self.channels is not None and self.channels.is_unsafe(attempt):
+            return Hold.CHANNELS
         if wallet is None or (wallet.holders.id if wallet.holders else target.key_id) != attempt.parent.id:
             return Hold.NO_WALLET
         # Reporting a theft freezes the wallet, and must not keep the thief's share in use.
@@ -189,7 +197,16 @@ class DealingHandler:
                 return Hold.CONFLICT
             if not self._is_copied(origin):
                 return Hold.NO_WALLET
+            if not all(self._keygen.fitness()) and self._is_for_channels(origin):
+                return Hold.UNFIT
         return self._last_hold() if attempt.chosen(self._coordinators()) else Hold.NO_DEALERS
+
+    def _is_for_channels(self, origin: Origin) -> bool:
+        if origin.key_id not in self._for_channels:
+            found = received(self._board, origin)
+            assert found is not None  # `_is_copied` has said so
+            self._for_channels[origin.key_id] = is_channel_wallet(decode(found.copy.charter, Charter))
+        return self._for_channels[origin.key_id]
 
     def _last_hold(self) -> Hold | None:
         if not self._heads.settled:

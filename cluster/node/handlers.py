@@ -204,6 +204,7 @@ class Handlers:
         charter = self.keygen.wallets[wallet_id].charter
         if channel_spec(charter) is None or charter.participant(self.me) is None:
             return
+        from cluster.node.channels.changes import ChannelChanges
         from cluster.node.channels.handler import ChannelHandler
 
         if self.channels is None:
@@ -220,9 +221,11 @@ class Handlers:
                 self._log,
             )
             self.listeners[Kind.CHANNEL_ADDRESSES] = self.channels.addresses.receive
-            self.dealing.has_channels = self.channels.has_channels
+            self.dealing.channels = ChannelChanges(self.members.board, self.channels)
             self.chain.is_claim, self.chain.may_be_claim = self.channels.is_claim, self.channels.may_be_claim
         self.channels.join(wallet_id, is_new=self._last is not None)
+        if self.dealing.channels is not None:
+            self.dealing.channels.follow(wallet_id)
 
     def _wallet_proofs(self) -> Iterator[WalletProof]:
         for plan in self.keygen.plans.values():

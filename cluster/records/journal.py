@@ -75,6 +75,7 @@ from cluster.records.members import (
     Resumed,
     ShareCertified,
     ShareDealt,
+    SharesKept,
     StatementRecord,
     Suspended,
 )
@@ -383,6 +384,7 @@ KINDS: dict[str, type[Body]] = {
     "holders-approved": HoldersApproved,
     "share-dealt": ShareDealt,
     "share-certified": ShareCertified,
+    "shares-kept": SharesKept,
     "node-joined": NodeJoined,
     "suspended": Suspended,
     "resumed": Resumed,

@@ -72,6 +72,17 @@ class ShareCertified(Body, frozen=True):
     number: Annotated[bytes, Meta(min_length=8, max_length=8)]
 
 
+class SharesKept(Body, frozen=True):
+    """This machine uses a channel wallet in the share epoch that its log has reached, whichever counts.
+
+    `retiring` is the epoch before, while its holders have yet to retire. The first epoch has an empty id.
+    """
+
+    wallet_id: Bytes32
+    epoch: Annotated[bytes, Meta(max_length=32)]
+    retiring: Annotated[bytes, Meta(max_length=32)] | None
+
+
 class NodeJoined(Body, frozen=True):
     """This node joined a running cluster. Earlier spending is unknown here, so budgets start out used up."""
 

@@ -91,7 +91,7 @@ class Holders:
 
     `id` identifies the share epoch, and `number` counts the sharings from 1. `link` is the encoded resharing link,
     from which a holder derives its share. `earlier` has the t and n of each earlier sharing, with the link that
-    ended it.
+    ended it. `parent` has the holders before, unless they are the first.
     """
 
     id: bytes
@@ -103,6 +103,7 @@ class Holders:
     key: ThresholdKey = field(compare=False, repr=False)
     link: bytes = field(compare=False, repr=False)
     earlier: tuple[tuple[int, int, bytes], ...] = field(default=(), compare=False, repr=False)
+    parent: Holders | None = field(default=None, compare=False, repr=False)
 
 
 class CoordinatorEntry(Reachable, frozen=True):
@@ -177,6 +178,16 @@ class Roster(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     @property
     def shares(self) -> tuple[Holders, ...]:
         """The holders of each wallet that has been reshared."""
+        return ()
+
+    @property
+    def newest_shares(self) -> tuple[Holders, ...]:
+        """The holders that count, of each channel wallet whose `shares` follow its log instead."""
+        return ()
+
+    @property
+    def final_shares(self) -> tuple[Holders, ...]:
+        """The holders in the last final epoch of each such wallet."""
         return ()
 
     @property
@@ -265,6 +276,8 @@ class LaterRoster(Roster, frozen=True):
     excluded: frozenset[tuple[bytes, bytes]]
     leaving: tuple[NodeEntry, ...] = ()
     shares: tuple[Holders, ...] = ()
+    newest_shares: tuple[Holders, ...] = ()
+    final_shares: tuple[Holders, ...] = ()
 
     def counts_in(self, identity: bytes, wallet_id: bytes) -> bool:
         """Return True if a party is a member for this wallet, or for all wallets if the id is zeros."""

@@ -14,7 +14,6 @@ from msgspec.structs import replace
 from cluster.messages.codec import encode
 from cluster.messages.types import Bytes32, Bytes33, Count
 from cluster.roster.roster import Holders, Name, Roster, wallet_keys
-from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.charter import FROST_SCHEME, Charter, CharterMember
 from cluster.wallets.frost import FrostKey
 from cluster.wallets.routes import routes_of
@@ -58,8 +57,6 @@ def resharing_obstacle(charter: Charter) -> str:
     """Return why a wallet's key can never be dealt to other nodes, or "" if it can."""
     if charter.scheme != FROST_SCHEME:
         return "its addresses contain each node's key (MuSig2)"
-    if is_channel_wallet(charter):
-        return "it is a channel wallet, whose members never change, so close its channels first"
     if any(leaf.kind == "frost" or min(leaf.keys) < charter.n for leaf in charter.leaves):
         return "one of its recovery paths contains a node's key"
     if charter.n > MAX_HOLDERS:

@@ -38,12 +38,17 @@ _DOMAIN = b"assent/channel/statement\x00"
 
 def entry_hash(group: Group, entry: Entry) -> bytes:
     """Return the hash by which acknowledgements name an entry."""
-    return digest("entry", (group, entry))
+    return digest("entry", (group.bare, entry))
 
 
 def state_hash(group: Group, state: State) -> bytes:
     """Return the hash by which acknowledgements name a state."""
-    return _hash_of_state(group, _Identical(state))
+    return _hash_of_state(certifiers(group, state).bare, _Identical(state))
+
+
+def certifiers(group: Group, state: State) -> Group:
+    """Return the group that certifies a state. That of a `members` step is the last of the old members."""
+    return group.of_epoch(state.epoch if state.retiring is None else state.retiring)
 
 
 class _Identical:
@@ -101,7 +106,7 @@ def check_certified(group: Group, state: State, certificate: Certificate | None)
         return
     if (certificate.height, certificate.state_hash) != (state.height, state_hash(group, state)):
         raise Refusal(Tag.LOG_CERTIFICATE, f"the certificate is not for the state at height {state.height}")
-    check_certificate(group, certificate)
+    check_certificate(certifiers(group, state), certificate)
 
 
 def vouches(certificate: Certificate, channel_id: bytes) -> int:
@@ -156,10 +161,25 @@ def check_payment_verdicts(group: Group, payment: Payment, verdicts: Sequence[Pa
 def ends_in(group: Group, proof: CertifiedEntry) -> Sequence[End]:
     """Return the results of the payments that end in an entry. Raise Refusal unless the entry is certified."""
     entry, certificate = proof.entry, proof.certificate
+    # The payment may have ended before a change of members, or after one that this machine has yet to follow.
+    group = next(
+        (each for each in group.sharings if entry_hash(each, entry) == certificate.entry_hash), group
+    )
     if (certificate.height, certificate.entry_hash) != (entry.height, entry_hash(group, entry)):
         raise Refusal(Tag.LOG_CERTIFICATE, f"the certificate is not for this entry at height {entry.height}")
     check_certificate(group, certificate)
     return [step for step in entry.steps if isinstance(step, End)]
+
+
+def statement(domain: str, group: Group, *fields: object) -> bytes:
+    """Return the message by which a member states these fields."""
+    return _DOMAIN + digest(domain, (group.bare, *fields))
+
+
+def check_statement(group: Group, member: int, message: bytes, signature: bytes, what: str) -> None:
+    """Raise Refusal unless a member has signed the message of a `statement`."""
+    if not _is_signed(group, member, message, signature):
+        raise Refusal(Tag.LOG_VERDICTS, f"the {what} of member {member} is not valid")
 
 
 def _check_quorum(group: Group, members: Sequence[int], tag: Tag, what: str) -> None:
@@ -170,15 +190,15 @@ def _check_quorum(group: Group, members: Sequence[int], tag: Tag, what: str) -> 
 
 
 def _ack_message(group: Group, of: Certificate, member: int, head: bytes, listed: Sequence[bytes]) -> bytes:
-    return _DOMAIN + digest("ack", (group, of.height, of.entry_hash, of.state_hash, member, head, listed))
+    return statement("ack", group, of.height, of.entry_hash, of.state_hash, member, head, listed)
 
 
 def _verdict_message(group: Group, subject: Subject, member: int) -> bytes:
-    return _DOMAIN + digest(_SUBJECTS[type(subject)], (group, subject, member))
+    return statement(_SUBJECTS[type(subject)], group, subject, member)
 
 
 def _payment_message(group: Group, payment: Payment, member: int, beside: Sequence[int]) -> bytes:
-    return _DOMAIN + digest("payment", (group, payment, member, beside))
+    return statement("payment", group, payment, member, beside)
 
 
 def _is_signed(group: Group, member: int, message: bytes, signature: bytes) -> bool:

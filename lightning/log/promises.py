@@ -13,12 +13,12 @@ from msgspec.structs import replace
 from frost.nested import NestedSession
 from lightning.book import Lock
 from lightning.group import Group
-from lightning.log import commitments, returning, validator
+from lightning.log import commitments, handover, returning, validator
 from lightning.log.certificates import Signer, check_certified, sign_ack, state_hash
 from lightning.log.events import Acknowledged, Certified, CloseSigned, Event, LockOpened
 from lightning.log.mutual import CloseSession, Offer, close_session
 from lightning.log.state import Channel, OurCommitment, State
-from lightning.log.steps import Certificate, Entry, Offered, Step
+from lightning.log.steps import Certificate, Entry, Offered, Retirement, Step
 from lightning.log.tags import Tag
 from lightning.log.validator import known_channel
 from lightning.values import U63, Bytes32, Refusal, Value
@@ -150,6 +150,17 @@ def listed(promises: Promises) -> tuple[bytes, ...]:
         for channel in promises.state.channels
         if has_signed_close(promises, channel) or has_opened(promises, channel)
     )
+
+
+def retire(old: Group, promises: Promises, member: int, sign: Signer) -> Retirement:
+    """Return an old member's retirement. Its certified state must be the one after `members`."""
+    state, promised = promises.state, listed(promises)
+    unvouched = [
+        channel.id
+        for channel in state.channels
+        if channel.id in promised or returning.is_in_doubt(old, state, member, channel)
+    ]
+    return handover.sign_retirement(old, state, member, unvouched, sign)
 
 
 def has_opened(promises: Promises, channel: Channel) -> bool:

@@ -51,7 +51,7 @@ def is_back(group: Group, certified: State, member: int, nonce: bytes) -> bool:
 
 def is_new_to_release_11(state: State) -> bool:
     """Return True if a state has a field that release 11 cannot read."""
-    return bool(state.returns)
+    return bool(state.returns or state.epoch)
 
 
 def _next_count(group: Group, state: State, member: int) -> int:

@@ -273,6 +273,12 @@ class State(Value, frozen=True):
     """By `last_height`, until that has passed, the first 8 bytes of the id of each payment that has entered."""
     accepted: Annotated[tuple[Accepted, ...], Meta(max_length=MAX_CHANNELS * MAX_HTLCS)] = ()
     returns: Annotated[tuple[Return, ...], Meta(max_length=MAX_MEMBERS)] = ()
+    epoch: Annotated[bytes, Meta(max_length=32)] = b""
+    """The id of the share epoch whose members make the next entry, or empty for the first."""
+    retiring: Annotated[bytes, Meta(max_length=32)] | None = None
+    """From `members` until `resume`, the epoch of the old members."""
+    handed_at: U63 = 0
+    """The height of the last `members` step."""
 
     def channel(self, channel_id: bytes) -> Channel | None:
         """Return the channel with this id, or None."""

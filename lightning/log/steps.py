@@ -212,6 +212,27 @@ class Back(Value, frozen=True, tag="back"):
     verdict: Verdict
 
 
+class Handover(Value, frozen=True, tag="members"):
+    """Ends the log of the present members, and passes it to those of this share epoch."""
+
+    epoch: Bytes32
+
+
+class Retirement(Value, frozen=True):
+    """An old member's promise to open nothing more with its old share. It vouches except in the `listed` channels."""
+
+    member: Member
+    signature: Bytes64
+    listed: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
+
+
+class Resume(Value, frozen=True, tag="resume"):
+    """Starts the log of new members, with w old members' retirements and, by channel, new signers."""
+
+    retirements: Annotated[tuple[Retirement, ...], Meta(max_length=MAX_MEMBERS)]
+    signers: Annotated[tuple[tuple[Bytes32, NamedSigners], ...], Meta(max_length=MAX_CHANNELS)] = ()
+
+
 Step = (
     Open
     | Drop
@@ -227,6 +248,8 @@ Step = (
     | Accept
     | Preimage
     | Back
+    | Handover
+    | Resume
 )
 MAX_STEPS = 512
 Steps = Annotated[tuple[Step, ...], Meta(max_length=MAX_STEPS)]

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from frost.nested import NestedSession
 from lightning.group import Group
-from lightning.log import commitments, exchange, opening, paying, receiving, returning, sizes
+from lightning.log import commitments, exchange, handover, opening, paying, receiving, returning, sizes
 from lightning.log.certificates import check_certified, check_verdicts
 from lightning.log.signers import rename
 from lightning.log.state import PAYMENT_RULES, RECOVERY_RULES, Channel, Stage, State
@@ -22,11 +22,13 @@ from lightning.log.steps import (
     Fact,
     FactKind,
     Fund,
+    Handover,
     Offered,
     Open,
     Pay,
     Preimage,
     Rename,
+    Resume,
     Revoked,
     Seen,
     Sign,
@@ -61,6 +63,7 @@ def apply(group: Group, state: State, entry: Entry) -> State:
     if entry.height != state.height + 1:
         raise Refusal(Tag.LOG_ORDER, f"entry {entry.height} does not follow height {state.height}")
     _check_size(entry, MAX_ENTRY_BYTES, "the entry")
+    handover.check_may_step(group, state, entry.steps[0] if entry.steps else None)
     after = apply_steps(group, begin(group, state, entry.certificate), entry.steps)
     if after.rules < PAYMENT_RULES and len(entry.steps) > MAX_FIRST_STEPS:
         raise Refusal(Tag.LOG_STEP, f"version 1 of the rules allows {MAX_FIRST_STEPS} steps in an entry")
@@ -85,6 +88,7 @@ def begin(group: Group, state: State, certificate: Certificate | None) -> State:
 def apply_steps(group: Group, state: State, steps: Iterable[Step]) -> State:
     """Return the state after more steps of an entry. `state` comes from `begin`, or from this function."""
     for step in steps:
+        handover.check_may_step(group, state, step)
         state = _apply_step(group, state, step)
     _check_size(state, MAX_STATE_BYTES, "the state")
     return state
@@ -127,7 +131,7 @@ def _apply_step(group: Group, state: State, step: Step) -> State:
 
 
 def _apply_later_step(
-    group: Group, state: State, step: Upgrade | Back | Pay | End | Accept | Preimage
+    group: Group, state: State, step: Upgrade | Back | Handover | Resume | Pay | End | Accept | Preimage
 ) -> State:
     match step:
         case Upgrade():
@@ -138,10 +142,16 @@ def _apply_later_step(
             return _apply_recovery_step(group, state, step)
 
 
-def _apply_recovery_step(group: Group, state: State, step: Back) -> State:
+def _apply_recovery_step(group: Group, state: State, step: Back | Handover | Resume) -> State:
     if state.rules < RECOVERY_RULES:
         raise Refusal(Tag.LOG_STEP, f"version {state.rules} of the rules has no restored or new members")
-    return returning.back(group, state, step)
+    match step:
+        case Back():
+            return returning.back(group, state, step)
+        case Handover():
+            return handover.hand_over(group, state, step)
+        case Resume():
+            return handover.resume(group, state, step)
 
 
 def _apply_payment_step(group: Group, state: State, step: Pay | End | Accept | Preimage) -> State:

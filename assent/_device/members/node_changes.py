@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
+from msgspec.structs import replace
+
 from assent._device.device_members import beside
 from assent._device.members.devices import node_named
 from assent._device.members.voters import Voter
@@ -13,9 +15,10 @@ from cluster.admin.member_replies import MembersShown
 from cluster.admin.node_changes import dealers_left
 from cluster.errors import UsageError
 from cluster.members.board import Board
+from cluster.members.channel_changes import change_obstacle
 from cluster.members.node_edits import node_edits
 from cluster.members.nodes import Exit
-from cluster.members.statements import Edits, Member, NodeEdits
+from cluster.members.statements import Edits, Member, NodeEdits, Resharing
 from cluster.process.device_connection import now
 from cluster.roster.roster import RosterError
 from cluster.wallets.channel_wallet import is_channel_wallet
@@ -139,20 +142,26 @@ def refreshment(cluster: Cluster, wallet: str = "", t: int = 0, spares: Sequence
     origins = [
         origin for origin in cluster.dealable({}, "wallet-not-reshareable") if wallet in {"", origin.name}
     ]
-    if not origins:
-        raise _no_wallet(cluster.board, wallet)
-    cluster.check_trusted(origins)
     others = Edits(spares=spare_keys(cluster.shown, spares))
-    return node_edits(cluster.board, cluster.wall_ms, origins, t=t, others=others)
+    edits = node_edits(cluster.board, cluster.wall_ms, origins, t=t, others=others)
+    if not edits.wallets:
+        raise _no_wallet(
+            cluster.board, wallet, replace(edits, wallets=tuple(Resharing(o, t) for o in origins))
+        )
+    cluster.check_trusted([each.origin for each in edits.wallets])
+    return edits
 
 
-def _no_wallet(board: Board, wallet: str) -> UsageError:
+def _no_wallet(board: Board, wallet: str, wanted: Edits) -> UsageError:
     for first in board.charters.values():
         if wallet in {"", first.name}:
             why = resharing_obstacle(first) or "its set-up is unfinished, or too few of its holders are left"
             way = "use `assent wallet move`"
             if is_channel_wallet(first):
-                way = "close its channels, empty it, and make another with `assent channel setup --name NAME`"
+                why = change_obstacle(board, first, wanted) or (
+                    "this is no member of it, or a member or the host has an older release"
+                )
+                way = "close its channels first, empty it, and make another with `assent channel setup --name NAME`"
             return UsageError(
                 f"wallet {first.name} cannot get new shares, because {why}; {way}",
                 code="wallet-not-reshareable",

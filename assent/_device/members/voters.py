@@ -26,6 +26,7 @@ from cluster.members.statements import Edits, NodeEdits
 from cluster.process.config import read_config
 from cluster.process.device_connection import PersonConnection, now
 from cluster.storage.datadir import DataDir
+from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.origin import Origin, origin_of
 
 __all__ = ["ApproverVoter", "NodeVoter", "Voter", "check_changeable", "open_voter", "signer_of"]
@@ -211,7 +212,11 @@ class ApproverVoter:
 
     def origins(self) -> tuple[Origin, ...]:
         """Return the wallets that this device has verified, and whose keys can be dealt again."""
-        return tuple(filter(None, map(origin_of, self._person.wallets.values())))
+        # Only a member of a channel wallet knows whether its log can be handed over.
+        wallets = (
+            wallet for wallet in self._person.wallets.values() if not is_channel_wallet(wallet.charter)
+        )
+        return tuple(filter(None, map(origin_of, wallets)))
 
     def catch_up(self) -> None:
         """Exchange changes and votes with every coordinator. Raise PeerError if none replies."""

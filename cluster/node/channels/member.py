@@ -6,9 +6,10 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from cluster.channels import orders
+from cluster.channels.handover import HandoverOrder
 from cluster.channels.orders import Done, Order, Reply, Report
 from cluster.judge.judgement import Judge
-from cluster.machine.step import Notice
+from cluster.machine.step import Notice, Now
 from cluster.machine.turn import Turn
 from cluster.messages.types import SignedMessage
 from cluster.node.chain import ChainHandler
@@ -21,6 +22,7 @@ from cluster.node.channels.outlook import AT_RISK
 from cluster.node.channels.payment_failures import FailureCheck
 from cluster.node.channels.payments import Payments
 from cluster.node.channels.preimages import PreimageOpener
+from cluster.node.channels.retiring import Retiring
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.node.channels.signing import ChannelSigner
 from cluster.node.signing import SigningHandler
@@ -30,7 +32,7 @@ from cluster.wallets.channel_wallet import channel_spec
 from lightning.bolt3.tx import Outpoint
 from lightning.log.certificates import sign_verdict
 from lightning.log.state import Stage
-from lightning.log.steps import Fact, FactKind, Verdict
+from lightning.log.steps import Entry, Fact, FactKind, Verdict
 from lightning.values import MAX_CHANNELS, Refusal
 from taproot import OutPoint
 
@@ -84,7 +86,9 @@ class Member:
         self.claiming = Claiming(
             membership, secrets, self._is_reserved, lambda: bool(chain.fault), records.find
         )
-        self.follower = Follower(membership, secrets, FailureCheck(membership, judge, self.claiming).check)
+        self.retiring = Retiring(membership, self.claiming.past)
+        self._failures = FailureCheck(membership, judge, self.claiming)
+        self.follower = Follower(membership, secrets, self._check_entry)
         self.exits = Exits(membership, secrets, self.claiming.is_overdue)
         self.judging = Judging(membership, judge, self.claiming.view)
         self.preimages = PreimageOpener(
@@ -97,6 +101,10 @@ class Member:
         self.warnings: tuple[str, ...] = ()
         self.exit_requests: dict[bytes, SignedMessage] = {}
         """By channel, the client's request on which this member has approved an exit in this run."""
+
+    def _check_entry(self, entry: Entry, now: Now) -> None:
+        self.retiring.check(entry)
+        self._failures.check(entry, now)
 
     def _is_reserved(self, coin: Outpoint) -> bool:
         return bool(self._judge.book_of(self.membership.wallet_id).conflicting([OutPoint(*coin)]))
@@ -158,7 +166,12 @@ class Member:
         self._check_host(coordinator)
         if isinstance(order, orders.Certified):
             return self.follower.certified(order, turn)
+        if isinstance(order, HandoverOrder):
+            return self.retiring.obey(order, turn)
         self.membership.check_ready()
+        return self._obey_host(order, turn)
+
+    def _obey_host(self, order: Order, turn: Turn) -> Reply:
         match order:
             case orders.Propose():
                 return self.follower.propose(order, turn)

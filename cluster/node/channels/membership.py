@@ -9,6 +9,7 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from cluster.channels.group import group_of
+from cluster.channels.orders import NOT_READY
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Identity
 from cluster.node.channels.continuity import Continuity
@@ -51,7 +52,7 @@ class Membership:
     ) -> None:
         self.roster = roster
         self.wallet_id = wallet_id
-        self.group = group_of(wallets[wallet_id])
+        self.group = group_of(wallets[wallet_id], roster)
         self.index = self.group.members.index(identity.public)
         self.continuity = continuity
         self._identity = identity
@@ -91,6 +92,9 @@ class Membership:
         """Return why this member gives no acknowledgement, verdict or opening now, or None. It still signs claims."""
         if self.group.network == "mainnet":
             return Refusal(MAINNET, "channels are not available on mainnet")
+        if self.state.epoch != self.group.epoch:
+            # An old member opens nothing once it has the certificate of `members`, and a new one nothing before.
+            return Refusal(NOT_READY, "the wallet's channels are in the hands of other members than this one")
         return self.continuity.fault()
 
     def check_network(self) -> None:

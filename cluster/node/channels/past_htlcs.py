@@ -53,6 +53,13 @@ class PastHtlcs:
         for (channel_id, number), payload in list(self._unstored.items()):
             turn.store(ChannelHtlcsRecord(turn.now.wall_ms, payload, channel_id, number), self._wallet_id)
 
+    def add(self, channel_id: bytes, number: int, shown: Iterable[PastHtlc], turn: Turn) -> None:
+        """Store what another member says of a commitment, beside what is known. A false output fits no transaction."""
+        known = set(self.of(channel_id, number))
+        if (joined := known.union(shown)) != known:
+            record = ChannelHtlcsRecord(turn.now.wall_ms, encode(sorted(joined)), channel_id, number)
+            turn.store(record, self._wallet_id)
+
     def apply(self, record: ChannelHtlcsRecord) -> None:
         """Take a new or replayed record."""
         self._recent[record.channel, record.number] = record.payload

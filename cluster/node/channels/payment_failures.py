@@ -72,5 +72,5 @@ class FailureCheck:
         judge = self._judge
         booked = judge.with_payments().open_of(self._membership.wallet_id).get(payment.id)
         if booked is None:
-            return False
+            return bool(self._membership.state.epoch)  # that member may have left
         return judge.budget_time(now) - booked.budget_ms >= RECENT_MS or judge.clock_in_doubt

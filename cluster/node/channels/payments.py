@@ -71,7 +71,13 @@ class Payments:
             raise Refusal(BEHIND, f"the payment may enter the log until height {payment.last_height:_}")
         if self.ends.is_held(payment) or self._paid.may_have_paid(payment.payment_hash, payment.id):
             raise Refusal(tags.PAYMENT_LAPSED, "the payment is in the log, or this member has approved it")
+        if state.epoch and payment.last_height <= state.handed_at + MAX_AHEAD and self._is_newcomer():
+            raise Refusal(tags.PAYMENT_LAPSED, "the payment may have been made before this member joined")
         return Judged(sign_verdict(membership.group, Lapsed(payment), membership.index, membership.sign))
+
+    def _is_newcomer(self) -> bool:
+        group = self._membership.group
+        return group.members[self._membership.index] not in group.of_epoch(b"").members
 
     # The request.
 

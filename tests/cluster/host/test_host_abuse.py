@@ -105,7 +105,7 @@ def test_a_channel_that_a_peer_never_funds_keeps_no_member_in_the_roster_and_bri
     cluster.peer.open(SATS)
     cluster.wait(lambda: cluster.blocks.mempool)
     cluster.run(ms=1_000)
-    has_channels = cluster.node("node1").dealing.has_channels
+    has_channels = cluster.node("node1").dealing.channels.has_channels
     assert not has_channels(cluster.wallet.wallet_id) and not cluster.coordinator.host.partners()
     cluster.mine()
     assert has_channels(cluster.wallet.wallet_id)

@@ -141,9 +141,8 @@ def test_no_leaf_of_another_wallet_may_use_its_key(made):
 
 
 @pytest.mark.slow
-def test_its_key_is_never_dealt_again(made):
+def test_no_other_key_is_dealt_under_its_name(made):
     world, vault, channels = made
-    assert origin_of(channels) is None
     disguised = replace(origin_of(vault), wallet_id=channels.wallet_id, name="channels", index=1)
     edits = node_edits(world.node("node0").members.board, world.now.wall_ms, [disguised])
     with pytest.raises(NothingToAnswer, match="wallet channels"):
@@ -157,7 +156,7 @@ def test_only_a_working_member_is_kept_and_only_while_there_are_channels(made, w
     node, leaving = world.node("node0"), {world.seats["node3"].identity.public: way}
     edits = node_edits(node.members.board, world.now.wall_ms, [origin_of(vault)], leaving=leaving)
     node.members.check(edits)
-    monkeypatch.setattr(node.dealing, "has_channels", lambda wallet_id: True)
+    monkeypatch.setattr(node.dealing.channels, "has_channels", lambda wallet_id: True)
     if way >= Exit.LOST:
         node.members.check(edits)
         return

@@ -27,7 +27,7 @@ def sees(world, monkeypatch, **view):
 
 
 def has_channels(world):
-    return world.node("node0").dealing.has_channels(world.id)
+    return world.node("node0").dealing.channels.has_channels(world.id)
 
 
 def stated(world, name):
