@@ -21,6 +21,7 @@ class ChannelWarningCode(StrEnum):
     TOO_FEW_COINS = "too-few-coins"
     PEER_AWAY = "peer-away"
     MEMBERS_ASLEEP = "members-asleep"
+    BOOK_LOW = "book-low"
 
 
 class ChannelWarning(Struct, frozen=True):

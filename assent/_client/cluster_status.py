@@ -8,12 +8,14 @@ from collections.abc import Mapping
 from msgspec import Struct
 
 from assent._client.session import ClientSession
+from cluster.admin.channel_replies import ChannelHealth
 from cluster.admin.facts import is_drill_due
 from cluster.devices.client_views import NodeView
 from cluster.errors import PeerError
 from cluster.peers.heartbeats import HIDDEN_AFTER_MS
-from cluster.process.device_connection import now
+from cluster.process.device_connection import ClientConnection, now
 from cluster.requests.approvals import CLOCK_SKEW_MS
+from cluster.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["ClientWallet", "ClusterStatus", "CoordinatorLink", "NodeReport", "cluster_status", "node_report"]
 
@@ -56,7 +58,7 @@ class ClientWallet(Struct, frozen=True):
     drill_due: bool
 
 
-class ClusterStatus(Struct, frozen=True):
+class ClusterStatus(Struct, frozen=True, omit_defaults=True):
     """A client's status report on the coordinators, nodes and wallets.
 
     `wallets_to_take` is the number of the cluster's wallets that this client has not imported yet.
@@ -71,10 +73,13 @@ class ClusterStatus(Struct, frozen=True):
     wallets: list[ClientWallet]
     wallets_to_take: int
     clock_off_ms: int
+    channels: tuple[ChannelHealth, ...] = ()
 
 
-def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
+def cluster_status(client: ClientSession, *, with_channels: bool = False) -> tuple[ClusterStatus, str]:
     """Return the cluster's status, and a warning if this machine's clock is wrong (else "").
+
+    `with_channels` also asks the host of each channel wallet, which answers no viewer.
 
     Raises:
         PeerError: no coordinator replies.
@@ -113,8 +118,18 @@ def cluster_status(client: ClientSession) -> tuple[ClusterStatus, str]:
             ],
             wallets_to_take=len(search.listed - client.book.by_id.keys()),
             clock_off_ms=clocks.own_ms,
+            channels=_channels(client, connection) if with_channels and not client.party.is_viewer else (),
         )
     return status, str(clocks) if clocks.own_ms else ""
+
+
+def _channels(client: ClientSession, connection: ClientConnection) -> tuple[ChannelHealth, ...]:
+    entries = [entry for entry in client.book.wallets.values() if is_channel_wallet(entry.charter)]
+    if not entries:
+        return ()
+    from assent._client.channels.health import ask_health
+
+    return tuple(ask_health(client, connection, it) for it in entries if it.wallet and it.wallet.may_receive)
 
 
 def node_report(

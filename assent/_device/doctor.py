@@ -70,6 +70,10 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
         problems += _check_node(Node(datadir), config, progress)
         report_upgrade(Node(datadir), progress)
         problems += _check_losses(Node(datadir), progress)
+    elif config.role == "client":
+        from assent._device.channel_checks import client_problems
+
+        problems += client_problems(datadir)
     problems += _check_service_settings(datadir if config.is_client_or_viewer else datadir.beside("client"))
     problems += _check_service(datadir, progress)
     problems += _check_backend(datadir, progress)
@@ -174,6 +178,10 @@ def _check_node(node: Node, config: Config, progress: Progress) -> Iterator[Prob
         from assent._device.oracle_checks import oracle_problems
 
         yield from oracle_problems(status, progress)
+    if status.channels:
+        from assent._device.channel_checks import channel_problems
+
+        yield from channel_problems(member.health for member in status.channels if member.health)
     yield from _check_backups(node.datadir, status)
     if status.wallets and not config.coordinators:
         yield from _check_separate_machines(node, status.wallets[0].name)

@@ -29,7 +29,8 @@ def doctor(call: Call) -> None:
     whether there is a rescue address, and whether the loss of one device or person would lock a wallet. On a node or
     a client, it checks the chain backend and the wallet service. On mainnet it lists the open steps of a new
     wallet's checklist. The exit code is 3 if there is a problem. A reminder, such as that of a missing rescue
-    address, does not change it. A standalone oracle must run and sign.
+    address, does not change it. A standalone oracle must run and sign. With a channel wallet, it checks the
+    deadlines, members, exit coins and books.
 
     \b
     Examples:

@@ -1,22 +1,59 @@
-"""The lines of a node's `assent status` about its channels."""
+"""The lines of `assent status` about channels."""
 
 from __future__ import annotations
 
-from cluster.admin.channel_replies import MemberChannel, MemberOfChannels
+from collections.abc import Iterator
+
+from cluster.admin.channel_findings import blocks
+from cluster.admin.channel_replies import ChannelHealth, MemberChannel, MemberHeard, MemberOfChannels
 from cluster.errors import one_line
 from policy.profile.wording import sats
 
-__all__ = ["channel_lines"]
+__all__ = ["channel_lines", "health_lines"]
 
 _EXITS = {"approved": "forced close approved here", "opened": "being closed by force"}
+_LEADS = {"critical": "AT RISK", "warning": "ATTENTION", "info": "reminder"}
 
 
 def channel_lines(member: MemberOfChannels) -> list[str]:
     """Format the channels of one wallet as this node has seen them certified."""
     rows = [f"    channels: {len(member.channels)}, as of entry {member.height:_} of their log"]
     rows += [f"    TAKES NO PART in channels: {member.trouble}"] if member.trouble else []
-    rows += [f"    AT RISK: {warning}" for warning in member.warnings]
-    return [one_line(row) for row in (*rows, *map(_channel_line, member.channels))]
+    rows += [] if member.health else [f"    AT RISK: {warning}" for warning in member.warnings]
+    rows += map(_channel_line, member.channels)
+    return [*map(one_line, rows), *(health_lines(member.health) if member.health else ())]
+
+
+def health_lines(health: ChannelHealth) -> list[str]:
+    """Format a channel wallet's figures, and then its findings."""
+    findings = (f"{_LEADS.get(it.severity, it.severity)}: {it.text}; {it.do}" for it in health.findings)
+    return [one_line(f"    {row}") for row in (*_figures(health), *findings)]
+
+
+def _figures(health: ChannelHealth) -> Iterator[str]:
+    if health.members:
+        yield f"members: {', '.join(map(_member, health.members))}"
+    if health.spare_for_updates is not None and health.spare_for_exits is not None:
+        updates, exits = _spare(health.spare_for_updates), _spare(health.spare_for_exits)
+        yield f"payments need {health.must_stay_on} ({updates}), and exits {health.threshold} ({exits})"
+    if health.needs_host == "":
+        yield "enough members listen to do without the host"
+    for deadline in health.deadlines:
+        when = f"in {blocks(deadline.blocks)}" if deadline.blocks > 0 else "reached"
+        yield f"{deadline.kind} deadline of channel {deadline.channel[:16]}: {when}"
+    for book in health.books:
+        yield f"book of channel {book.channel[:16]}: {book.locks_left:_} locks left"
+    if health.books and health.exit_coins_missing_sats == 0:
+        yield "exit coins: enough"
+
+
+def _member(member: MemberHeard) -> str:
+    state = {True: "up", False: "SILENT", None: "unknown"}[member.is_awake]
+    return f"{member.name} {'takes no part' if member.is_awake and member.trouble else state}"
+
+
+def _spare(count: int) -> str:
+    return f"{count} to spare" if count >= 0 else f"{-count} too few"
 
 
 def _channel_line(channel: MemberChannel) -> str:

@@ -38,7 +38,7 @@ _ALARM = re.compile(
 )
 _WARNING = re.compile(
     r"\b(?:HIDDEN|UNREACHABLE|SILENT|records unproven|not running|drill is due|clock is|waiting for you: [1-9]"
-    r"|change of members|suspended|no acknowledgement|older release|has been removed|are unfinished)"
+    r"|change of members|suspended|no acknowledgement|older release|has been removed|are unfinished|ATTENTION)"
 )
 
 
@@ -68,7 +68,7 @@ def status(call: Call) -> None:
     match read_config(datadir).role:
         case "client" | "viewer":
             with as_client(call, pays=True, reads=True, before_unlock=require_coordinator) as client:
-                cluster, clock_warning = cluster_status(client)
+                cluster, clock_warning = cluster_status(client, with_channels=True)
             _print_with_service(
                 call.output, datadir, to_builtins(cluster), _client_lines(cluster, clock_warning)
             )
@@ -134,6 +134,10 @@ def _client_lines(cluster: ClusterStatus, clock_warning: str) -> list[str]:
     for wallet in cluster.wallets:
         rows.append(f"  wallet {wallet.name}: {wallet.stage}")
         rows += _drill_lines(wallet.name, wallet.drill_passed_ms) if wallet.drill_due else []
+        for health in (health for health in cluster.channels if health.wallet == wallet.name):
+            from assent.cli.member_status import health_lines
+
+            rows += health_lines(health)
     if cluster.wallets_to_take:
         rows.append(
             f"  wallets of the cluster that are not here: {cluster.wallets_to_take} (assent wallet take)"

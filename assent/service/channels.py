@@ -9,6 +9,7 @@ import time
 from collections.abc import Callable
 
 from assent._client.channels.capacity import CapacityWatch
+from assent._client.channels.health import free_coins_sats, health_of, without_host
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.channels.payment_driver import PaymentDriver
 from assent._client.channels.receiving import InvoiceWatch
@@ -19,7 +20,10 @@ from assent._client.session import ClientSession
 from assent._client.stamps import file_id, file_stamp, log_stamp
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Progress
+from assent.service.events import ChannelsChecked
 from assent.service.suspended import SuspendedDevices
+from cluster.admin.channel_replies import ChannelHealth
+from cluster.channels.requests import Status
 from cluster.keys.seed import ConnectionKeys
 from cluster.process.party import opened
 from cluster.roster.roster import Roster
@@ -30,7 +34,7 @@ __all__ = ["ChannelWorker", "drive_channels"]
 _BUSY_PAUSE_S, _IDLE_PAUSE_S = 0.03, 0.1
 """The pause between rounds. What arrives meanwhile shares the next round's commits."""
 
-_LOOK_EVERY_S = 1.0
+_LOOK_EVERY_S, _CHECK_EVERY_S = 1.0, 10.0
 _MOST_EXAMINED = 128
 
 
@@ -42,7 +46,13 @@ class ChannelWorker:
         self._suspended = SuspendedDevices(client, wallet)
         authority = Authority.of(client, wallet.ledger.wallet_id)
         self._payments = PaymentDriver(wallet, line, authority, holds_back=self._suspended.bars)
-        self._invoices, self._capacity = InvoiceWatch(wallet.ledger, line), CapacityWatch(wallet, line)
+        self._invoices, self._capacity = (
+            InvoiceWatch(wallet.ledger, line),
+            CapacityWatch(wallet, line, self._check),
+        )
+        self._progress, self._wallet = client.progress, wallet
+        self._health: ChannelHealth | None = None
+        self._check_at = 0.0
         self._indexed, self._look_at = b"", 0.0
         self._version: object = None
 
@@ -67,6 +77,18 @@ class ChannelWorker:
         self._version = version
         self._capacity.step(has_changed=has_changed)
         return self._payments.is_busy
+
+    def _check(self, status: Status | None) -> None:
+        """Report the wallet's figures. A busy wallet gets a status every second, which is more often than needed."""
+        wallet = self._line.wallet
+        if status is None:
+            self._health, self._check_at = without_host(wallet, self._health), 0.0
+        elif status.refused is None and time.monotonic() >= self._check_at:
+            roster, self._check_at = self._line.connection.client.roster, time.monotonic() + _CHECK_EVERY_S
+            self._health = health_of(wallet, roster, status, free_coins_sats(self._wallet))
+        else:
+            return
+        self._progress(ChannelsChecked(self._health))
 
     def _withdraw_suspended(self) -> None:
         channels = self._ledger.index.channels

@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from assent.events import Event, Level
+from cluster.admin.channel_replies import ChannelHealth
 from cluster.errors import ClusterError
 
 __all__ = ["ChainChecked", "ServiceTrouble", "StatusChanged", "WalletCompleted"]
@@ -20,6 +21,17 @@ class ChainChecked(Event, frozen=True):
     def describe(self) -> str:
         """Return whether the sync worked."""
         return "the chain backend did not answer" if self.tip_time is None else "synced with the chain"
+
+
+class ChannelsChecked(Event, frozen=True):
+    """A channel wallet's host has answered, or has failed to."""
+
+    level: ClassVar[Level] = Level.DETAIL
+    health: ChannelHealth
+
+    def describe(self) -> str:
+        """Return the number of findings."""
+        return f"wallet {self.health.wallet}: {len(self.health.findings)} findings about channels"
 
 
 class StatusChanged(Event, frozen=True):

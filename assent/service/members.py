@@ -1,9 +1,9 @@
-"""Keeps the wallet service level with changes of members, and tells people of them and of alarms about oracles."""
+"""Keeps the wallet service level with changes of members, and tells people of them and of alarms."""
 
 from __future__ import annotations
 
 import time
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import closing, suppress
 from datetime import UTC, datetime
 from threading import Thread
@@ -21,10 +21,11 @@ from assent.service.delivery.channels import publish, run_command
 from assent.service.delivery.posting import NotDelivered, Poster
 from assent.service.events import ServiceTrouble
 from assent.service.retrying import Retry
+from cluster.admin.channel_replies import ChannelHealth
 from cluster.admin.member_replies import MemberChange, MembersShown
-from cluster.admin.replies import Alarm
+from cluster.admin.replies import Alarm, NodeStatus
 from cluster.admin.resharing_replies import ResharingShown
-from cluster.errors import AuthenticationError, PeerError, StateError
+from cluster.errors import AuthenticationError, PeerError, StateError, one_line
 from cluster.keys.seed import Keys
 from cluster.process.control_socket import process_at
 from cluster.process.party import opened
@@ -48,9 +49,16 @@ _RESHARING_TEXTS = {
 }
 
 
-def start_following(progress: Progress, datadir: DataDir, keys: Keys, settings: ServiceConfig) -> None:
+OwnChannels = Callable[[], Sequence[ChannelHealth]]
+"""Returns what the service itself knows of the channel wallets."""
+
+
+def start_following(
+    progress: Progress, datadir: DataDir, keys: Keys, settings: ServiceConfig, own: OwnChannels
+) -> None:
     """Start the thread that stores new links in the client's records. The rest of the service finds them there."""
-    Thread(target=MemberFollower(progress, datadir, keys, settings).run, name="members", daemon=True).start()
+    follower = MemberFollower(progress, datadir, keys, settings, own)
+    Thread(target=follower.run, name="members", daemon=True).start()
 
 
 class _MemberNotice(NamedTuple):
@@ -71,8 +79,16 @@ class _MemberNotice(NamedTuple):
 class MemberFollower:
     """Takes links from the node on this device, or else from a coordinator. Call `step` again and again."""
 
-    def __init__(self, progress: Progress, datadir: DataDir, keys: Keys, settings: ServiceConfig) -> None:
-        self._progress, self._datadir, self._keys = progress, datadir, keys
+    def __init__(
+        self,
+        progress: Progress,
+        datadir: DataDir,
+        keys: Keys,
+        settings: ServiceConfig,
+        own: OwnChannels = tuple,
+    ) -> None:
+        self._progress, self._datadir, self._keys, self._own = progress, datadir, keys, own
+        self._found_before: set[tuple[object, ...]] = set()
         self._channels = [(entry, Retry(_LONGEST_RETRY_S)) for entry in settings.notify]
         self._stored: object = None
         self._told: set[tuple[object, ...]] = set()
@@ -97,7 +113,9 @@ class MemberFollower:
                 self._copy_links(Node(node), shown)
                 self._notify(shown)
             self._notify_alarms(Node(node))
-        elif time.monotonic() >= self._ask_coordinator_at:
+            return
+        self._notify_alarms(None)
+        if time.monotonic() >= self._ask_coordinator_at:
             self._ask_coordinator_at = time.monotonic() + _ASK_COORDINATOR_EVERY_S
             with suppress(PeerError, AuthenticationError), opened(self._datadir, "client") as party:
                 catch_up(ClientSession(self._progress, party, self._keys, wallets_of_client(party)))
@@ -117,16 +135,30 @@ class MemberFollower:
             self._done_before = {_sharing(r) for r in shown.resharings if r.stage == "done"}
         self._tell((*_notices(shown), *_resharing_notices(shown, self._done_before)))
 
-    def _notify_alarms(self, node: Node) -> None:
-        """Tell each channel of every alarm about oracles once, and again if it returns after it has ended."""
+    def _notify_alarms(self, node: Node | None) -> None:
+        """Send every alarm about oracles or Lightning channels once, and again if it returns after it has ended."""
         if not self._channels or time.monotonic() < self._ask_alarms_at:
             return
         self._ask_alarms_at = time.monotonic() + _ASK_ALARMS_EVERY_S
         with suppress(PeerError, StateError):  # the node has just stopped
-            notices = tuple(_alarm_notices(node.status().heads.alarms))
+            status = None if node is None else node.status()
+            notices = (
+                *_alarm_notices(status.heads.alarms if status else ()),
+                *self._lasting_findings(status),
+            )
             raised = {notice.key for notice in notices}
             self._told = {news for news in self._told if news[1] != "alarm" or news[1:] in raised}
             self._tell(notices)
+
+    def _lasting_findings(self, status: NodeStatus | None) -> list[_MemberNotice]:
+        """Return the findings about channels that the last look had too, since every restart causes brief ones."""
+        known = {health.wallet: ("The wallet service", health) for health in self._own()}
+        for member in (status.channels or ()) if status else ():
+            if status and member.health:
+                known[member.wallet] = f"Node {status.name}", member.health
+        found = [notice for who, health in known.values() for notice in _finding_notices(who, health)]
+        before, self._found_before = self._found_before, {notice.key for notice in found}
+        return [notice for notice in found if notice.key in before]
 
     def _tell(self, notices: Sequence[_MemberNotice]) -> None:
         for number, (entry, retry) in enumerate(self._channels, 1):
@@ -177,6 +209,18 @@ def _alarm_notices(alarms: Sequence[Alarm]) -> Iterator[_MemberNotice]:
             continue
         text = f"Node {alarm.about} {what}. For details, run there: assent doctor"
         yield _MemberNotice(("alarm", alarm.code), alarm, text, needs_reply=False)
+
+
+def _finding_notices(who: str, health: ChannelHealth) -> Iterator[_MemberNotice]:
+    """Yield a notice without amounts or ids for each finding that needs a person."""
+    for finding in (finding for finding in health.findings if finding.severity != "info"):
+        state = "are at risk" if finding.severity == "critical" else "need attention"
+        text = f"{who} finds that the channels of wallet {health.wallet} {state} ({finding.code})."
+        key = "alarm", finding.code, health.wallet, finding.severity
+        alarm = Alarm(finding.code, health.wallet, finding.do)
+        yield _MemberNotice(
+            key, alarm, one_line(f"{text} For details, run there: assent doctor"), needs_reply=False
+        )
 
 
 def _sharing(resharing: ResharingShown) -> tuple[str, int]:

@@ -68,9 +68,9 @@ def serve(
         settings = read_service_config(datadir)
         start_deliveries(progress, datadir, settings)
         start_completing(progress, datadir, keys)
-        start_following(progress, datadir, keys, settings)
         requests = OpenRequests(progress, datadir, keys)
         wallets = _Wallets(progress, datadir, keys, requests, settings)
+        start_following(progress, datadir, keys, settings, wallets.board.channels)
         devices = DeviceRequests(progress, datadir, keys, wallets.roster)
 
         def answer(request: Request) -> Reply | Deferred:
@@ -128,10 +128,10 @@ class _Wallets:
         self._with_channels: set[bytes] = set()
         self._changed: set[bytes] = set()
         self._look_at_all_at = self._read_at = 0.0
-        self._board = StatusBoard(progress)
+        self.board = StatusBoard(progress)
 
     def status(self) -> ServiceStatus:
-        return self._board.status(self._threads, has_coordinator=self._requests.has_coordinator)
+        return self.board.status(self._threads, has_coordinator=self._requests.has_coordinator)
 
     def roster(self) -> Roster | None:
         return self._log.roster
@@ -178,7 +178,7 @@ class _Wallets:
         retry = Retry(_LONGEST_CHANNEL_RETRY_S)
         while True:
             try:
-                drive_channels(self._progress, self._datadir, self._keys, wallet_id, self.roster)
+                drive_channels(self.board.report, self._datadir, self._keys, wallet_id, self.roster)
                 retry = Retry(_LONGEST_CHANNEL_RETRY_S)
             except Exception as error:
                 retry.postpone()
@@ -193,7 +193,7 @@ class _Wallets:
         while True:
             try:
                 drive_wallet(
-                    self._board.report,
+                    self.board.report,
                     self._datadir,
                     self._keys,
                     self._requests,
@@ -201,9 +201,9 @@ class _Wallets:
                     wallet_id,
                     self.roster,
                 )
-                return self._board.forget(wallet_id)
+                return self.board.forget(wallet_id)
             except Exception as error:
-                self._board.note_failure(wallet_id)
+                self.board.note_failure(wallet_id)
                 retry.postpone()
                 retry.report(self._progress, ServiceTrouble.of(f"wallet {wallet_id.hex()[:16]}", error))
             while not retry.is_due:

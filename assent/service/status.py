@@ -8,7 +8,8 @@ from msgspec.structs import replace
 
 from assent._device.monitoring.service_status import FollowedWallet, ServiceStatus
 from assent.events import Event, Progress
-from assent.service.events import ChainChecked
+from assent.service.events import ChainChecked, ChannelsChecked
+from cluster.admin.channel_replies import ChannelHealth
 
 __all__ = ["StatusBoard"]
 
@@ -19,9 +20,13 @@ class StatusBoard:
     def __init__(self, progress: Progress) -> None:
         self._progress = progress
         self._wallets: dict[bytes, FollowedWallet] = {}
+        self._channels: dict[str, ChannelHealth] = {}
 
     def report(self, event: Event) -> None:
-        """Note the result of a sync, and pass any other event on."""
+        """Note the result of a sync or of a check of channels, and pass any other event on."""
+        if isinstance(event, ChannelsChecked):
+            self._channels[event.health.wallet] = event.health
+            return
         if not isinstance(event, ChainChecked):
             self._progress(event)
             return
@@ -38,9 +43,12 @@ class StatusBoard:
 
     def status(self, followed: Iterable[bytes], *, has_coordinator: bool | None) -> ServiceStatus:
         """Return the reply to `status`, given the ids of the wallets that have a thread."""
-        return ServiceStatus(
-            {wallet_id.hex(): self._of(wallet_id) for wallet_id in followed}, has_coordinator
-        )
+        wallets = {wallet_id.hex(): self._of(wallet_id) for wallet_id in followed}
+        return ServiceStatus(wallets, has_coordinator, self.channels())
+
+    def channels(self) -> tuple[ChannelHealth, ...]:
+        """Return the latest figures of each channel wallet."""
+        return tuple(self._channels.values())
 
     def _of(self, wallet_id: bytes) -> FollowedWallet:
         return self._wallets.get(wallet_id, FollowedWallet())

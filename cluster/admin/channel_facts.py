@@ -4,13 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
+from msgspec.structs import replace
+
+from cluster.admin.channel_health import member_health
 from cluster.admin.channel_replies import MemberChannel, MemberOfChannels
 from cluster.admin.channel_requests import ApproveExit
 from cluster.admin.replies import Alarm
 from cluster.channels.orders import NOT_READY
 from cluster.errors import StateError, UsageError
+from cluster.judge.judgement import Judge
 from cluster.machine.step import Now, Step
-from cluster.node.channels.member import AT_RISK, Member
+from cluster.node.channels.member import Member
+from cluster.node.channels.outlook import AT_RISK
 from cluster.node.node import Node
 from lightning.log.state import Channel
 from lightning.values import Refusal
@@ -18,15 +23,15 @@ from lightning.values import Refusal
 __all__ = ["approve_exit", "channel_alarms", "channel_wallets"]
 
 
-def channel_wallets(node: Node) -> tuple[MemberOfChannels, ...]:
+def channel_wallets(node: Node, judge: Judge, now: Now) -> tuple[MemberOfChannels, ...]:
     """Return the state of each channel wallet at this node."""
-    return tuple(map(_wallet, _members(node)))
+    return tuple(replace(_wallet(it), health=member_health(node, judge, it, now)) for it in _members(node))
 
 
 def channel_alarms(node: Node) -> Iterator[Alarm]:
     """Yield an alarm for each wallet with channels in which this node takes no part, and one for each warning."""
     name = node.roster.name_of(node.me)
-    for wallet in channel_wallets(node):
+    for wallet in map(_wallet, _members(node)):
         if wallet.channels and wallet.code not in {"", NOT_READY}:
             yield Alarm(wallet.code, name, f"wallet {wallet.wallet}: {wallet.trouble}")
         yield from (Alarm(AT_RISK, name, warning) for warning in wallet.warnings)

@@ -23,6 +23,86 @@ class MemberChannel(Struct, frozen=True):
     waiting_sats: int
 
 
+class ChannelDeadline(Struct, frozen=True):
+    """The blocks until the members `exit`, or within which a `claim` or `justice` must confirm."""
+
+    channel: str
+    kind: str
+    blocks: int
+
+
+class LateDuty(Struct, frozen=True):
+    """A transaction that `blocks` blocks could have had. `duty` is `exit`, or the kind of a claim."""
+
+    channel: str
+    duty: str
+    blocks: int
+    is_signed: bool
+
+
+class MemberHeard(Struct, frozen=True):
+    """A member as this machine hears it. `is_awake` is None if it has no way to know.
+
+    `link` is the state of the direct connection, and `behind` counts the entries that the member fails to take.
+    """
+
+    name: str
+    is_awake: bool | None
+    link: str = ""
+    behind: int = 0
+    trouble: str = ""
+    is_returning: bool = False
+
+
+class ChannelBook(Struct, frozen=True):
+    """What is left of an open channel's book."""
+
+    channel: str
+    locks_left: int
+    warning: str
+
+
+class ChannelFinding(Struct, frozen=True):
+    """What an owner must know, and what to do. `severity` is `critical`, `warning` or `info`."""
+
+    code: str
+    severity: str
+    text: str
+    do: str
+
+
+class ChannelHealth(Struct, frozen=True):
+    """The figures of a wallet with money in `channels` channels, and their findings. What is unknown is None.
+
+    Attributes:
+        spare_for_updates, spare_for_exits: how many more members may fail. Below 0, too many have.
+        is_estimate: the missing sats are by the default `exit_rate`, since a client knows no policy.
+        needs_host: why the members cannot do without a coordinator, or "".
+    """
+
+    wallet: str
+    threshold: int
+    must_stay_on: int
+    channels: int
+    members: tuple[MemberHeard, ...] = ()
+    spare_for_updates: int | None = None
+    spare_for_exits: int | None = None
+    deadlines: tuple[ChannelDeadline, ...] = ()
+    late: tuple[LateDuty, ...] = ()
+    exit_coins_missing_sats: int | None = None
+    is_estimate: bool = False
+    books: tuple[ChannelBook, ...] = ()
+    has_host: bool | None = None
+    needs_host: str | None = None
+    cannot_listen: str = ""
+    has_view: bool | None = None
+    by_oracles: bool = False
+    view_concerns: tuple[str, ...] = ()
+    is_handing_over: bool = False
+    warnings: tuple[str, ...] = ()
+    findings: tuple[ChannelFinding, ...] = ()
+
+
 class MemberOfChannels(Struct, frozen=True):
     """A node as a member of a channel wallet. `trouble` says why it acknowledges nothing, and `code` names that."""
 
@@ -32,3 +112,4 @@ class MemberOfChannels(Struct, frozen=True):
     trouble: str
     channels: tuple[MemberChannel, ...]
     warnings: tuple[str, ...]  # what keeps the node from watching or closing a channel
+    health: ChannelHealth | None = None

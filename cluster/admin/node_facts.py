@@ -159,13 +159,13 @@ def views_shown(node: Node, now: Now) -> tuple[OracleView, ...]:
     return oracle_views(node, now)
 
 
-def channels_shown(node: Node) -> tuple[MemberOfChannels, ...]:
+def channels_shown(node: Node, judge: Judge, now: Now) -> tuple[MemberOfChannels, ...]:
     """Return the state of each of the node's channel wallets."""
     if node.channels is None:
         return ()
     from cluster.admin.channel_facts import channel_wallets
 
-    return channel_wallets(node)
+    return channel_wallets(node, judge, now)
 
 
 def _quarantine(node: Node) -> Quarantined | None:

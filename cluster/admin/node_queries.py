@@ -158,7 +158,7 @@ class NodeQueries:
             clock_missing=tuple(map(roster.name_of, node.clocks.missing(now))),
             date_to_confirm_ms=now.wall_ms if node.clocks.lacks_one_voucher(now) else None,
             oracle_views=views_shown(node, now) or UNSET,
-            channels=channels_shown(node) or UNSET,
+            channels=channels_shown(node, self._judge, now) or UNSET,
         )
 
     def _wallets(self, now: Now) -> list[replies.NodeWallet]:

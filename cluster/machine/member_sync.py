@@ -70,6 +70,10 @@ class MemberSync:
         self._catalogues: dict[tuple[bool, bool], tuple[int, dict[Held, Item], frozenset[Held]]] = {}
         self._assembled_version = -1
 
+    def heard_ms(self) -> dict[bytes, int]:
+        """Return when each peer that has greeted was last heard."""
+        return {key: peer.heard_at_ms for key, peer in self._peers.items()}
+
     def heard(self, header: Header, now_ms: int) -> None:
         """Note the header of any verified message from a peer."""
         peer = self._peers.get(header.sender)

@@ -87,6 +87,7 @@ class BeatHandler:
         self._linked_ms: int | None = None
         self._last_contact_ms: int | None = None
         self._stored_at_ms: int | None = None
+        self.started_ms: int | None = None
 
     # Records.
 
@@ -343,6 +344,7 @@ class BeatHandler:
         if self._looked_at_ms is not None and now_ms - self._looked_at_ms < LOOK_EVERY_MS:
             return
         self._looked_at_ms = now_ms
+        self.started_ms = now_ms if self.started_ms is None else self.started_ms
         skew = self.clocks_apart(turn.now)
         if skew.own_ms and not self._clock_alarm_raised:
             turn.notify(Notice(self._me, "", f"{skew}; nothing is signed until then", CLOCK_WRONG))

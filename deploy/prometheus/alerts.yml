@@ -51,7 +51,7 @@ groups:
         annotations:
           summary: "The {{ $labels.role }} {{ $labels.name }} has no policy, and refuses everything."
       - alert: AssentAlarm
-        expr: assent_alarm{code!~"peer-hidden|rollback-unproven|chain-stands-still|policy-chain-.*|oracle-conflict"} == 1
+        expr: assent_alarm{code!~"peer-hidden|rollback-unproven|chain-stands-still|policy-chain-.*|oracle-conflict|channel-.*"} == 1
         for: 1m
         labels: {severity: critical}
         annotations:
@@ -118,6 +118,18 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The {{ $labels.role }} {{ $labels.name }} is an oracle, but signs nothing."
+      - alert: AssentChannelAtRisk
+        expr: assent_channel_finding{severity="critical"} == 1
+        for: 3m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} finds {{ $labels.code }} in wallet {{ $labels.wallet }}."
+      - alert: AssentChannelNeedsAttention
+        expr: assent_channel_finding{severity="warning"} == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} finds {{ $labels.code }} in wallet {{ $labels.wallet }}."
       - alert: AssentWalletFailing
         expr: assent_unhealthy_reason{code="wallet-failing"} == 1
         for: 5m

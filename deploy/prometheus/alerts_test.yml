@@ -117,6 +117,8 @@ tests:
         values: 1+0x20
       - series: assent_alarm{role="node", name="a", code="oracle-conflict", about="a"}
         values: 1+0x20
+      - series: assent_alarm{role="node", name="a", code="channel-at-risk", about="a"}
+        values: 1+0x20
       - series: assent_alarm{role="node", name="a", code="peer-hidden", about="b"}
         values: 1+0x30
     alert_rule_test:
@@ -262,6 +264,34 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, role: node, name: a}
             exp_annotations: {summary: "The node a is an oracle, but signs nothing."}
+  - name: AssentChannelAtRisk
+    interval: 1m
+    input_series:
+      - series: assent_channel_finding{role="node", name="a", wallet="ln", code="channel-exits-stopped", severity="critical"}
+        values: _x10 1+0x20
+      - series: assent_channel_finding{role="node", name="a", wallet="ln", code="channel-exit-coins", severity="warning"}
+        values: 1+0x30
+    alert_rule_test:
+      - {alertname: AssentChannelAtRisk, eval_time: 12m, exp_alerts: []}
+      - alertname: AssentChannelAtRisk
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: critical, role: node, name: a, wallet: ln, code: channel-exits-stopped}
+            exp_annotations: {summary: "The node a finds channel-exits-stopped in wallet ln."}
+  - name: AssentChannelNeedsAttention
+    interval: 1m
+    input_series:
+      - series: assent_channel_finding{role="node", name="a", wallet="ln", code="channel-book-low", severity="warning"}
+        values: _x10 1+0x20
+      - series: assent_channel_finding{role="node", name="a", wallet="ln", code="channel-exit-coins", severity="info"}
+        values: 1+0x30
+    alert_rule_test:
+      - {alertname: AssentChannelNeedsAttention, eval_time: 19m, exp_alerts: []}
+      - alertname: AssentChannelNeedsAttention
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, role: node, name: a, wallet: ln, code: channel-book-low}
+            exp_annotations: {summary: "The node a finds channel-book-low in wallet ln."}
   - name: AssentWalletFailing
     interval: 1m
     input_series:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import time
+from collections.abc import Callable
 from contextlib import suppress
 
 from assent._client.channels.host_link import HostLink
@@ -34,10 +35,19 @@ def refresh_capacity(wallet: SyncedWallet, line: NewsLine) -> None:
 
 
 class CapacityWatch:
-    """Does the same from time to time, without waiting for the answer."""
+    """Does the same from time to time, without waiting for the answer.
 
-    def __init__(self, wallet: SyncedWallet, line: NewsLine) -> None:
-        self._wallet, self._line = wallet, line
+    `on_status` hears each verified answer, and None once the host has given none for two rounds.
+    """
+
+    def __init__(
+        self,
+        wallet: SyncedWallet,
+        line: NewsLine,
+        on_status: Callable[[Status | None], None] = lambda status: None,
+    ) -> None:
+        self._wallet, self._line, self._on_status = wallet, line, on_status
+        self._answered_at = time.monotonic()
         self._call: HostCall | None = None
         self._ask_at = 0.0
 
@@ -46,13 +56,18 @@ class CapacityWatch:
         line, now_s = self._line, time.monotonic()
         if self._call is not None and self._call.replies:
             with suppress(ClusterError):
-                _store(self._wallet, read_status(line.wallet, self._call.replies[line.host.identity]))
+                status = read_status(line.wallet, self._call.replies[line.host.identity])
+                _store(self._wallet, status)
+                self._answered_at = now_s
+                self._on_status(status)
             self._call = None
         if has_changed:
             self._ask_at = min(self._ask_at, now_s + _BUSY_EVERY_S)
         if now_s >= self._ask_at:
             if self._call is not None:
                 self._call.end()
+            if now_s - self._answered_at >= 2 * _IDLE_EVERY_S:
+                self._on_status(None)
             topic, query = Topic(line.wallet.wallet_id, NO_ID), encode(Request(Query()))
             self._call = HostCall(topic, os.urandom(32), (line.host.identity,), query)
             line.connection.send(line.connection.client.call_host(self._call, now(), os.urandom(32)))

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from assent._client.channel_warnings import UNCOVERED_MSAT, ChannelWarning, ChannelWarningCode, too_few_coins
 from cluster.channels.requests import HostedChannel, Phase, Status
+from lightning.log.closing_duty import book_warning
 from lightning.log.queries import receivable_msat, spendable_msat
 from lightning.log.state import Channel, Stage
 
@@ -34,6 +35,11 @@ def movable(status: Status, must_stay_on: int) -> Movable:
     covered_msat = sum(receivable_msat(channel) for channel in usable if channel.id not in uncovered)
     most_msat = max(covered_msat, min(inbound_msat, UNCOVERED_MSAT))
     warnings = [*_absences(status, usable, must_stay_on)]
+    for channel in usable:
+        if text := book_warning(channel):
+            warnings.append(
+                ChannelWarning(ChannelWarningCode.BOOK_LOW, f"channel {channel.id.hex()[:12]}: {text}")
+            )
     if most_msat < inbound_msat:
         warnings.append(too_few_coins(most_msat))
     return Movable(sum(map(spendable_msat, usable)), most_msat, tuple(warnings))

@@ -71,6 +71,30 @@ METRICS: Mapping[str, Metric] = {
     "chain_backend_up": Metric("1 if the last try to reach the chain backend worked."),
     "chain_height": Metric("Height of the newest block that is known.", ("wallet",)),
     "chain_tip_age_seconds": Metric("Age of the newest block that is known.", ("wallet",)),
+    # Members of a channel wallet, and wallet services.
+    "channels": Metric("Channels that hold money.", ("wallet",)),
+    "channel_finding": Metric(
+        "1 for each finding about channels in `assent doctor`.", ("wallet", "code", "severity")
+    ),
+    "channel_deadline_blocks": Metric(
+        "Blocks until the nearest exit, claim or justice deadline.", ("wallet", "kind")
+    ),
+    "channel_duties_late": Metric("Exits and claims that are due, and are not done.", ("wallet",)),
+    "channel_member_up": Metric("1 if the member is heard and takes part.", ("wallet", "member")),
+    "channel_spare_members": Metric(
+        "Members that may still fail before updates or exits stop.", ("wallet", "work")
+    ),
+    "channel_exit_coins_missing_sats": Metric(
+        "What the free coins lack to pay for all forced closes.", ("wallet",)
+    ),
+    "channel_book_locks": Metric("Exit locks left in the emptiest book of an open channel.", ("wallet",)),
+    "channel_host_up": Metric("1 if the host answers.", ("wallet",)),
+    "channel_needs_host": Metric(
+        "1 if the members cannot exit and claim without a coordinator.", ("wallet",)
+    ),
+    "channel_view_fresh": Metric(
+        "1 if the channels are watched with a fresh view of the chain.", ("wallet",)
+    ),
     # Wallet services. All but `wallet_followed` come from the client's files, also while the service is stopped.
     "wallet_followed": Metric("1 while the service keeps the wallet synced with the chain.", ("wallet",)),
     "wallets_readable": Metric("1 if the figures of all the client's wallets could be read."),

@@ -6,6 +6,7 @@ import time
 from collections.abc import Iterator, Mapping
 
 from assent._device.monitoring.catalogue import Sample
+from assent._device.monitoring.channel_samples import channel_samples
 from assent._device.monitoring.checks import faults_of, is_store_working
 from assent._device.monitoring.readings import OracleStatus, Reading
 from assent._device.monitoring.service_status import ServiceStatus
@@ -32,10 +33,14 @@ def process_samples(reading: Reading, version: str) -> Iterator[Sample]:
             yield from _signer(node)
             yield from _connections(node)
             yield from _oracles(node)
+            for member in node.channels or ():
+                yield from () if member.health is None else channel_samples(member.health)
         case CoordinatorStatus() as coordinator:
             yield from _member(coordinator, {node.name: node.reach == "online" for node in coordinator.nodes})
         case ServiceStatus() as service:
             yield from _service(service)
+            for health in service.channels:
+                yield from channel_samples(health)
         case OracleStatus() as oracle:
             yield Sample("own_oracle_signing", not oracle.silent)
             yield Sample("own_oracle_attesting", not oracle.silent)

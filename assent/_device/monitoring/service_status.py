@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from cluster.admin.channel_replies import ChannelHealth
+
 __all__ = ["FollowedWallet", "ServiceStatus"]
 
 
@@ -27,7 +29,9 @@ class ServiceStatus(Struct, frozen=True):
     Attributes:
         wallets: the followed wallets, by id in hex.
         has_coordinator: whether a coordinator can be reached, or None while no request needs one.
+        channels: what the hosts last said of the channel wallets.
     """
 
     wallets: dict[str, FollowedWallet]
     has_coordinator: bool | None
+    channels: tuple[ChannelHealth, ...] = ()

@@ -1,0 +1,129 @@
+"""Works out a channel wallet's figures and findings on a client.
+
+The state is certified. The tip, the members and the views of the chain are the host's unverified account.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+
+from assent._client.channels.host_link import HostLink
+from assent._client.payments.coins import Use, classify
+from assent._client.session import ClientSession
+from assent._client.state import KnownWallet, SyncedWallet, stored_wallet
+from cluster.admin.channel_figures import books_of, exit_height, late_duty, missing_sats, nearest, spare
+from cluster.admin.channel_findings import with_findings
+from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
+from cluster.channels.addresses import newer_addresses, standing
+from cluster.channels.group import group_of
+from cluster.channels.requests import Status
+from cluster.devices.client_wallets import Proposed
+from cluster.errors import NoQuorum, PeerError, Refused, StateError, one_line
+from cluster.process.device_connection import ClientConnection
+from cluster.roster.roster import Roster
+from cluster.wallets.wallet import Wallet
+from lightning.group import Group
+from lightning.log.state import Channel, Stage
+from lightning.views import ChannelView, Ending
+from policy.judging.exit_coins import exit_rate
+
+__all__ = ["ask_health", "free_coins_sats", "health_of", "without_host"]
+
+
+_ANSWER_S = 5.0
+
+
+def ask_health(client: ClientSession, connection: ClientConnection, entry: Proposed) -> ChannelHealth:
+    """Ask a wallet's host, and return the figures. Raise Misbehaviour if its answer is invalid."""
+    known, coins_sats = KnownWallet.of(entry), None
+    with suppress(StateError), stored_wallet(client.party.datadir, known) as stored:
+        coins_sats = free_coins_sats(stored)
+    link = HostLink(connection, known.wallet, _ANSWER_S)
+    try:
+        status = link.demand()
+    except (PeerError, NoQuorum, Refused):
+        return without_host(known.wallet, None)
+    return health_of(known.wallet, link.roster, status, coins_sats)
+
+
+def free_coins_sats(wallet: SyncedWallet) -> list[int] | None:
+    """Return the amounts of the confirmed coins that no payment reserves, or None before the first sync."""
+    if wallet.ledger.synced_s is None:
+        return None
+    state = wallet.ledger.state()
+    with wallet.book.reading():
+        by_use = classify(wallet, state).by_use
+    # Members pay for an exit with a frozen coin too.
+    return [held.coin.amount_sats for held in (*by_use[Use.AVAILABLE], *by_use[Use.FROZEN])]
+
+
+def without_host(wallet: Wallet, last: ChannelHealth | None) -> ChannelHealth:
+    """Return the figures while the host is silent. Without a `last` answer, the wallet may have any channels."""
+    group, channels = group_of(wallet), 1 if last is None else last.channels
+    needs_host = "" if last is None else last.needs_host
+    return with_findings(
+        ChannelHealth(wallet.charter.name, group.t, group.w, channels, has_host=False, needs_host=needs_host)
+    )
+
+
+def health_of(
+    wallet: Wallet, roster: Roster, status: Status, coins_sats: Sequence[int] | None
+) -> ChannelHealth:
+    """Return the figures and findings of a status whose certificate is verified."""
+    state, troubles = status.state, dict(status.troubles)
+    group = group_of(wallet, roster).of_epoch(state.epoch)
+    views = {hosted.channel: hosted.view for hosted in status.channels if hosted.view is not None}
+    seen = [(channel, views.get(channel.id) or ChannelView(channel.id)) for channel in state.channels]
+    exits = [channel for channel, view in seen if channel.stage is Stage.FUNDED and not view.closing_height]
+    members = tuple(
+        MemberHeard(
+            roster.name_of(key), i in status.awake or i in troubles, trouble=one_line(troubles.get(i, ""))
+        )
+        for i, key in enumerate(group.members)
+    )
+    timed = seen if status.tip else []
+    health = ChannelHealth(
+        wallet.charter.name,
+        group.t,
+        group.w,
+        len(exits) + sum(view.closing_height > 0 < view.waiting_sats for _, view in seen),
+        members=members,
+        spare_for_updates=spare(members, group.w),
+        spare_for_exits=spare(members, group.t),
+        deadlines=nearest(each for pair in timed for each in _deadlines(status, *pair)),
+        late=tuple(each for pair in timed for each in _late(status, *pair)),
+        exit_coins_missing_sats=None
+        if coins_sats is None
+        else missing_sats(state, exits, coins_sats, exit_rate(None)),
+        is_estimate=True,
+        books=books_of(exits),
+        is_handing_over=state.retiring is not None,
+        has_host=True,
+        needs_host=_needs_host(group, roster, status),
+        has_view=bool(status.tip) if len(status.awake) > group.f else None,
+    )
+    return with_findings(health)
+
+
+def _needs_host(group: Group, roster: Roster, status: Status) -> str | None:
+    if not status.addresses:  # an older host passes none on
+        return None
+    signed = newer_addresses(group.wallet_id, group.members, {}, status.addresses)
+    return standing(group, {key: each.address for key, each in signed.items()}).advice(roster.name_of)
+
+
+def _deadlines(status: Status, channel: Channel, view: ChannelView) -> Iterator[ChannelDeadline]:
+    if not view.closing_height and (height := exit_height(status.state, channel)) is not None:
+        yield ChannelDeadline(channel.id.hex(), "exit", height - status.tip)
+    if view.ending is Ending.REVOKED and view.closing_height and view.waiting_sats:
+        yield ChannelDeadline(
+            channel.id.hex(), "justice", view.closing_height + channel.proposal.limits.delay - status.tip
+        )
+
+
+def _late(status: Status, channel: Channel, view: ChannelView) -> Iterator[LateDuty]:
+    if view.closing_height and view.waiting_sats:
+        yield from late_duty(channel, "sweep", status.tip + 1 - view.sweep_height, is_signed=True)
+    elif not view.closing_height and (height := exit_height(status.state, channel)) is not None:
+        yield from late_duty(channel, "exit", status.tip - height, is_signed=view.ending is Ending.OURS)

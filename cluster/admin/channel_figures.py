@@ -1,0 +1,66 @@
+"""The figures about channels that a member and a client both read from a certified state."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator, Sequence
+from heapq import nlargest
+
+from msgspec.structs import replace
+
+from cluster.admin.channel_replies import ChannelBook, ChannelDeadline, LateDuty, MemberHeard
+from lightning.htlc_deadlines import overdue
+from lightning.log.closing_duty import book_warning, locks_left
+from lightning.log.state import Channel, Stage, State
+from policy.judging.exit_coins import FEE_COINS, exit_cost_sats, htlcs_cost_sats
+
+__all__ = ["books_of", "exit_height", "late_duty", "missing_sats", "nearest", "spare"]
+
+UNSIGNED_BLOCKS, UNCONFIRMED_BLOCKS = 2, 12
+"""How many blocks may pass a duty over before it is late: while nothing is signed, and after that."""
+
+_HEIGHTS = range(2**33)
+
+
+def exit_height(state: State, channel: Channel) -> int | None:
+    """Return the height of the chain at which an HTLC makes the members exit, or None if there is none."""
+    alone = replace(state, channels=(channel,))
+    if not overdue(alone, _HEIGHTS[-1]):
+        return None
+    # Searching the members' own rule keeps the figure from differing from it.
+    return bisect_left(_HEIGHTS, True, key=lambda tip: bool(overdue(alone, tip)))
+
+
+def nearest(deadlines: Iterable[ChannelDeadline]) -> tuple[ChannelDeadline, ...]:
+    """Return each channel's nearest deadline of each kind, the nearest first."""
+    first: dict[tuple[str, str], ChannelDeadline] = {}
+    for deadline in sorted(deadlines, key=lambda deadline: deadline.blocks):
+        first.setdefault((deadline.channel, deadline.kind), deadline)
+    return tuple(first.values())
+
+
+def late_duty(channel: Channel, duty: str, blocks: int, *, is_signed: bool) -> Iterator[LateDuty]:
+    """Yield the duty if `blocks`, the number of blocks that could have had its transaction, is too many."""
+    if blocks >= (UNCONFIRMED_BLOCKS if is_signed else UNSIGNED_BLOCKS):
+        yield LateDuty(channel.id.hex(), duty, blocks, is_signed)
+
+
+def books_of(channels: Iterable[Channel]) -> tuple[ChannelBook, ...]:
+    """Return what is left of the books of those channels that are funded."""
+    funded = (channel for channel in channels if channel.stage is Stage.FUNDED)
+    return tuple(ChannelBook(it.id.hex(), locks_left(it), book_warning(it) or "") for it in funded)
+
+
+def missing_sats(state: State, exits: Sequence[Channel], coins_sats: Iterable[int], fee_rate: int) -> int:
+    """Return the amount of one more coin with which the wallet can pay for these exits and their open HTLCs."""
+    needed = sum(exit_cost_sats(channel.proposal.limits.max_htlcs, fee_rate) for channel in exits)
+    incoming, outgoing = (sum(len(each.parts) for each in held) for held in (state.accepted, state.payments))
+    needed += htlcs_cost_sats(incoming, outgoing, fee_rate) if exits else 0
+    largest = nlargest(FEE_COINS, coins_sats)
+    # Only three coins pay for an exit, so a new one takes the place of the third.
+    return 0 if sum(largest) >= needed else needed - sum(largest[: FEE_COINS - 1])
+
+
+def spare(members: Iterable[MemberHeard], need: int) -> int:
+    """Return how many more members may fail before fewer than `need` take part. One that is unknown counts."""
+    return sum(member.is_awake is not False and not member.trouble for member in members) - need

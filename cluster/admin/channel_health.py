@@ -1,0 +1,201 @@
+"""Works out a channel wallet's figures and findings from what one member knows. None of it needs the host."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+
+from cluster.admin.channel_figures import books_of, exit_height, late_duty, missing_sats, nearest, spare
+from cluster.admin.channel_findings import with_findings
+from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
+from cluster.channels.orders import NOT_READY
+from cluster.judge.judgement import Judge
+from cluster.machine.step import Now
+from cluster.node.channels.addresses import Link, LinkState
+from cluster.node.channels.continuity import RECORDS_LOST
+from cluster.node.channels.handler import ChannelHandler
+from cluster.node.channels.member import Member
+from cluster.node.channels.outlook import Outlook
+from cluster.node.node import Node
+from cluster.peers.heartbeats import HIDDEN_AFTER_MS
+from lightning.log.returning import is_in_doubt
+from lightning.log.state import Channel
+from lightning.views import ClaimKind
+from policy.judging.exit_coins import exit_rate
+
+__all__ = ["member_health"]
+
+STARTING_MS = 120_000
+"""For this long after a start, what has not been heard yet is unknown instead of missing."""
+
+SILENT_AFTER_MS = 150_000
+"""Idle members exchange their states once a minute."""
+
+_JUSTICE = {ClaimKind.JUSTICE, ClaimKind.SECOND_JUSTICE}
+
+
+def member_health(node: Node, judge: Judge, member: Member, now: Now) -> ChannelHealth:
+    """Return the figures and findings of one of the node's channel wallets."""
+    assert node.channels is not None  # it holds the member
+    membership, gate, addresses = member.membership, member.judging.gate, node.channels.addresses
+    group, outlook, hearing = (
+        membership.group,
+        member.claiming.look(),
+        _Hearing(node, node.channels, member, now),
+    )
+    live = [channel for channel in membership.channels if gate.holds_coins(channel)]
+    watched = (
+        [] if outlook is None else [_Watched(member, outlook, it) for it in live if outlook.covers(it.id)]
+    )
+    exits = [channel for channel in live if gate.needs_exit(channel)]
+    unspent = [it for it in exits if not ((view := member.claiming.view(it.id)) and view.closing_height)]
+    has_view = member.claiming.fresh_sight(now) is not None and not any(
+        channel.terms and outlook and not outlook.covers(channel.id) for channel in live
+    )
+    members, coins = hearing.members(), gate.on_chain
+    free = None if coins is None else gate.free_coins_sats(coins)
+    fee_rate = exit_rate(judge.profiles.profile_for(membership.wallet_id))
+    health = ChannelHealth(
+        membership.wallet.charter.name,
+        group.t,
+        group.w,
+        0 if _has_left(member) else len(live),
+        members=members,
+        spare_for_updates=min(spare(_sure(member, members, it), group.w) for it in (None, *unspent)),
+        spare_for_exits=spare(members, group.t),
+        deadlines=nearest(deadline for each in watched for deadline in each.deadlines()),
+        late=tuple(late for each in watched for late in each.late()),
+        exit_coins_missing_sats=None
+        if free is None
+        else missing_sats(membership.state, unspent, free, fee_rate),
+        books=books_of(unspent),
+        has_host=hearing.unless_starting(hearing.has_host()),
+        needs_host=addresses.standing(membership.wallet_id).advice(node.roster.name_of),
+        cannot_listen="" if addresses.own is None else addresses.own.trouble,
+        has_view=hearing.unless_starting(has_view),
+        by_oracles=member.chain is not None and member.chain.follower is not None,
+        view_concerns=() if member.chain is None else tuple(member.chain.concerns()),
+        is_handing_over=membership.state.retiring is not None,
+        warnings=member.warnings,
+    )
+    return with_findings(health)
+
+
+def _has_left(member: Member) -> bool:
+    state = member.membership.state
+    return state.retiring is None and state.epoch != member.membership.group.epoch
+
+
+def _sure(member: Member, members: Sequence[MemberHeard], channel: Channel | None) -> Sequence[MemberHeard]:
+    """Return the members that can vouch for a channel's next update. One that has just come back cannot."""
+    group, state = member.membership.group, member.membership.state
+    return [
+        it for i, it in enumerate(members) if channel is None or not is_in_doubt(group, state, i, channel)
+    ]
+
+
+class _Hearing:
+    """Whom a member hears, directly or through a coordinator."""
+
+    def __init__(self, node: Node, channels: ChannelHandler, member: Member, now: Now) -> None:
+        self._node, self._channels, self._member, self._now_ms = node, channels, member, now.monotonic_ms
+        started_ms = node.beats.started_ms
+        self._is_starting = started_ms is None or self._now_ms - started_ms < STARTING_MS
+
+    def unless_starting(self, is_there: bool) -> bool | None:
+        """Return None in place of False just after a start."""
+        return None if self._is_starting and not is_there else is_there
+
+    def has_host(self) -> bool:
+        """Return True if the wallet's host has sent anything lately."""
+        return any(map(self._member._is_host, self._coordinators()))
+
+    def members(self) -> tuple[MemberHeard, ...]:
+        """Return all members by participant index, this one included."""
+        membership = self._member.membership
+        links = {link.member: link for link in self._channels.addresses.links(membership.wallet_id)}
+        return tuple(
+            self._own()
+            if key == self._node.me
+            else self._fellow(links.get(key) or Link(key, "", LinkState.NONE))
+            for key in membership.group.members
+        )
+
+    def _own(self) -> MemberHeard:
+        name, fault = self._node.roster.name_of(self._node.me), self._member.membership.fault()
+        if fault is None or (fault.tag == NOT_READY and self._is_starting):
+            return MemberHeard(name, True)
+        return MemberHeard(name, True, trouble=fault.reason, is_returning=fault.tag == RECORDS_LOST)
+
+    def _fellow(self, link: Link) -> MemberHeard:
+        name, peer = self._node.roster.name_of(link.member), self._node.beats.peers.get(link.member)
+        if self._is_linked(link.member):
+            return MemberHeard(name, True, LinkState.CONNECTED.value)
+        if peer and self._is_recent(peer.fresh_ms, HIDDEN_AFTER_MS):
+            return MemberHeard(name, True, "" if self._is_starting else link.state.value)
+        # Two members that do not listen work together through one that does, and hear nothing of each other.
+        has_listener = any(map(self._is_linked, self._member.membership.group.members))
+        is_unknown = link.state is LinkState.NONE and has_listener and not self._coordinators()
+        return MemberHeard(name, None if is_unknown or self._is_starting else False, link.state.value)
+
+    def _is_linked(self, identity: bytes) -> bool:
+        return self._is_recent(self._channels.fellows.heard_ms(identity), SILENT_AFTER_MS)
+
+    def _coordinators(self) -> list[bytes]:
+        heard = self._node.members.sync.heard_ms().items()
+        return [key for key, at_ms in heard if self._is_recent(at_ms, HIDDEN_AFTER_MS)]
+
+    def _is_recent(self, at_ms: int | None, most_ms: int) -> bool:
+        return at_ms is not None and self._now_ms - at_ms <= most_ms
+
+
+class _Watched:
+    """One channel in a member's own view of the chain."""
+
+    def __init__(self, member: Member, outlook: Outlook, channel: Channel) -> None:
+        self._member, self._outlook, self._channel, self._tip = member, outlook, channel, outlook.sight.tip
+        self._exit_height: int | None = None
+        self._is_spent = outlook.sight.traces[channel.id].closing is not None
+        if not self._is_spent:
+            versions = ((state, state.channel(channel.id)) for state in member.membership.possible)
+            heights = (exit_height(state, version) for state, version in versions if version is not None)
+            self._exit_height = min((height for height in heights if height is not None), default=None)
+
+    def deadlines(self) -> Iterator[ChannelDeadline]:
+        """Yield every deadline that is still open."""
+        name = self._channel.id.hex()
+        if self._exit_height is not None:
+            yield ChannelDeadline(name, "exit", self._exit_height - self._tip)
+        for duty in (pricing.duty for pricing in self._outlook.pricings(self._channel.id)):
+            if duty.deadline:
+                yield ChannelDeadline(
+                    name, "justice" if duty.kind in _JUSTICE else "claim", duty.deadline - self._tip
+                )
+        yield from (
+            ChannelDeadline(name, "claim", expiry - self._tip) for expiry in self._accepted_expiries()
+        )
+
+    def _accepted_expiries(self) -> Iterator[int]:
+        """Yield the expiry of each unspent output of an accepted HTLC. Without its preimage it has no duty yet."""
+        outputs, state = self._outlook.htlcs(self._channel.id), self._member.membership.state
+        for clue in outputs.clues.values() if outputs is not None and not outputs.is_revoked else ():
+            is_unspent = outputs is not None and outputs.trace.taker(clue.vout) is None
+            if (
+                is_unspent
+                and not clue.is_ours
+                and state.accepted_for(clue.payment_hash)
+                and clue.expiry > self._tip
+            ):
+                yield clue.expiry
+
+    def late(self) -> Iterator[LateDuty]:
+        """Yield each exit and claim that blocks have passed over."""
+        channel, tip = self._channel, self._tip
+        held = self._member.claiming.chain_work().held.get(channel.id, ())
+        signed = [item.height for item in held if item.kind is None and item.height]
+        if not self._is_spent and signed and self._member.claiming.has_commitment(channel.id):
+            yield from late_duty(channel, "exit", tip - max(signed), is_signed=True)
+        elif self._exit_height is not None:
+            yield from late_duty(channel, "exit", tip - self._exit_height, is_signed=False)
+        for pricing in self._outlook.pricings(channel.id) if self._is_spent else ():
+            blocks, kind = tip + 1 - pricing.duty.first_height, pricing.duty.kind.value
+            yield from late_duty(channel, kind, blocks, is_signed=pricing.held is not None)
