@@ -24,6 +24,8 @@ class Summary(Value, frozen=True, tag="summary"):
 
     height: U63
     is_reply: bool = False
+    has_fault: bool = False
+    """True if it gives no acknowledgement, verdict or opening now."""
     acked: Annotated[tuple[Member, ...], Meta(max_length=MAX_MEMBERS)] = ()
     """The members of whom it holds an acknowledged entry on top of `height`."""
     txids: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_TXIDS)] = ()

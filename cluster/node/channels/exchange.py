@@ -10,7 +10,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
-from typing import TypeVar
+from typing import NamedTuple, TypeVar
 
 from cluster.channels.exchange import Answer, Ask, ShownEntry, Summary
 from cluster.channels.orders import NOT_READY, AskExit, CatchUp, Order, Publish, Refused, Reply, Report
@@ -33,6 +33,15 @@ PAUSE_MS = 1_000
 _V = TypeVar("_V", bound=Value)
 
 
+class Heard(NamedTuple):
+    """A fellow's last summary: its monotonic time, its certified height, and how many entries it had missed then."""
+
+    at_ms: int
+    height: int
+    missed: int
+    is_ready: bool
+
+
 @dataclass(slots=True)
 class _Talk:
     """The exchange with one fellow. `unanswered` is its newest summary, until it has got what that lacks."""
@@ -50,6 +59,7 @@ class Exchange:
         self._member, self._membership, self._fellows = member, member.membership, fellows
         self._summaries, self._leader = Summaries(member), Leader(member, fellows)
         self._talks: dict[bytes, _Talk] = {}
+        self.heard: dict[bytes, Heard] = {}
         self._look_at_ms, self._has_heard = 0, False
         self.due_ms: int | None = None
         """When `tick` is next needed, beside the node's turns of every few seconds."""
@@ -96,6 +106,7 @@ class Exchange:
         is_put_off = now_ms < self._look_at_ms
         if not is_put_off:
             self._look_at_ms = now_ms + PAUSE_MS
+            self._summaries.follow(now_ms)
             if self._talks:
                 self._look(report, turn)
         if self._talks:
@@ -114,7 +125,9 @@ class Exchange:
     def _talk(self, fellow: Fellow, talk: _Talk, turn: Turn) -> int:
         """Send a fellow what is due, and return when the next will be."""
         now_ms, theirs, summaries = turn.now.monotonic_ms, talk.unanswered, self._summaries
-        pause_ms = BUSY_MS if self._leader.is_needed or summaries.needs.openings else IDLE_MS
+        # With equal pauses, both sides would begin each exchange.
+        idle_ms = IDLE_MS + 2 * PAUSE_MS * self._membership.index
+        pause_ms = BUSY_MS if self._leader.is_needed or summaries.needs.openings else idle_ms
         is_due = talk.has_news or now_ms >= talk.told_ms + pause_ms
         if theirs is not None or is_due:
             if now_ms < talk.free_ms:
@@ -146,7 +159,9 @@ class Exchange:
         member, index = self._member, self._index(sender)
         if index is None:
             return
-        self._leader.hear(index, summary, turn.now.monotonic_ms)
+        now_ms, missed = turn.now.monotonic_ms, self._summaries.missed_by(summary)
+        self.heard[sender.identity] = Heard(now_ms, summary.height, missed, not summary.has_fault)
+        self._leader.hear(index, summary, now_ms)
         member.claiming.keep_preimages(summary.preimages, turn)
         for secret in summary.secrets:
             self._membership.learn_secret(secret)

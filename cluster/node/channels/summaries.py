@@ -36,12 +36,15 @@ class Summaries:
         self._has_late_entry = False
         self._needs = Summary(0)
 
+    def follow(self, now_ms: int) -> None:
+        """Note the certified height. Call it every few seconds, also while no fellow is connected."""
+        if now_ms >= self._step_at_ms:
+            height, self._step_at_ms = self._membership.state.height, now_ms + STEP_MS
+            self._heights = (self._heights[1] if self._heights else height), height
+
     def look(self, report: Report, turn: Turn) -> bool:
         """Follow the member's duties, and open late preimages. Return True if its fellows should hear of it now."""
         member, now_ms, height = self._member, turn.now.monotonic_ms, self._membership.state.height
-        if now_ms >= self._step_at_ms:
-            self._heights = (self._heights[1] if self._heights else height), height
-            self._step_at_ms = now_ms + STEP_MS
         exits, invoices = list(self._exits()), member.preimages.lacking()
         pending = [height] if self._membership.pending else []
         self._waits.look(
@@ -84,14 +87,18 @@ class Summaries:
             self._needs,
             height=membership.state.height,
             is_reply=is_reply,
+            has_fault=not membership.is_ready,
             acked=tuple(sorted(acked_by(with_own(membership.shown, membership.pending)))),
             txids=tuple(tx.txid() for _, tx in self._transactions())[:MAX_TXIDS],
         )
 
+    def missed_by(self, theirs: Summary) -> int:
+        """Return how many entries a fellow has missed, without those that the host may still bring it."""
+        return max(0, self._heights[0] - theirs.height) if self._heights else 0
+
     def state_for(self, theirs: Summary) -> list[Value]:
         """Return the certified state, if the fellow with this summary is behind."""
-        membership, settled = self._membership, self._heights[0] if self._heights else 0
-        is_behind = theirs.height < settled
+        membership, is_behind = self._membership, self.missed_by(theirs) > 0
         return (
             [CatchUp(membership.state, membership.certificate)]
             if is_behind and membership.certificate
