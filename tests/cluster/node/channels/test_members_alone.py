@@ -72,17 +72,14 @@ def test_a_signed_commitment_that_one_member_holds_reaches_all():
 
 def test_a_member_that_slept_through_an_htlc_helps_to_punish_its_commitment():
     cluster = Unhosted(3, 4).accept()
-    cluster.run(ms=12_000)  # the members confirm their clocks
-    cluster.stop("node3")
-    order, _ = cluster.hold_payment()
+    cluster.dark = {"node3"}
+    cluster.peer.pay(cluster.invoice(MSAT).invoice, cluster.blocks.tip + 147)
+    cluster.wait(lambda: len(cluster.peer.commitment_tx().outputs) == 5)
     revoked, before_sats = cluster.peer.commitment_tx(), cluster.balance_sats()
-    cluster.peer.release()
-    cluster.settle_orders(order)
     cluster.wait(lambda: not live_htlcs(cluster.channel))
     cluster.run(ms=500)
     for name in (HOST, "node0"):
         cluster.stop(name)
-    cluster.restart("node3")
     cluster.blocks.offer(revoked)
     cluster.listen("node3").mine()
     cluster.confirms(3)
