@@ -15,6 +15,7 @@ from cluster.messages.types import SignedMessage
 from lightning.log.state import Bounds, OurCommitment, Proposal, State
 from lightning.log.steps import (
     Ack,
+    Back,
     Certificate,
     CertifiedEntry,
     Entry,
@@ -71,9 +72,13 @@ class CatchUp(Value, frozen=True, tag="catch-up"):
 
 
 class Propose(Value, frozen=True, tag="propose"):
-    """Answered by `Acked`. A member named as a signer in the entry makes its exit nonce now."""
+    """Answered by `Acked`. A member named as a signer in the entry makes its exit nonce now.
+
+    Where w = n, a member that asks to come back acknowledges last, and needs the `acks` of all others.
+    """
 
     entry: Entry
+    acks: Annotated[tuple[Ack, ...], Meta(max_length=MAX_MEMBERS)] = ()
 
 
 class Certified(Value, frozen=True, tag="certified"):
@@ -148,7 +153,8 @@ class AskClose(Value, frozen=True, tag="ask-close"):
 class SignClose(Value, frozen=True, tag="sign-close"):
     """Asks to sign a mutual close. Answered by `Parts`.
 
-    The peer's offer comes with `peer_psig`, and the peer pays the fee. Ours comes with the client's `request`.
+    The peer's offer comes with `peer_psig`, and the peer pays the fee. Ours comes with the client's `request`,
+    unless the member's certified state shows that the channel must close.
     """
 
     channel: Bytes32
@@ -393,6 +399,8 @@ class Report(Value, frozen=True):
     """The ids of booked payments whose end it has missed."""
     channels_covered: U32 | None = None
     """In how many channels at once the wallet's coins can pay for claiming HTLCs, if it sees the coins."""
+    back: Back | None = None
+    """The step that it waits for, after it may have lost records."""
 
 
 class Replies(Value, frozen=True):

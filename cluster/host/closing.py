@@ -17,10 +17,12 @@ from cluster.host.troubles import Trouble, Violation, shown
 from cluster.messages.types import SignedMessage
 from lightning.keys import closing_script
 from lightning.log import mutual
+from lightning.log.closing_duty import CLOSE_WEIGHT, max_close_fee_sats
 from lightning.log.mutual import CloseSession, Offer
 from lightning.log.sessions import closee_nonce, terms_of
 from lightning.log.state import Stage
 from lightning.log.tags import Tag
+from lightning.log.updates import MIN_FEERATE
 from lightning.values import Refusal
 from lightning.wire import messages as wire
 
@@ -47,10 +49,23 @@ def close_due(hosted: Hosted, talk: Talk) -> Action | None:
     if not talk.is_live or channel.stage is not Stage.FUNDED or talk.updates or not mutual.is_quiet(channel):
         return None
     if not close.has_sent_shutdown:
-        return partial(_shut_down, hosted, talk) if closing or note.is_shut_down else None
-    if closing is None or close.their_script is None or close.offer is not None:
+        is_wanted = closing or note.is_shut_down or closes_by_itself(hosted)
+        return partial(_shut_down, hosted, talk) if is_wanted else None
+    if close.their_script is None or close.offer is not None:
         return None
-    return partial(_offer, hosted, talk, closing, close.their_script)
+    if closing is not None:
+        return partial(_offer, hosted, talk, close.their_script, closing.fee_sats, closing.request)
+    if closes_by_itself(hosted) and not note.paid_sats and (fee_sats := _own_fee_sats(hosted)):
+        return partial(_offer_unasked, hosted, talk, close.their_script, fee_sats)
+    return None
+
+
+def closes_by_itself(hosted: Hosted) -> bool:
+    """Return True if the channel must close, and t members are of a release that then signs without a request."""
+    if hosted.reason_to_close is None:
+        return False
+    group, versions = hosted.wallet.group, hosted.wallet.context.versions
+    return sum(map(versions.reads_channel_recovery, group.members)) >= group.t
 
 
 def is_retried(hosted: Hosted, talk: Talk) -> bool:
@@ -172,7 +187,25 @@ def _shut_down(hosted: Hosted, talk: Talk) -> Job[None]:
     talk.close.has_sent_shutdown = True
 
 
-def _offer(hosted: Hosted, talk: Talk, closing: Closing, their_script: bytes) -> Job[None]:
+def _own_fee_sats(hosted: Hosted) -> int:
+    """Return the fee of a close that no client asked for, or 0 if we cannot pay one that nodes would relay."""
+    most_sats, least_sats = max_close_fee_sats(hosted.channel), -(-MIN_FEERATE * CLOSE_WEIGHT // 1000)
+    wanted_sats = min(hosted.wallet.members.feerate() * CLOSE_WEIGHT // 1000, most_sats)
+    return max(wanted_sats >> hosted.fee_refusals, least_sats) if most_sats >= least_sats else 0
+
+
+def _offer_unasked(hosted: Hosted, talk: Talk, their_script: bytes, fee_sats: int) -> Job[None]:
+    try:
+        yield from _offer(hosted, talk, their_script, fee_sats, None)
+    except Refusal as refusal:
+        # The host does not know the members' `close_fee`.
+        hosted.fee_refusals += refusal.tag == Tag.MUTUAL_FEE
+        raise
+
+
+def _offer(
+    hosted: Hosted, talk: Talk, their_script: bytes, fee_sats: int, request: SignedMessage | None
+) -> Job[None]:
     wallet, channel = hosted.wallet, hosted.channel
     if not can_offer(hosted):
         return hosted.amend(closing=None)
@@ -180,10 +213,10 @@ def _offer(hosted: Hosted, talk: Talk, closing: Closing, their_script: bytes) ->
         return talk.connection.hang_up()
     their_sats = channel.ours[-1].balances.theirs_msat // 1000
     has_their_output = their_sats >= terms_of(channel).theirs.limits.dust_sats
-    offer = Offer(closing.fee_sats, 0, their_script, has_their_output, talk.close.their_nonce)
+    offer = Offer(fee_sats, 0, their_script, has_their_output, talk.close.their_nonce)
     nonces = yield from signing.fresh_nonces(hosted, Place.CLOSER)
     session = mutual.close_session(wallet.group, channel, offer, nonces.ids, nonces.sums)
-    psig = yield from _sign(hosted, offer, session, nonces, closing.request)
+    psig = yield from _sign(hosted, offer, session, nonces, request)
     # lnd drops its output below its dust limit, yet names the signature by the dust limit of its script.
     is_key_hash = len(their_script) == _KEY_HASH_SCRIPT_BYTES
     is_dust = their_sats < (_KEY_HASH_DUST_SATS if is_key_hash else _WITNESS_DUST_SATS)

@@ -23,7 +23,9 @@ from lightning.bolt3 import wire_channel_id
 from lightning.book import BookHeader, Purpose
 from lightning.dealing import Book
 from lightning.group import Group
+from lightning.log.closing_duty import Reason, reason_to_close
 from lightning.log.queries import is_usable
+from lightning.log.returning import sure_members
 from lightning.log.state import Channel, Proposal, Stage
 from lightning.log.steps import Fund, NamedSigners
 from lightning.log.validator import known_channel
@@ -97,6 +99,8 @@ class Hosted:
     """How often new signers were named since the last `take`."""
     close_errors: int = 0
     """On how many connections the peer has answered a close with an error."""
+    fee_refusals: int = 0
+    """How often members have found the fee of a close too high that no client asked for."""
     troubled_at_ms: int | None = None
     """When the note got its `trouble`, if that was in this run."""
     published: dict[int, bytes] = field(default_factory=dict)
@@ -158,17 +162,34 @@ class Hosted:
         return is_live and self.needs_peer and not self.is_exiting
 
     @property
+    def reason_to_close(self) -> Reason | None:
+        """Why the channel closes by itself, if it does."""
+        channel, wallet = self.logged, self.wallet
+        return None if channel is None else reason_to_close(wallet.group, wallet.records.state, channel)
+
+    @property
+    def awaited(self) -> list[int]:
+        """The absent members for whom an update must wait, because a restored member may not yet vouch for it."""
+        channel, wallet = self.logged, self.wallet
+        if channel is None or not wallet.records.state.returns:
+            return []
+        sure, w = sure_members(wallet.group, wallet.records.state, channel), wallet.group.w
+        absent = sorted(set(sure).difference(wallet.members.awake()))
+        return absent if len(sure) - len(absent) < w <= len(sure) < wallet.group.n else []
+
+    @property
     def is_ending(self) -> bool:
         """True if the channel is closing or must close, so that it takes no new HTLC."""
         channel, note = self.logged, self.note
         is_closing = note.is_shut_down or (note.closing is not None and note.closing.is_approved)
+        is_closing = is_closing or self.reason_to_close is not None
         is_spent = note.view is not None and note.view.ending is not None
         return channel is None or not is_usable(channel) or is_closing or is_spent or self.is_exiting
 
     @property
     def takes_htlcs(self) -> bool:
         """True if HTLCs can be added now or in a moment."""
-        return self.is_talking and not self.is_ending and self.has_book
+        return self.is_talking and not self.is_ending and self.has_book and not self.awaited
 
     @property
     def has_book(self) -> bool:

@@ -17,8 +17,9 @@ from cluster.host.troubles import Trouble
 from lightning.group import Group
 from lightning.log.certificates import certificate_of, check_ack, check_certified, entry_hash, vouches
 from lightning.log.queries import has_uncounted_revocation
+from lightning.log.returning import sure_members
 from lightning.log.state import State
-from lightning.log.steps import Certificate, CertifiedEntry, Entry, Step, Take
+from lightning.log.steps import Back, Certificate, CertifiedEntry, Entry, Step, Take
 from lightning.log.validator import apply, apply_steps, begin
 from lightning.values import Refusal
 
@@ -33,6 +34,10 @@ class _Wish:
     steps: tuple[Step, ...]
     is_certified: bool = False
     refusal: Refusal | None = None
+
+
+def _has_back(steps: Iterable[Step]) -> bool:
+    return any(isinstance(step, Back) for step in steps)
 
 
 class LogLeader:
@@ -157,7 +162,7 @@ class LogLeader:
         ahead = sum(report.height > records.state.height for report in self._members.reports().values())
         if ahead > (self._group.f if self.leads else 0) and now_ms - self._read_at_ms >= READ_EVERY_MS:
             return self._read
-        if not self.leads or len(self._members.awake()) < self._group.w:
+        if not self.leads or not self._members.can_certify():
             return None
         if records.state.epoch != self._group.epoch:
             return None
@@ -166,6 +171,8 @@ class LogLeader:
         if records.pending is not None:
             return self._certify
         self._is_current = True
+        if self._members.going_last() is not None and not any(_has_back(wish.steps) for wish in self._queued):
+            return None
         return self._propose if self._queued or self._is_woken or self._is_empty_entry_due() else None
 
     def _is_empty_entry_due(self) -> bool:
@@ -234,7 +241,9 @@ class LogLeader:
                 self._flying.append(self._queued.pop(0))
         self._is_woken = False
         try:
-            self.fill(building)
+            # Clients of release 11 must be able to read every entry in which a payment ends.
+            if not _has_back(building.steps):
+                self.fill(building)
         finally:  # the next certificate tells the waiting jobs that their steps are in the log
             self._keep(building)
 
@@ -269,12 +278,28 @@ class LogLeader:
         answers = yield from self._rounds.ask(
             Propose(entry), Acked, need=group.w, is_valid=is_valid, is_enough=is_vouched
         )
+        if len(answers.good) == group.n - 1 and (last := self._members.going_last()) in answers.refused:
+            order = Propose(entry, certificate(answers).acks)
+            late = yield from self._rounds.ask(order, Acked, need=1, members=(last,), is_valid=is_valid)
+            answers.good |= late.good
+            answers.refused |= late.refused
         if self._records.pending != entry:
             return
         if len(answers.good) < group.w:
             raise self._rounds.failure(answers, group.w)
+        for channel_id in revoking:
+            self._check_not_early(certificate(answers), channel_id)
         self._rounds.tell(range(group.n), Certified(certificate(answers)))
         self._reach(state, certificate(answers))
+
+    def _check_not_early(self, certificate: Certificate, channel_id: bytes) -> None:
+        """Raise Refusal if a restored member has taken the place of a sleeper whose vouch would save a channel."""
+        group, state, vouching = self._group, self._records.state, vouches(certificate, channel_id)
+        if vouching < group.w and (channel := state.channel(channel_id)) is not None:
+            sure, present = set(sure_members(group, state, channel)), {ack.member for ack in certificate.acks}
+            absent = sure - present - self._members.returning().keys()
+            if present - sure and vouching + len(absent) >= group.w:
+                raise self._members.too_few(len(present) + group.w - vouching, present)
 
     def _reach(self, state: State, certificate: Certificate) -> None:
         """Store a certified state, and tell those who wait for the entry in flight what became of it."""

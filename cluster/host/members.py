@@ -16,7 +16,7 @@ from cluster.machine.turn import Turn
 from lightning.group import Group
 from lightning.log.certificates import check_verdict
 from lightning.log.state import RECOVERY_RULES, Bounds
-from lightning.log.steps import Fact, Verdict
+from lightning.log.steps import Back, Fact, Verdict
 from lightning.values import Refusal
 from lightning.views import ChannelView
 
@@ -44,6 +44,10 @@ class Members:
         before = self._reports.get(member)
         if self._is_too_old(self._group.members[member]):
             report = replace(report, trouble=_TOO_OLD)
+        elif report.back is not None and (older := self._older_than_recovery()):
+            report = replace(
+                report, trouble=f"it may have lost records, and comes back once you upgrade {older}"
+            )
         self._reports[member], self._recent = (report, self._context.now_ms), None
         if before is None or before[0].views != report.views:
             self._views.clear()
@@ -75,6 +79,12 @@ class Members:
             self._reachable = context.turn, found
         return self._reachable[1]
 
+    def _older_than_recovery(self) -> str:
+        """Return the names of the members whose release keeps the log from the rules with `back`."""
+        lacks, keys = self._context.versions.lacks_channel_recovery, enumerate(self._group.members)
+        is_late = self._records.coming_rules >= RECOVERY_RULES
+        return "" if is_late else ", ".join(self.name(i) for i, key in keys if lacks(key))
+
     def _is_too_old(self, identity: bytes) -> bool:
         versions, records = self._context.versions, self._records
         if versions.lacks_channel_payments(identity):
@@ -93,6 +103,20 @@ class Members:
     def awake(self) -> list[int]:
         """Return the members that report, and say that they can acknowledge entries."""
         return [member for member, report in self.reports().items() if not report.trouble]
+
+    def returning(self) -> dict[int, Back]:
+        """Return the unverified step of each member that asks to come back."""
+        asking = ((member, report.back) for member, report in self.reports().items() if report.trouble)
+        return {member: step for member, step in asking if step is not None and step.verdict.member == member}
+
+    def going_last(self) -> int | None:
+        """Return the member that asks to come back where w = n, if all others are awake."""
+        is_needed = len(self.awake()) + 1 == self._group.w == self._group.n
+        return next(iter(self.returning()), None) if is_needed else None
+
+    def can_certify(self) -> bool:
+        """Return True if enough members are there for an entry, if only for a `back` step."""
+        return len(self.awake()) >= self._group.w or self.going_last() is not None
 
     def too_few(self, need: int, present: Iterable[int]) -> Refusal:
         """Return the refusal for a task that needs `need` members and has only those `present`."""

@@ -12,6 +12,7 @@ from cluster.messages.types import SignedMessage
 from lightning.book import BookHeader
 from lightning.log.certificates import check_verdict
 from lightning.log.opening import MAX_DUST_SATS, MIN_DUST_SATS, check_proposal
+from lightning.log.returning import first_last_height
 from lightning.log.state import MAX_INDEXES, Proposal
 from lightning.log.steps import Open
 from lightning.log.updates import MIN_FEERATE
@@ -72,6 +73,7 @@ def propose(
         delay=wishes.min_peer_delay,
         max_htlcs=MAX_HTLCS,
     )
+    after_returns = (first_last_height(wallet.group, state, member) for member in range(wallet.group.n))
     proposal = Proposal(
         channel=hosted.id,
         peer=note.peer,
@@ -85,7 +87,7 @@ def propose(
         index=index,
         closing_index=closing_index,
         birth_height=wallet.members.tip(),
-        last_height=state.height + _ENTRIES_TO_ENTER,
+        last_height=max(state.height + _ENTRIES_TO_ENTER, *after_returns),
     )
     check_proposal(wallet.group, state, proposal)
     return proposal

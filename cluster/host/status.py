@@ -7,13 +7,14 @@ from collections.abc import Collection, Mapping
 from cluster.channels.orders import Refused
 from cluster.channels.requests import MAX_BOOKS, MAX_SHOWN, HostedChannel, Phase, Status
 from cluster.host.channel import ChannelWorkers
-from cluster.host.closing import is_retried
+from cluster.host.closing import closes_by_itself, is_retried
 from cluster.host.hosted import Hosted, WalletParts
 from cluster.host.opening import unreachable
 from cluster.host.records import Note
 from cluster.host.troubles import MUST_CLOSE_REASON, Trouble, bounded, shown
 from lightning.log.capacity import is_small
-from lightning.log.queries import is_book_low, receivable_msat
+from lightning.log.closing_duty import Reason
+from lightning.log.queries import receivable_msat
 from lightning.log.state import Stage
 from lightning.log.tags import Tag
 from lightning.values import Refusal
@@ -163,7 +164,12 @@ def _obstacle(workers: ChannelWorkers) -> Refusal | None:
 
 
 def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refusal | None:
-    channel = hosted.channel
+    channel, reason = hosted.channel, hosted.reason_to_close
+    if reason is not None:
+        tag = Tag.BOOK_USED_UP if reason is Reason.BOOK_LOW else Trouble.MUST_CLOSE
+        if closes_by_itself(hosted):
+            return Refusal(tag, f"the channel closes by itself because {reason}; open another")
+        return Refusal(tag, f"the channel must close because {reason}; close it, if need be with --force")
     if channel.must_close:
         return Refusal(Trouble.MUST_CLOSE, MUST_CLOSE_REASON)
     if phase is Phase.CLOSING:
@@ -172,8 +178,11 @@ def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refus
         return Refusal(
             Trouble.NO_BOOK, "the host has lost the channel's book, so it takes no updates; close it"
         )
-    if is_book_low(channel):
-        return Refusal(Tag.BOOK_USED_UP, "the channel's book is nearly used up; close the channel")
+    if awaited := hosted.awaited:
+        names = ", ".join(map(hosted.wallet.members.name, awaited))
+        return Refusal(
+            Trouble.MEMBERS_ASLEEP, f"a restored member may not yet vouch here; start or unlock {names}"
+        )
     return _NO_COINS if hosted.id in uncovered else None
 
 

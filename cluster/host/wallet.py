@@ -38,6 +38,7 @@ from cluster.host.peers import Peers, Talk
 from cluster.host.preimage_relay import PreimageRelay
 from cluster.host.preimages import Opener, Preimages
 from cluster.host.records import HostRecords, Note
+from cluster.host.returning import Returns
 from cluster.host.rounds import Rounds
 from cluster.host.shelves import Shelves
 from cluster.host.status import status_of
@@ -46,6 +47,7 @@ from cluster.messages.codec import Message
 from frost.keys import ThresholdKey
 from lightning.group import Group
 from lightning.log.queries import has_uncounted_revocation
+from lightning.log.returning import is_new_to_release_11
 from lightning.log.state import PAYMENT_RULES, State
 from lightning.values import Refusal
 from lightning.wire import messages as wire
@@ -55,6 +57,10 @@ _MAX_PASSES = 16
 _OLD_CLIENT = Refusal(
     Trouble.OLD_CLIENT,
     "the wallet's channels carry payments, which this release cannot read; upgrade Assent here",
+)
+_CLIENT_OF_RELEASE_11 = Refusal(
+    Trouble.OLD_CLIENT,
+    "a member of the wallet was restored or replaced, which this release cannot read; upgrade Assent here",
 )
 
 
@@ -80,6 +86,7 @@ class HostedWallet:
         self._channels: dict[bytes, ChannelWorkers] = {}
         self._awake: set[int] = set()
         self._tidied_height = -1
+        self._returns = Returns(self.parts)
         self.addresses = AddressRelay(group.wallet_id, context)
         self.payer = Payer(self.parts)
         self.money = Money(self.parts, self.payer)
@@ -136,6 +143,9 @@ class HostedWallet:
         has_payments = self.parts.records.state.rules >= PAYMENT_RULES
         if has_payments and context.versions.lacks_channel_payments(message.header.sender):
             return Status(context.node_id, State(), refused=shown(_OLD_CLIENT))
+        is_older = context.versions.lacks_channel_recovery(message.header.sender)
+        if is_older and is_new_to_release_11(self.parts.records.state):
+            return Status(context.node_id, State(), refused=shown(_CLIENT_OF_RELEASE_11))
         self._follow_records()
         try:
             if isinstance(request.asks, BookPiece):
@@ -194,6 +204,7 @@ class HostedWallet:
         for workers in self._channels.values():
             yield from workers.all
         yield self.handover.worker
+        yield self._returns.worker
         yield self.parts.log.worker
         yield self._relay.worker
 

@@ -180,6 +180,10 @@ class ChannelGate(Protocol):
     def check(self, subject: Subject) -> Gated:
         """Return what the wallet's channels demand of a spend."""
 
+    @property
+    def came_back_ms(self) -> int | None:
+        """The wall time before which the node may have forgotten the wallet's payments through channels, or None."""
+
     def note_signed(self, subject: Subject, turn: Turn) -> None:
         """Store that a spend is signed."""
 

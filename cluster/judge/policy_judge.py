@@ -372,6 +372,9 @@ class PolicyJudge(Timekeeper):
         book = self._books.of(wallet_id, since_ms, self._ahead_ms)
         if self.paid is not None and wallet_id in self.channel_gates:
             book = dataclasses.replace(book, payments=self.paid.tally(wallet_id, since_ms, self._ahead_ms))
+        # Peers that confirm a node's records have not heard of its newest payments through channels.
+        if (gate := self.channel_gates.get(wallet_id)) is not None and gate.came_back_ms is not None:
+            book = book.exhausted(gate.came_back_ms)
         if self._exhausted_ms is None:
             return book
         return book.exhausted(self._exhausted_ms - self._ahead_ms, self._rebuilt_at_ms)

@@ -68,4 +68,18 @@ class ChannelItemRecord(ChannelRecord, frozen=True):
 
 
 class ChannelsUnproven(Body, frozen=True):
-    """A member of the wallet may have lost records, so it never again promises anything about its channels."""
+    """A member of the wallet may have lost records, so it promises nothing about its channels until it is back."""
+
+
+class ChannelsBack(Body, frozen=True):
+    """The member's certified state has its `back` step, so it takes part again as long as it is in this lineage."""
+
+    lineage: int
+
+
+class ChannelCloseDue(Body, frozen=True):
+    """The member first saw at block `height` that a channel must close for this reason."""
+
+    channel: bytes
+    reason: str
+    height: int

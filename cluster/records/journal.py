@@ -40,11 +40,13 @@ from cluster.records.changes import (
 from cluster.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
 from cluster.records.channels import (
     ChannelAddressRecord,
+    ChannelCloseDue,
     ChannelEntryRecord,
     ChannelHostRecord,
     ChannelHtlcsRecord,
     ChannelItemRecord,
     ChannelOpenedRecord,
+    ChannelsBack,
     ChannelStateRecord,
     ChannelsUnproven,
     ChannelTxRecord,
@@ -468,6 +470,8 @@ KINDS: dict[str, type[Body]] = {
     "channel-address": ChannelAddressRecord,
     "channel-htlcs": ChannelHtlcsRecord,
     "channel-unproven": ChannelsUnproven,
+    "channel-back": ChannelsBack,
+    "channel-close-due": ChannelCloseDue,
     "channel-host": ChannelHostRecord,
     "host-payment": HostPaymentRecord,
     "channel-item": ChannelItemRecord,

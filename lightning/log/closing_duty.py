@@ -1,15 +1,17 @@
 """Says when a channel must close although nobody has asked for it, and how long it may try with the peer.
 
-Each reason here is read from a certified state and never goes away, so an old state shows none that is false.
+Each `Reason` is read from a certified state and never goes away, so an old state shows none that is false.
 """
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from enum import StrEnum
 
 from lightning.group import Group
 from lightning.log.capacity import LOW_BOOK_LOCKS, is_book_low
 from lightning.log.mutual import is_quiet
+from lightning.log.receiving import REACH_BLOCKS, blocks_needed
 from lightning.log.returning import sure_members
 from lightning.log.sessions import terms_of
 from lightning.log.state import Channel, Stage, State
@@ -78,6 +80,28 @@ def blocks_until_forced(reason: Reason, channel: Channel) -> int:
     # Such a channel can end no HTLC, and its peer closes nothing while we owe it a revocation.
     is_stuck = reason is not Reason.BOOK_LOW and (len(channel.ours) > 1 or not is_quiet(channel))
     return STUCK_BLOCKS if is_stuck else MUTUAL_BLOCKS
+
+
+def without_preimage(group: Group, state: State, tip: int, is_known: Callable[[bytes], bool]) -> set[bytes]:
+    """Return the open channels with an accepted HTLC whose preimage members now refuse to open, for good.
+
+    That HTLC can be neither settled nor failed. An old state can show this falsely, since the preimage may be newer.
+    """
+    locked = [
+        each for each in state.accepted if not each.preimage and not is_known(each.invoice.payment_hash)
+    ]
+    funded = {channel.id for channel in state.channels if channel.stage is Stage.FUNDED} if locked else set()
+    return funded.intersection(
+        part.channel
+        for each in locked
+        if any(part.channel not in funded or part.expiry - tip < blocks_needed(group) for part in each.parts)
+        for part in each.parts
+    )
+
+
+def preimage_blocks(group: Group) -> int:
+    """Return for how many blocks after such a refusal openings that were given in time may still arrive."""
+    return REACH_BLOCKS * group.t
 
 
 def max_close_fee_sats(channel: Channel) -> int:

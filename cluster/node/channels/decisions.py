@@ -8,7 +8,8 @@ from cluster.machine.turn import Turn
 from cluster.node.channels.membership import Membership
 from cluster.records.channels import ChannelVerdictRecord
 from cluster.records.log import Body
-from lightning.log.state import Proposal
+from lightning.log import returning
+from lightning.log.state import Channel, Proposal
 from lightning.values import U32, U63, Bytes32, Sats, Value, decode, encode
 
 
@@ -100,9 +101,22 @@ class Decisions:
         ]
 
     def entered(self) -> Iterator[Approved]:
-        """Yield this member's newest verdict on each channel that has entered the log."""
+        """Yield this member's newest verdict on each channel that has entered the log.
+
+        One that it may have forgotten counts from its return.
+        """
         newest = {old.channel: approved for old, approved in self.approved.items() if self.has_entered(old)}
         yield from newest.values()
+        if (back := self._membership.continuity.back) is not None:
+            forgotten = filter(self.may_have_forgotten, self._membership.state.channels)
+            yield from (Approved(each.proposal, back.at_ms) for each in forgotten if each.id not in newest)
+
+    def may_have_forgotten(self, channel: Channel) -> bool:
+        """Return True if a channel is older than this member's return, so that its decisions about it may be lost."""
+        membership = self._membership
+        return (
+            returning.last_in_doubt(membership.group, membership.state, membership.index, channel) is not None
+        )
 
     def has_paid(self, script: bytes) -> bool:
         """Return True if a signed spend pays this script."""

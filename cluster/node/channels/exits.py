@@ -8,10 +8,11 @@ from cluster.channels.orders import AskExit, ExitOpening
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
 from cluster.node.channels.membership import Membership
+from cluster.node.channels.own_closes import OwnCloses
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.records.channel_payloads import ExitApproved
 from lightning.book import Purpose
-from lightning.log import promises
+from lightning.log import promises, returning
 from lightning.log.validator import known_channel
 from lightning.values import Refusal
 
@@ -22,21 +23,28 @@ NOT_APPROVED = "channel-exit-not-approved"
 
 
 class Exits:
-    """Opens the exit locks of one wallet's channels, if a client or this node's owner asks, or an HTLC is overdue.
+    """Opens the exit locks of one wallet's channels, if a client or this node's owner asks, or that is a duty.
 
-    An overdue HTLC is no stored approval. A member that slept may see one that was settled long ago.
+    A duty is no stored approval. A member that slept may see an overdue HTLC that was settled long ago.
     """
 
     def __init__(
-        self, membership: Membership, secrets: ChannelSecrets, is_overdue: Callable[[bytes], bool]
+        self,
+        membership: Membership,
+        secrets: ChannelSecrets,
+        is_overdue: Callable[[bytes], bool],
+        closes: OwnCloses,
     ) -> None:
-        self._is_overdue = is_overdue
+        self._is_overdue, self._closes = is_overdue, closes
         self._membership = membership
         self._secrets = secrets
 
     def is_wanted(self, channel_id: bytes) -> bool:
         """Return True if this member opens the channel's exit lock for any coordinator, without a request."""
-        return channel_id in self._membership.exits_approved or self._is_overdue(channel_id)
+        return channel_id in self._membership.exits_approved or self._duty(channel_id) is not None
+
+    def _duty(self, channel_id: bytes) -> str | None:
+        return "an HTLC is overdue" if self._is_overdue(channel_id) else self._closes.why_forced(channel_id)
 
     def check_possible(self, channel_id: bytes) -> None:
         """Raise Refusal unless this member could open an exit lock of the channel now."""
@@ -59,11 +67,13 @@ class Exits:
         if not self.is_wanted(order.channel):
             raise Refusal(NOT_APPROVED, "neither a client nor this node's owner has asked to close by force")
         opened = promises.exit_to_open(group, membership.promises, order.channel, order.entry)
+        returning.check_may_open(group, membership.state, membership.index, opened.channel)
         book_id, lock = opened.channel.proposal.book.id, opened.commitment.signers.exit_lock
         point = self._secrets.opening(group, Purpose.EXIT, book_id, lock)
         if opened not in membership.promises.opened:
             membership.store(opened, turn)
             if order.channel not in membership.exits_approved:
-                text = f"this node agrees to close channel {order.channel.hex()[:16]} by force: an HTLC is overdue"
+                text = f"this node agrees to close channel {order.channel.hex()[:16]} by force"
+                text += f": {self._duty(order.channel)}"
                 turn.notify(Notice(order.channel, membership.wallet.charter.name, text, EXIT))
         return ExitOpening(opened.commitment, point)

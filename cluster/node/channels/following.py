@@ -2,17 +2,19 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 
 from cluster.channels.orders import NOT_READY, Acked, CatchUp, Certified, Done, Log, Place, Propose
 from cluster.machine.step import Notice, Now
 from cluster.machine.turn import Turn
+from cluster.node.channels.continuity import RECORDS_LOST
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.secrets import ChannelSecrets
+from lightning.group import Group
 from lightning.log import events, promises
-from lightning.log.certificates import entry_hash
+from lightning.log.certificates import certificate_of, check_certificate, entry_hash
 from lightning.log.state import PAYMENT_RULES, Stage, State
-from lightning.log.steps import Entry, Take
+from lightning.log.steps import Ack, Entry, Take
 from lightning.values import Refusal, encode
 
 OPENED, CLOSED = "channel-opened", "channel-closed"
@@ -67,7 +69,9 @@ class Follower:
     def propose(self, order: Propose, turn: Turn) -> Acked:
         """Store and acknowledge an entry, and make the exit nonces that it asks of this member."""
         membership = self._membership
-        membership.check_ready()
+        is_lost = self._goes_last(order)
+        if not is_lost:
+            membership.check_ready()
         new, acknowledged = promises.acknowledge(
             membership.group,
             membership.promises,
@@ -75,7 +79,10 @@ class Follower:
             membership.index,
             turn.head.hash,
             membership.sign,
+            is_lost=is_lost,
         )
+        if is_lost:
+            check_others(membership.group, acknowledged, order.acks)
         if new:
             for certified in new[:-1]:
                 self._keep(certified, turn)
@@ -84,6 +91,14 @@ class Follower:
             self._keep(acknowledged, turn)
             self._make_exit_nonces(acknowledged, turn)
         return Acked(acknowledged.ack)
+
+    def _goes_last(self, order: Propose) -> bool:
+        """Return True if this member has lost records, and no entry, not even its `back`, can do without it."""
+        membership = self._membership
+        if not order.acks or membership.group.w < membership.group.n or membership.continuity.asking is None:
+            return False
+        fault = membership.fault()
+        return fault is not None and fault.tag == RECORDS_LOST
 
     def _charge(self, acknowledged: events.Acknowledged, now_ms: int) -> None:
         takes = sum(isinstance(step, Take) for step in acknowledged.entry.steps)
@@ -134,6 +149,15 @@ class Follower:
             # Parts that were made for closes in different states could add up to a signature.
             self._secrets.wipe(wallet_id, channel_id, Place.CLOSEE)
             self._secrets.wipe(wallet_id, channel_id, Place.CLOSER)
+
+
+def check_others(group: Group, acknowledged: events.Acknowledged, acks: Sequence[Ack]) -> None:
+    """Raise Refusal unless a member that has lost records only completes the certificate of an entry.
+
+    Two such members cannot both go last. So one with all its records has found that the entry is the next.
+    """
+    entry, state = acknowledged.entry, acknowledged.state
+    check_certificate(group, certificate_of(group, entry, state, (*acks, acknowledged.ack)))
 
 
 def _news(before: State, after: State) -> Iterator[tuple[bytes, str, str]]:

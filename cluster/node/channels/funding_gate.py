@@ -77,6 +77,12 @@ class FundingGate:
             line = f"FUNDS A LIGHTNING CHANNEL of {sats(proposal.sats)} with node:{proposal.peer.hex()}"
         return Gated(tuple(reasons), self._signers(spend) if exits else 0, line)
 
+    @property
+    def came_back_ms(self) -> int | None:
+        """The wall time at which this member last came back, or None. It may have forgotten earlier payments."""
+        back = self._membership.continuity.back
+        return None if back is None else back.at_ms
+
     def note_signed(self, subject: Subject, turn: Turn) -> None:
         """Store that a spend is signed, in the same commit as this member's signature."""
         spend, channel = subject.spend, self._funded_by(subject.spend)
@@ -125,7 +131,10 @@ class FundingGate:
         if channel.stage is Stage.ABANDONED or self._is_overdue(channel):
             return False
         # Any t members include an honest one of the w that signed our funding.
-        return not channel.terms.we_fund or channel.terms.txid in self._decisions.signed
+        may_have_signed = channel.terms.txid in self._decisions.signed or self._decisions.may_have_forgotten(
+            channel
+        )
+        return not channel.terms.we_fund or may_have_signed
 
     def holds_coins(self, channel: Channel) -> bool:
         """Return True until all that a channel has, or soon may have, is back in the wallet."""
@@ -198,6 +207,9 @@ class FundingGate:
         if (fault := membership.fault()) is not None:
             outcome = Outcome.WAIT if fault.tag == NOT_READY else Outcome.REFUSE
             yield Reason(tags.COUNTERSIGNED, 0, fault.reason, outcome)
+        if self._decisions.may_have_forgotten(channel):
+            text = "this member was restored, and cannot know whether it gave the channel up; open another"
+            yield _refusal(tags.ABANDONED, text)
         if approved is None:
             yield _refusal(tags.REQUEST, "this member has no record that it approved the channel")
         elif approved.client != subject.client:

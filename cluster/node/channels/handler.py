@@ -14,7 +14,7 @@ from cluster.machine.turn import Turn
 from cluster.messages import codec
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import Identity, Message
-from cluster.messages.hello import reads_channel_payments
+from cluster.messages.hello import reads_channel_payments, reads_channel_recovery
 from cluster.messages.kinds import Kind
 from cluster.node.chain import ChainHandler
 from cluster.node.channels.addresses import AddressHandler
@@ -24,7 +24,7 @@ from cluster.node.channels.exchange import Exchange
 from cluster.node.channels.fellows import Fellows
 from cluster.node.channels.member import Member
 from cluster.node.channels.membership import Membership
-from cluster.node.channels.older import obey_readably, readable_report
+from cluster.node.channels.older import obey_readably, obey_release_11, readable_report
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.node.keygen import KeygenHandler
 from cluster.node.signing import SigningHandler
@@ -137,6 +137,8 @@ class ChannelHandler:
         obey = refuse_stranger if member is None else partial(member.obey, message.header.sender, turn)
         if self._is_older(message.header.sender):
             obey = partial(obey_readably, obey)
+        elif self._lacks_recovery(message.header.sender):
+            obey = partial(obey_release_11, obey)
         turn.reply(message, Kind.CHANNEL_REPLIES, ChannelPayload(answer_batch(message.body.payload, obey)))
 
     def greeted(self, coordinator: bytes) -> None:
@@ -167,6 +169,9 @@ class ChannelHandler:
         dues += [each.due_ms for each in self.exchanges.values() if each.due_ms is not None]
         return min(dues, default=None)
 
+    def _lacks_recovery(self, coordinator: bytes) -> bool:
+        return coordinator in self._readers and not reads_channel_recovery(self._readers[coordinator])
+
     def _is_older(self, coordinator: bytes) -> bool:
         return coordinator in self._readers and not reads_channel_payments(self._readers[coordinator])
 
@@ -177,6 +182,7 @@ class ChannelHandler:
             # The host knows the height that it has certified, and a report for each entry would only cost time.
             if last is None or report != replace(last, height=report.height) or due_ms <= now_ms:
                 sent = readable_report(report) if self._is_older(coordinator) else report
+                sent = replace(sent, back=None) if self._lacks_recovery(coordinator) else sent
                 body = ChannelPayload(encode(Replies(report=sent)))
                 turn.send(Kind.CHANNEL_REPLIES, coordinator, body, wallet_id=wallet_id)
                 self._reported[coordinator, wallet_id] = report, now_ms + REPORT_EVERY_MS

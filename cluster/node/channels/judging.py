@@ -20,7 +20,8 @@ from cluster.records.log import Body
 from lightning.bolt3.commitment import funding_output
 from lightning.log.certificates import sign_verdict
 from lightning.log.opening import check_proposal
-from lightning.log.state import Bounds, Channel, Proposal, Stage
+from lightning.log.returning import check_not_forgotten
+from lightning.log.state import MAX_ENTRIES_AHEAD, Bounds, Channel, Proposal, Stage
 from lightning.log.steps import Fact, FactKind
 from lightning.log.tags import Tag
 from lightning.values import Refusal, decode
@@ -36,9 +37,6 @@ from policy.judging.channels import (
 from policy.judging.exit_coins import exit_rate, exit_violations
 from policy.profile.oracles import OracleRule
 from policy.profile.profile import Profile
-
-MAX_ENTRIES_AHEAD = 10_000
-"""The most entries of the log for which a verdict stays valid."""
 
 MAX_BIRTH_BLOCKS = 1_008
 """How far before this member's tip a channel may claim to begin."""
@@ -132,6 +130,7 @@ class Judging:
             raise Refusal(
                 BEHIND, f"the proposal is valid for more than {MAX_ENTRIES_AHEAD:_} further entries"
             )
+        check_not_forgotten(group, self._membership.state, self._membership.index, proposal)
         if proposal.last_height < height:
             raise Refusal(Tag.LOG_VERDICTS, "the proposal has expired")
         if proposal.closing_index >= wallet.next_change + wallet.public.gap_limit:
@@ -226,6 +225,10 @@ class Judging:
                 tags.ABANDONED, "the funding transaction is signed; broadcast it, then close the channel"
             )
         if channel.id not in self.decisions.abandoned:
+            if self.decisions.may_have_forgotten(channel):
+                raise Refusal(
+                    tags.ABANDONED, "this member was restored, and cannot know whether it signed the funding"
+                )
             self.decisions.store(Abandoned(channel.id), turn)
         fact = Fact(channel.id, FactKind.ABANDONED)
         return Judged(sign_verdict(membership.group, fact, membership.index, membership.sign))

@@ -14,11 +14,13 @@ from cluster.machine.turn import Turn
 from cluster.messages.types import SignedMessage
 from cluster.node.chain import ChainHandler
 from cluster.node.channels.claiming import Claiming
+from cluster.node.channels.coming_back import ComingBack
 from cluster.node.channels.exits import Exits
 from cluster.node.channels.following import Follower
 from cluster.node.channels.judging import Judging
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.outlook import AT_RISK
+from cluster.node.channels.own_closes import OwnCloses
 from cluster.node.channels.payment_failures import FailureCheck
 from cluster.node.channels.payments import Payments
 from cluster.node.channels.preimages import PreimageOpener
@@ -89,7 +91,10 @@ class Member:
         self.retiring = Retiring(membership, self.claiming.past)
         self._failures = FailureCheck(membership, judge, self.claiming)
         self.follower = Follower(membership, secrets, self._check_entry)
-        self.exits = Exits(membership, secrets, self.claiming.is_overdue)
+        self.closes = OwnCloses(membership, judge, self.claiming)
+        self.exits = Exits(membership, secrets, self.claiming.is_overdue, self.closes)
+        self._coming_back = ComingBack(membership, secrets, judge)
+        self.follower.listeners.append(self._coming_back.certified)
         self.judging = Judging(membership, judge, self.claiming.view)
         self.preimages = PreimageOpener(
             membership, secrets, self.claiming, self.judging.gate.channels_covered
@@ -114,6 +119,7 @@ class Member:
         self.membership.apply(entry)
         self.judging.apply(entry)
         self.claiming.apply(entry)
+        self.closes.apply(entry)
 
     def needs(self, entry: Body) -> bool:
         """Return False for a record that a snapshot may archive."""
@@ -124,6 +130,7 @@ class Member:
     def report(self, turn: Turn) -> Report:
         """Return what the coordinators must know of this member, and tell its owner of new warnings."""
         self.claiming.remember(turn)
+        self.closes.tick(turn)
         membership, fault, on_chain = self.membership, self.membership.fault(), self.claiming.report(turn.now)
         for text in (text for text in on_chain.warnings if text not in self.warnings):
             turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, AT_RISK))
@@ -145,6 +152,7 @@ class Member:
             trouble=(_SUSPENDED if self._is_host_suspended() else "") if fault is None else fault.reason,
             preimages=self.claiming.preimages_for_log(),
             channels_covered=self.judging.gate.channels_covered(),
+            back=self._coming_back.request(),
         )
 
     def _given_up(self) -> Iterator[tuple[Fact, Verdict]]:
@@ -166,6 +174,8 @@ class Member:
         self._check_host(coordinator)
         if isinstance(order, orders.Certified):
             return self.follower.certified(order, turn)
+        if isinstance(order, orders.Propose):
+            return self.follower.propose(order, turn)
         if isinstance(order, HandoverOrder):
             return self.retiring.obey(order, turn)
         self.membership.check_ready()
@@ -173,8 +183,6 @@ class Member:
 
     def _obey_host(self, order: Order, turn: Turn) -> Reply:
         match order:
-            case orders.Propose():
-                return self.follower.propose(order, turn)
             case orders.AskVerdict():
                 return self.judging.ask_verdict(order, turn)
             case orders.AskAbandon():
@@ -243,7 +251,9 @@ class Member:
         return any(map(self._is_host, self._judge.suspensions.keys))
 
     def _sign_close(self, order: orders.SignClose, turn: Turn) -> Reply:
-        if order.peer_psig is None:  # the offer is ours, and so is its fee
+        if order.peer_psig is None and order.request is None:
+            self.closes.check_offer(order.channel, order.fee_sats)
+        elif order.peer_psig is None:  # the offer is ours, and so is its fee
             self.judging.check_close(order.channel, order.request, turn, force=False, fee_sats=order.fee_sats)
         return self.signer.close(order, turn)
 

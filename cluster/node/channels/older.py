@@ -1,4 +1,4 @@
-"""Keeps what only payments need out of a member's messages to a coordinator of release 10, which cannot read it."""
+"""Keeps out of a member's messages to a coordinator of release 10 or 11 what that cannot read."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from cluster.channels.orders import Log, Order, Reply, Report
-from lightning.log.state import PAYMENT_RULES
+from lightning.log.returning import is_new_to_release_11
+from lightning.log.state import PAYMENT_RULES, RECOVERY_RULES
 from lightning.log.steps import Upgrade
 from lightning.values import Refusal
 from lightning.views import ClaimKind
@@ -22,6 +23,18 @@ def readable_report(report: Report) -> Report:
     facts = tuple(stated for stated in report.facts if stated[0].htlc is None)
     claims = tuple(claim for claim in report.claims if claim.kind in _CLAIMS)
     return replace(report, facts=facts, claims=claims, preimages=(), unsettled=(), channels_covered=None)
+
+
+def obey_release_11(obey: Callable[[Order], Reply], order: Order) -> Reply:
+    """Carry out an order, but raise Refusal instead of returning a log with a restored or new member."""
+    reply = obey(order)
+    if isinstance(reply, Log):
+        steps = reply.pending.steps if reply.pending else ()
+        if is_new_to_release_11(reply.state) or any(step == Upgrade(RECOVERY_RULES) for step in steps):
+            raise Refusal(
+                TOO_OLD, "a member of this wallet was restored or replaced; update this coordinator"
+            )
+    return reply
 
 
 def obey_readably(obey: Callable[[Order], Reply], order: Order) -> Reply:

@@ -15,6 +15,7 @@ from cluster.node.channels.membership import Membership
 from lightning.bolt3.commitment import number_of
 from lightning.htlc_deadlines import is_held_by_peer
 from lightning.log.queries import failing_payments
+from lightning.log.returning import may_have_approved
 from lightning.log.state import Channel, Payment
 from lightning.log.steps import Entry, Revoked
 from lightning.log.tags import Tag
@@ -72,5 +73,7 @@ class FailureCheck:
         judge = self._judge
         booked = judge.with_payments().open_of(self._membership.wallet_id).get(payment.id)
         if booked is None:
-            return bool(self._membership.state.epoch)  # that member may have left
+            # That member may have left, or may be this one, which has forgotten its verdict.
+            membership, state = self._membership, self._membership.state
+            return bool(state.epoch) or may_have_approved(membership.group, state, membership.index, payment)
         return judge.budget_time(now) - booked.budget_ms >= RECENT_MS or judge.clock_in_doubt

@@ -22,6 +22,7 @@ from cluster.records.channel_payments import PaymentBooked
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.payment_orders import is_order
 from cluster.requests.subject import Subject, parse_request
+from lightning.log import returning
 from lightning.log.certificates import sign_payment_verdict, sign_verdict
 from lightning.log.state import MAX_AHEAD, Payment
 from lightning.log.steps import Lapsed
@@ -73,6 +74,8 @@ class Payments:
             raise Refusal(tags.PAYMENT_LAPSED, "the payment is in the log, or this member has approved it")
         if state.epoch and payment.last_height <= state.handed_at + MAX_AHEAD and self._is_newcomer():
             raise Refusal(tags.PAYMENT_LAPSED, "the payment may have been made before this member joined")
+        if returning.may_have_approved(membership.group, state, membership.index, payment):
+            raise Refusal(tags.PAYMENT_LAPSED, "this member was restored, and may have approved the payment")
         return Judged(sign_verdict(membership.group, Lapsed(payment), membership.index, membership.sign))
 
     def _is_newcomer(self) -> bool:

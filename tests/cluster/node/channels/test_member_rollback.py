@@ -163,6 +163,7 @@ def test_a_wallet_that_is_made_after_a_loss_is_not_affected():
     new = nodes.make_channel_wallet(1, "new")
     for _ in range(2):
         members = nodes.node("node0").channels.members
-        assert [members[wallet.wallet_id].membership.is_ready for wallet in (old, new)] == [False, True]
+        memberships = [members[wallet.wallet_id].membership for wallet in (old, new)]
+        assert [(each.is_ready, len(each.state.returns)) for each in memberships] == [(True, 1), (True, 0)]
         nodes.snapshot("node0")
         nodes.start("node0")
