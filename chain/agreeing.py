@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 
 from chain.headed import double_sha256
-from chain.source import ChainFault, ChainTx, Disagreement, NoEvidence, NotTaken, Source, Tip
+from chain.source import ChainFault, ChainTx, Disagreement, MerkleProof, NoEvidence, NotTaken, Source, Tip
 from taproot import OutPoint
 
 
@@ -105,6 +105,10 @@ class CrossChecked:
         """Return the blocks from the first backend that serves them. A whole block needs no cross-check."""
         served = (source.whole_blocks(first, last) for source in self._sources)
         return next((blocks for blocks in served if blocks is not None), None)
+
+    def merkle_proof(self, height: int, txid: bytes) -> MerkleProof | None:
+        """Return the proof from the first backend that serves one. It needs no cross-check."""
+        return next(filter(None, (source.merkle_proof(height, txid) for source in self._sources)), None)
 
     def unlisted(self, coins: Mapping[OutPoint, bytes]) -> set[OutPoint]:
         """Return those of `coins` that every backend's UTXO scan failed to find."""

@@ -17,7 +17,18 @@ from chain.connection import parsing_reply
 from chain.electrum_histories import SUBSCRIBE, Entry, Histories, script_hash
 from chain.electrum_session import ErrorReply, Session
 from chain.headed import Server, double_sha256
-from chain.source import SILENT, ChainFault, ChainTx, NoEvidence, NotTaken, Reporter, Step, Tip
+from chain.source import (
+    SILENT,
+    ChainFault,
+    ChainTx,
+    MerkleProof,
+    NoEvidence,
+    NotTaken,
+    Reporter,
+    Step,
+    Tip,
+    unsigned,
+)
 from chain.wire import TextConnection
 from taproot import Network
 
@@ -106,6 +117,20 @@ class Electrum(Server):
         """Make the next query refetch the transaction history of `scripts`, in case the cached copy is outdated."""
         for script in scripts:
             self._histories.changed(script_hash(script))
+
+    def merkle_proof(self, height: int, txid: bytes) -> MerkleProof | None:
+        """Return the proof of a transaction in the block at `height`."""
+        name = txid[::-1].hex()
+        raw, proof = self._session.results(
+            [("blockchain.transaction.get", [name]), ("blockchain.transaction.get_merkle", [name, height])]
+        )
+        with parsing_reply(self.where):
+            tx = self._verify_merkle_proof(name, height, raw, proof)
+            return (
+                unsigned(tx.raw),
+                int(proof["pos"]),
+                tuple(bytes.fromhex(node)[::-1] for node in proof["merkle"]),
+            )
 
     def _proven(self, entries: Sequence[Entry]) -> Iterator[tuple[int, int, ChainTx]]:
         """Fetch each transaction and verify its merkle proof. Yield (height, position in the block, transaction)."""

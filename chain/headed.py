@@ -12,7 +12,7 @@ from btclib.block.block_header import BlockHeader
 
 from chain.connection import parsing_reply
 from chain.headers import Headers
-from chain.source import ChainFault, ChainTx, Reporter, Step, Tip
+from chain.source import ChainFault, ChainTx, MerkleProof, Reporter, Step, Tip
 from taproot import Network, OutPoint
 
 HEADERS_PER_BATCH = 2_000
@@ -59,6 +59,10 @@ class HeaderBackend:
 
     def whole_blocks(self, first: int, last: int) -> Iterator[tuple[int, Sequence[ChainTx]]] | None:
         """Return None. Backends that serve blocks override this."""
+        return None
+
+    def merkle_proof(self, height: int, txid: bytes) -> MerkleProof | None:
+        """Return None, because only an Electrum server serves merkle branches."""
         return None
 
     def unlisted(self, coins: Mapping[OutPoint, bytes]) -> set[OutPoint]:

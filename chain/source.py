@@ -106,6 +106,10 @@ def unsigned(raw: bytes) -> bytes:
     return bytes(Tx.parse(raw).serialize(include_witness=False))
 
 
+MerkleProof = tuple[bytes, int, tuple[bytes, ...]]
+"""A transaction without witnesses, its index in its block, and its merkle branch in internal byte order."""
+
+
 @dataclass(frozen=True, slots=True)
 class Tip:
     """The best block: its height, its hash in display order, and its timestamp in Unix seconds."""
@@ -166,6 +170,9 @@ class Source(Protocol):
 
     def whole_blocks(self, first: int, last: int) -> Iterator[tuple[int, Sequence[ChainTx]]] | None:
         """Return (height, all transactions) for each block in the range, or None if the backend cannot serve that."""
+
+    def merkle_proof(self, height: int, txid: bytes) -> MerkleProof | None:
+        """Return a mined transaction's proof, or None if the backend has no index of those. The caller checks it."""
 
     def unlisted(self, coins: Mapping[OutPoint, bytes]) -> set[OutPoint]:
         """Return those of `coins` (script by outpoint) that a UTXO scan by `blocks` looked for and did not find.

@@ -32,10 +32,13 @@ _Txids = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_LISTED)]
 
 
 class ChainOffer(Value, frozen=True):
-    """A member's tip, or 0, and what it can be asked for. `oracle` is the key with which it attests blocks."""
+    """A member's tip, or 0, and what it can be asked for.
+
+    Any backend gives headers and branches, and all but Electrum give blocks. `oracle` is its key for attestations.
+    """
 
     tip: U32 = 0
-    serves_headers: bool = False
+    has_backend: bool = False
     serves_blocks: bool = False
     oracle: Bytes32 | None = None
 

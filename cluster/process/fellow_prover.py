@@ -11,7 +11,7 @@ from threading import Condition, Thread
 
 from chain.blocks import without_witness
 from chain.branches import branches
-from chain.source import Source
+from chain.source import MerkleProof, Source
 from cluster.channels.chain import BranchesAnswer
 from cluster.messages.blocks import MAX_PROOFS_BYTES, ChainAnswer, ChainQuery, ChainUnavailable, ProvenTx
 from cluster.node.channels.shared_chain import Branches
@@ -67,15 +67,17 @@ class FellowProver(Prover):
     def _branch(self, source: Source, height: int, txid: bytes) -> ProvenTx | None:
         key = source.header_at(height), txid
         if key not in self._branches:
-            mined = next(self._blocks(source, height, height)).transactions
-            txids = [tx.txid for tx in mined]
-            index = txids.index(txid) if txid in txids else None
-            self._branches[key] = (
-                None
-                if index is None
-                else ProvenTx(without_witness(mined[index]), index, *branches(txids, [index]))
-            )
+            proof = source.merkle_proof(height, txid) or self._from_block(source, height, txid)
+            self._branches[key] = None if proof is None else ProvenTx(*proof)
         return self._branches[key]
+
+    def _from_block(self, source: Source, height: int, txid: bytes) -> MerkleProof | None:
+        mined = next(self._blocks(source, height, height)).transactions
+        txids = [tx.txid for tx in mined]
+        if txid not in txids:
+            return None
+        index = txids.index(txid)
+        return without_witness(mined[index]), index, branches(txids, [index])[0]
 
 
 class FellowProverThread:

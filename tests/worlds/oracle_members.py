@@ -34,12 +34,22 @@ def in_block(tx):
     return Transaction(tx.txid(), tx.to_bytes(), (), ())
 
 
+class Served(MinedChain):
+    def merkle_proof(self, height, txid):
+        return None
+
+    def fork(self, height):
+        other = Served(0)
+        other.blocks = super().fork(height).blocks
+        return other
+
+
 class RealChain(Chain):
     """The same chain as real blocks, in `real`. There is time for 2,800 of them."""
 
     def __init__(self):
         super().__init__()
-        self.real = MinedChain(Cluster.start_ms // 1000 - 170_000)
+        self.real = Served(Cluster.start_ms // 1000 - 170_000)
         self.real.mine(empty=TIP - 1)
 
     def mine(self, blocks=1):
@@ -195,7 +205,7 @@ class OracleCluster(Cluster):
         self.perform(name, node.receive_chain(report, self.now, self.entropy()))
 
     def confirm(self):
-        self.mine(6)
-        self.sync()
-        self.peer.confirm()
-        return super().confirm()
+        super().confirm()
+        if self.seats[SMALL].machine is not None:
+            self.sync()
+        return self

@@ -28,7 +28,7 @@ from cluster.node.channels.judging import Judging
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.outlook import AT_RISK
 from cluster.node.channels.shown_chain import ShownHeaders
-from cluster.node.channels.shown_views import ShownViews
+from cluster.node.channels.shown_views import COORDINATOR, ShownViews
 from cluster.oracles.freshness import Lag
 from cluster.oracles.independence import blinding_fault
 from lightning.sightings import Trace
@@ -37,9 +37,6 @@ from taproot import OutPoint
 OFFER_EVERY_MS, OFFER_LIFE_MS = 30_000, 10 * 60_000
 
 _MAX_UNANSWERED = 8
-
-_ROUTER = ChainOffer(2**32 - 1, serves_headers=True)
-"""A coordinator states no tip, so it is asked whenever the member's view is not fresh."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,7 +92,7 @@ class SharedChain:
                 self.send(fellow, replace(self._ports.offer, tip=tip), b"", turn)
             self._tell_owner(turn)
         if self.follower is not None:
-            offers |= dict.fromkeys(self._ports.routers, _ROUTER)
+            offers |= dict.fromkeys(self._ports.routers, COORDINATOR)
         self._views.tick(offers, self._judging.exit_feerate, turn, by_oracles=self.follower is not None)
 
     def _check_lag(self, tip: int, tips: list[int], now_ms: int) -> None:
@@ -145,7 +142,7 @@ class SharedChain:
         elif isinstance(body, AttestationsQuery):
             if (answer := ports.attest(replace(body, asker=fellow), turn.now)) is not None:
                 self.send(fellow, answer, session_id, turn)
-        elif isinstance(body, ChainQuery | BranchesQuery) and not ports.offer.serves_headers:
+        elif isinstance(body, ChainQuery | BranchesQuery) and not ports.offer.has_backend:
             self.send(fellow, ChainUnavailable("it has no chain backend"), session_id, turn)
         elif isinstance(body, ChainQuery | BranchesQuery):
             ports.prove(fellow, session_id, self._branches(body) if isinstance(body, BranchesQuery) else body)
@@ -201,11 +198,13 @@ class SharedChain:
         """Yield a line for each thing that the offers show to be unsafe. A fellow that has made none is not judged."""
         membership, own = self._membership, self._ports.offer
         group, roster, rule = membership.group, membership.roster, self._judging.oracle_rule
-        offers = [own, *(self.offers.get(key, ChainOffer(serves_blocks=True)) for key in self._fellows)]
-        if not own.serves_headers and (serving := sum(offer.serves_blocks for offer in offers)) <= group.f:
+        count = own.has_backend + sum(
+            key not in self.offers or self.offers[key].has_backend for key in self._fellows
+        )
+        if count <= group.f:
             yield (
-                f"{serving} of the members have a chain backend that serves blocks, and {group.f + 1} must; "
-                "run `assent chain use URL --node` on another, with Bitcoin Core or a P2P node"
+                f"{group.f + 1} members need a chain backend to broadcast, and {count} may have one; "
+                "run `assent chain use URL --node` on another"
             )
         if rule is not None and self.follower is not None:
             claimed = {key: offer.oracle for key, offer in self.offers.items() if offer.oracle}

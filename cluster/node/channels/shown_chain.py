@@ -88,18 +88,18 @@ class ShownChain:
         self.answers = 0
         """Counts the answers, so that a caller knows when to ask for `sight` again."""
 
-    def query(self, now_ms: int, *, has_blocks: bool) -> HeadersQuery | BranchesQuery | None:
+    def query(self, now_ms: int, *, has_branches: bool) -> HeadersQuery | BranchesQuery | None:
         """Return the next query if one is due. The caller then sets `awaited`."""
         if now_ms < self._due_ms:
             return None
         wants_branches, self._has_headers, self._due_ms = self._has_headers, False, now_ms + ANSWER_MS
-        if wants_branches and has_blocks:
+        if wants_branches and has_branches:
             return BranchesQuery(tuple(self._proven))
         self.headers.rebase()
         located = ((self.headers.height_of(known) or 0, known[::-1]) for known in self.headers.locator(0))
         return HeadersQuery(tuple(located))
 
-    def take(self, answer: object, now_ms: int, now_s: int, *, has_blocks: bool) -> None:
+    def take(self, answer: object, now_ms: int, now_s: int, *, has_branches: bool) -> None:
         """Take the answer to the open query. Whatever is invalid in it is dropped."""
         self.awaited, self.answers, has_more = b"", self.answers + 1, False
         if isinstance(answer, HeadersAnswer):
@@ -107,7 +107,7 @@ class ShownChain:
                 if answer.headers:
                     self.headers.extend(answer.headers, now_s)
                 self._has_headers = len(answer.headers) < MAX_HEADERS
-                has_more = has_blocks or not self._has_headers
+                has_more = has_branches or not self._has_headers
         elif isinstance(answer, BranchesAnswer):
             has_more = self._take_branches(answer)
         self._due_ms = now_ms + (SOON_MS if has_more else LATER_MS)

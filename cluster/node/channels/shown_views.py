@@ -18,6 +18,9 @@ from lightning.sightings import Sight
 PATIENCE_MS = 10_000
 """How long a member's own view may lack something before it asks. Backends see a block some seconds apart."""
 
+COORDINATOR = ChainOffer(2**32 - 1, has_backend=True)
+"""What stands for a coordinator's offer. It states no tip, so it is always asked, and it serves only headers."""
+
 Send = Callable[[bytes, object, bytes, Turn], None]
 """Sends a body with a session id to a fellow member or a coordinator."""
 
@@ -28,7 +31,7 @@ class _Source:
 
     since_ms: int
     chain: ShownChain | None = None
-    has_blocks: bool = False
+    has_branches: bool = False
     made_of: tuple[object, ...] = ()
     second_scripts: Mapping[bytes, bytes] = field(default_factory=dict)
     tip: int = 0
@@ -64,11 +67,11 @@ class ShownViews:
         for key in {*offers, *self._sources}:
             offer, known = offers.get(key, ChainOffer()), self._sources.get(key)
             is_ahead = not is_attested and max(offer.tip, known.tip if known else 0) > own.tip
-            if not watches or not (is_ahead or is_partial) or not (known or offer.serves_headers):
+            if not watches or not (is_ahead or is_partial) or not (known or offer.has_backend):
                 self._drop(key)
                 continue
             source = self._sources.setdefault(key, _Source(now_ms))
-            if offer.serves_headers and now_ms - source.since_ms >= PATIENCE_MS:
+            if offer.has_backend and now_ms - source.since_ms >= PATIENCE_MS:
                 self._ask(key, source, offer, turn)
             self._show(key, source, own, feerate, is_attested=is_attested, is_partial=is_partial)
 
@@ -77,7 +80,7 @@ class ShownViews:
         source, now = self._sources.get(sender), turn.now
         if source is None or source.chain is None or not session_id or source.chain.awaited != session_id:
             return False
-        source.chain.take(body, now.monotonic_ms, now.wall_ms // 1000, has_blocks=source.has_blocks)
+        source.chain.take(body, now.monotonic_ms, now.wall_ms // 1000, has_branches=source.has_branches)
         return True
 
     def close(self) -> None:
@@ -90,8 +93,8 @@ class ShownViews:
             if (headers := self._open_headers()) is None:
                 return
             source.chain = ShownChain(self._group, headers)
-        source.has_blocks = offer.serves_blocks
-        if (query := source.chain.query(turn.now.monotonic_ms, has_blocks=source.has_blocks)) is not None:
+        source.has_branches = offer is not COORDINATOR
+        if (query := source.chain.query(turn.now.monotonic_ms, has_branches=source.has_branches)) is not None:
             source.chain.awaited = turn.random()
             self._send(key, query, source.chain.awaited, turn)
 

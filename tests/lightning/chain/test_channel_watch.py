@@ -12,8 +12,11 @@ from worlds.core_double import CoreDouble, Fault
 from worlds.electrumx import ElectrumX, server
 from worlds.ports import free_port
 
+from chain.branches import proven_transaction
+from cluster.node.channels.shared_chain import Branches
 from cluster.process import channel_watch
 from cluster.process.channel_watch import ChannelWatch
+from cluster.process.fellow_prover import Asked, FellowProver
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
 from cluster.walletdb.backends import connect_backends
@@ -84,6 +87,13 @@ class Watched:
     def sight(self):
         return self.world.members[0].claiming.fresh_sight(self.world.now)
 
+    def proven_to_a_fellow(self, height, txid):
+        source = connect_backends(self.datadir.headers_file, "regtest", self.config.chain)
+        with closing(FellowProver(lambda: source)) as prover:
+            asked = Asked(b"", b"", self.wallet, Branches({txid: height}, frozenset(), ()))
+            [(_, item)] = prover.answer_fellow(asked).transactions
+            return proven_transaction(item.raw, item.index, item.branch, source.header_at(height)[36:68]).txid
+
     def is_in_mempool(self, position):
         held = self.world.members[0].claiming.chain_work().held[self.world.channel.id]
         return held[position].tx.txid()[::-1].hex() in self.btcd("getrawmempool")
@@ -117,6 +127,9 @@ def test_a_forced_close_is_broadcast_paid_for_and_swept(core, backend, tmp_path,
         node.until(lambda: node.is_in_mempool(2))
         node.mine(1)
         node.until(lambda: world.report().views[0].returned_sats > 590_000 and len(node.sight().coins) == 2)
+
+        closing_tx = node.sight().traces[world.channel.id].closing
+        assert node.proven_to_a_fellow(closing_tx.height, closing_tx.tx.txid()) == closing_tx.tx.txid()
 
         rival = world.parties.channel(b"f" * 32, btcd("getblockcount"), index=1, stage=Stage.FUNDING)
         world.add(replace(rival, funding_inputs=(child.inputs[1].outpoint,)))

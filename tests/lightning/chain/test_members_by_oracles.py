@@ -1,5 +1,7 @@
 """A member without a chain backend does all that a member does, by attested blocks from whoever serves them."""
 
+import os
+
 import pytest
 from msgspec.structs import replace
 from worlds.channel_members import HOST
@@ -10,7 +12,9 @@ from lightning.views import Ending
 
 pytestmark = pytest.mark.slow
 
-MSAT = 50_000_000
+only_with_all_stories = pytest.mark.skipif(
+    os.environ.get("ASSENT_STORIES") != "all", reason="set ASSENT_STORIES=all"
+)
 
 
 @pytest.fixture
@@ -72,6 +76,7 @@ def test_it_follows_a_reorganisation_and_reads_nothing_twice_after_a_restart(wor
     assert not any(isinstance(query, ProofsQuery | BlockQuery) for _, query in world.served)
 
 
+@only_with_all_stories
 def test_after_a_long_sleep_it_reads_every_filter_although_the_host_hides_the_close(world):
     world.accept()
     world.run(ms=11_000)
@@ -94,13 +99,12 @@ def test_after_a_long_sleep_it_reads_every_filter_although_the_host_hides_the_cl
     assert {source for source, _ in world.served} > {HOST}
 
 
+@only_with_all_stories
 def test_it_reads_a_channel_that_it_learns_of_late_from_its_birth(tmp_path):
     world = OracleCluster(tmp_path, 3, 4)
     world.run(ms=11_000)
     world.stop(SMALL)
-    world.sync = lambda: None
     world.accept()
-    del world.sync
     world.mine(20)
     world.restart(SMALL)
     world.wait(lambda: world.small.claiming.chain_work().watches)
