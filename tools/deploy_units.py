@@ -29,8 +29,9 @@ _NODE_ACCESS = f"""\
 # If the node has an anchor or a state store, list their directories, separated by spaces:
 # ReadWritePaths=/media/key
 ProtectHome=yes
-# Port 7715 is used only after `assent channel listen`.
-{port_lines([7715])}
+{port_lines([])}
+# After `assent channel listen`, uncomment this, so that the other members can connect.
+#SocketBindAllow=tcp:7715
 # To block every address except your coordinator's, uncomment these. (Its host name must then be in /etc/hosts.)
 # A member of a channel wallet must also allow the other members, and its chain backend.
 #IPAddressDeny=any

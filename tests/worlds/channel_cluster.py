@@ -41,6 +41,7 @@ class ChannelCluster:
     btcd: Btcd
     listens: str
     gateway: str = ""
+    setup_talk: str = ""
 
     # Commands.
 
@@ -221,7 +222,7 @@ def channel_cluster(
         for name in listeners:
             cluster.run(name, "channel", "listen", f"127.0.0.1:{free_port()}").need()
         cluster.start(COORDINATOR, *cluster.nodes)
-        _set_up(cluster, threshold)
+        world.setup_talk = _set_up(cluster, threshold)
         address = cluster.run(CLIENT, "receive", "--wallet", WALLET).need()["address"]
         confirm(btcd, btcd.give(address, COIN_SATS, COINS), DEPTH)
         yield world
@@ -232,14 +233,16 @@ def _configure(cluster: WarmCluster, name: str, **keys: object) -> None:
         config.writelines(f"{key}: {value}\n" for key, value in keys.items() if value)
 
 
-def _set_up(cluster: WarmCluster, threshold: int) -> None:
-    """Run `assent channel setup`, while each owner approves the wallet and saves its backup."""
+def _set_up(cluster: WarmCluster, threshold: int) -> str:
+    """Run `assent channel setup`, while each owner approves the wallet and saves its backup. Return its stderr."""
     process = cluster.begin(CLIENT, "channel", "setup", "--threshold", str(threshold))
     try:
         for node, proposal in cluster._each_pending(process, WalletProposed):
             cluster.approve(node, proposal.id)
         for node, _ in cluster._each_pending(process, CopyAwaited):
             cluster._confirm_copy(node, WALLET)
-        cluster.finish(process).need()
+        done = cluster.finish(process)
+        done.need()
+        return done.talk
     finally:
         process.kill()

@@ -6,13 +6,14 @@ import click
 
 from assent._device.member_listening import DEFAULT_PORT, set_member_listening
 from assent.cli.call import Call, common
+from assent.cli.channel.options import LIMITS
 from assent.events import Level
 from cluster.errors import UsageError
 
 __all__ = ["listen"]
 
 
-@click.command()
+@click.command(epilog=LIMITS)
 @common
 @click.argument("address", default="", metavar="[HOST[:PORT]]")
 @click.option(
