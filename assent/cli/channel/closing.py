@@ -61,8 +61,8 @@ def close(
     channel show` names, up to two weeks, and the members choose the fees. A channel that was never funded is cancelled.
 
     On a node, --force is that owner's approval, and the channel closes once as many members have approved as the
-    wallet's threshold. That needs a running coordinator, but neither a client nor the host. ID then comes from `assent
-    status`.
+    wallet's threshold. That needs a member that listens or any coordinator, but neither a client nor the host. ID then
+    comes from `assent status`.
 
     \b
     Examples:

@@ -7,6 +7,7 @@ from worlds.channel_members import HOST
 from worlds.nested import fresh
 
 from cluster.channels.exchange import Answer, Ask, ShownEntry, Summary
+from cluster.channels.exits import complete_exit
 from cluster.channels.orders import (
     NOT_READY,
     AskClaimNonces,
@@ -23,6 +24,7 @@ from lightning.htlc_deadlines import GRACE_BLOCKS
 from lightning.log import receiving, validator
 from lightning.log.certificates import certificate_of, sign_ack
 from lightning.log.openings import sign_opening
+from lightning.log.promises import exit_to_open
 from lightning.log.steps import Accept
 from lightning.log.tags import Tag
 from lightning.values import encode
@@ -147,6 +149,19 @@ def test_an_entry_that_only_a_hostile_fellow_has_acknowledged_forces_no_exit_and
 
     assert [show(entry, 0), show(replace(entry, steps=()), 0), show(entry, 2)] == [(1, False)] * 3
     assert show(entry, 2, "node2") == (1, True)
+
+
+def test_rivals_of_one_commitment_with_other_htlc_signatures_are_stored_once_and_give_one_exit():
+    cluster = Unhosted().accept()
+    cluster.close(force=True)
+    order = cluster.take_over(lambda order: isinstance(order, AskExit))
+    first, second = (cluster.command(name, order) for name in (HOSTILE, VICTIM))
+    membership = cluster.member(VICTIM).membership
+    channel, rival = membership.state.channels[0], replace(first.commitment, htlc_signatures=(bytes(64),))
+    assert complete_exit(cluster.group, channel, {0: replace(first, commitment=rival), 1: second})
+    state = replace(membership.state, channels=(replace(channel, ours=(rival,)),))
+    held = replace(membership.promises, state=state)
+    assert exit_to_open(cluster.group, held, channel.id) in held.opened
 
 
 @pytest.fixture
