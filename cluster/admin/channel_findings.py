@@ -54,7 +54,10 @@ def _own_part(health: ChannelHealth) -> Iterator[ChannelFinding]:
     for member in (member for member in health.members if member.is_awake and member.trouble):
         text = f"{member.name} takes no part in updates and exits: {member.trouble}"
         if member.is_returning:
-            do = "keep it, the host and the other members running until the log has taken it back"
+            text = (
+                f"{member.name} may have lost records, and only signs claims until the log has taken it back"
+            )
+            do = "keep it, the host and the other members running"
             yield ChannelFinding("channel-member-returning", WARNING, text, do)
         else:
             yield ChannelFinding(
@@ -143,8 +146,10 @@ def _members(health: ChannelHealth) -> Iterator[ChannelFinding]:
         text = f"nothing is heard of {silent}; {_may_fail(health.spare_for_updates, 'payments')}"
         yield ChannelFinding("channel-member-silent", WARNING, text, f"start or unlock {silent}")
     for member in (member for member in health.members if member.is_awake and member.behind):
-        text = f"{member.name} stays {member.behind:_} entries behind in the channel log"
-        yield ChannelFinding("channel-member-behind", WARNING, text, f"run `assent doctor` on {member.name}")
+        text = f"{member.name} has missed {member.behind:_} entries of the channel log"
+        yield ChannelFinding(
+            "channel-member-behind", WARNING, text, f"if that lasts, run `assent doctor` on {member.name}"
+        )
 
 
 def _may_fail(spare: int | None, what: str) -> str:

@@ -11,7 +11,6 @@ from cluster.channels.orders import NOT_READY
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Now
 from cluster.node.channels.addresses import Link, LinkState
-from cluster.node.channels.continuity import RECORDS_LOST
 from cluster.node.channels.handler import ChannelHandler
 from cluster.node.channels.member import Member
 from cluster.node.channels.outlook import Outlook
@@ -124,12 +123,15 @@ class _Hearing:
         name, fault = self._node.roster.name_of(self._node.me), self._member.membership.fault()
         if fault is None or (fault.tag == NOT_READY and self._is_starting):
             return MemberHeard(name, True)
-        return MemberHeard(name, True, trouble=fault.reason, is_returning=fault.tag == RECORDS_LOST)
+        is_returning = self._member.membership.continuity.asking is not None
+        return MemberHeard(name, True, trouble=fault.reason, is_returning=is_returning)
 
     def _fellow(self, link: Link) -> MemberHeard:
         name, peer = self._node.roster.name_of(link.member), self._node.beats.peers.get(link.member)
         if self._is_linked(link.member):
-            return MemberHeard(name, True, LinkState.CONNECTED.value)
+            heard = self._channels.exchanges[self._member.membership.wallet_id].heard.get(link.member)
+            trouble = "" if heard is None or heard.is_ready else "it says that it is not ready"
+            return MemberHeard(name, True, LinkState.CONNECTED.value, heard.missed if heard else 0, trouble)
         if peer and self._is_recent(peer.fresh_ms, HIDDEN_AFTER_MS):
             return MemberHeard(name, True, "" if self._is_starting else link.state.value)
         # Two members that do not listen work together through one that does, and hear nothing of each other.

@@ -43,7 +43,7 @@ class LateDuty(Struct, frozen=True):
 class MemberHeard(Struct, frozen=True):
     """A member as this machine hears it. `is_awake` is None if it has no way to know.
 
-    `link` is the state of the direct connection, and `behind` counts the entries that the member fails to take.
+    `link` is the state of the direct connection, and `behind` counts the entries that it had missed when last heard.
     """
 
     name: str

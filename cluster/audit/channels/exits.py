@@ -39,8 +39,8 @@ class Exits:
     """The openings of exit locks, the signed commitments and the revocations of one wallet."""
 
     def __init__(self, chains: Iterable[RecordLog], wallet_id: bytes) -> None:
-        self._openings: defaultdict[tuple[bytes, int, int], dict[str, Place]] = defaultdict(dict)
-        """By channel, commitment and exit lock, the record of each member that opened the lock."""
+        self._openings: defaultdict[tuple[bytes, int, int, Group], dict[str, Place]] = defaultdict(dict)
+        """By channel, commitment, exit lock and share epoch, the record of each member that opened the lock."""
         self._revoked: dict[bytes, int] = {}
         """By channel, the number of the newest commitment whose secret a certificate releases."""
         self._signed: defaultdict[bytes, dict[Tx, Place]] = defaultdict(dict)
@@ -51,9 +51,11 @@ class Exits:
                     for channel_id, tx in _commitments_in(entry.body):
                         self._signed[channel_id].setdefault(tx, Place(chain.name, chain.file, entry.height))
 
-    def add_opening(self, channel_id: bytes, ours: OurCommitment, place: Place) -> None:
+    def add_opening(self, group: Group, channel_id: bytes, ours: OurCommitment, place: Place) -> None:
         """Note that a member opened the exit lock of a commitment."""
-        self._openings[channel_id, ours.number, ours.signers.exit_lock.number][place.party] = place
+        self._openings[channel_id, ours.number, ours.signers.exit_lock.number, group.bare][place.party] = (
+            place
+        )
 
     def add_state(self, group: Group, state: State, certificate: Certificate) -> None:
         """Note the revocations of a state whose certificate is verified."""
@@ -80,11 +82,11 @@ class Exits:
                     self._published[channel.id, ours[0].number] = place
                     del signed[tx]
 
-    def findings(self, t: int) -> Iterator[Finding]:
+    def findings(self) -> Iterator[Finding]:
         """Yield each revoked commitment whose lock t members opened, or that a machine holds fully signed."""
         found = set()
-        for (channel_id, number, _), openers in self._openings.items():
-            if len(openers) >= t and number <= self._revoked.get(channel_id, -1):
+        for (channel_id, number, _, group), openers in self._openings.items():
+            if len(openers) >= group.t and number <= self._revoked.get(channel_id, -1):
                 found.add((channel_id, number))
                 text = f"opened the exit lock of {_name(channel_id, number)}, which is revoked"
                 yield next(iter(openers.values()))._replace(party=" and ".join(openers)).finding(text)

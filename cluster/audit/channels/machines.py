@@ -14,12 +14,12 @@ from cluster.audit.channels.promises import Promised
 from cluster.audit.record_logs import RecordLog
 from cluster.host.records import Proposed, Reached, Stored
 from cluster.records.channel_payloads import event_in
-from cluster.records.channels import ChannelHostRecord, ChannelsUnproven
+from cluster.records.channels import ChannelHostRecord, ChannelsBack, ChannelsUnproven
 from cluster.records.clocks import RecoveredRecord
 from cluster.records.heads import QuarantineRecord
 from cluster.records.log import Body
 from lightning.log import validator
-from lightning.log.certificates import entry_hash, state_hash
+from lightning.log.certificates import certifiers, entry_hash, state_hash
 from lightning.log.events import Acknowledged, Certified, LockOpened
 from lightning.log.state import State
 from lightning.log.steps import Certificate, Entry
@@ -42,19 +42,17 @@ class Replay:
         except Refusal as refusal:
             yield f"stored an invalid certificate for height {state.height}: {refusal.reason}"
         else:
-            self._exits.add_state(self._log.group, state, certificate)
+            self._exits.add_state(certifiers(self._log.group, state), state, certificate)
 
     def _entry(
         self, beneath: State, entry: Entry, place: Place, result: bytes | None = None
     ) -> Iterator[str]:
         try:
-            if entry.certificate is not None:
-                self._log.add_certificate(entry.certificate, place)
-            hashes = self._log.replay(beneath, entry)
+            follows = self._log.replay(beneath, entry, place)
         except Refusal as refusal:
             yield f"stored an invalid entry at height {entry.height}: {refusal.reason}"
         else:
-            if result not in {None, hashes.state}:
+            if result not in {None, follows}:
                 yield f"acknowledged a state that does not follow from entry {entry.height}"
 
 
@@ -83,16 +81,19 @@ class MemberReplay(Replay):
     def __init__(self, chain: RecordLog, log: ChannelLog, exits: Exits) -> None:
         super().__init__(chain, log, exits)
         self.acknowledged: set[tuple[int, Hashes]] = set()
-        self.promised = Promised()
+        self.promised = Promised(chain.identity, log.group)
         self.has_lost_records = any(
             isinstance(entry.body, RecoveredRecord | QuarantineRecord | ChannelsUnproven)
             for entry in chain.entries
         )
 
     def read(self, body: Body, place: Place) -> Iterator[str]:
-        """Take the wallet's next record. Raise ValueError if it is malformed."""
+        """Take the wallet's next record. Raise ValueError if it is malformed, and Refusal for unknown members."""
         promised = self.promised
-        promised.is_lost |= isinstance(body, ChannelsUnproven)
+        if isinstance(body, ChannelsBack):
+            yield from promised.come_back()
+        if isinstance(body, ChannelsUnproven):
+            promised.lose_records()
         if (event := event_in(body, promised.last)) is None:
             return
         yield from promised.broken_by(event)
@@ -102,18 +103,18 @@ class MemberReplay(Replay):
             case Certified():
                 yield from self._certified(event.state, event.certificate, place)
             case LockOpened() if event.channel.ours:
-                self._exits.add_opening(event.channel.id, event.commitment, place)
+                self._exits.add_opening(promised.group, event.channel.id, event.commitment, place)
                 yield from self._opened(event)
             case _:
                 pass
         promised.add(event)
 
     def _acknowledged(self, event: Acknowledged, place: Place) -> Iterator[str]:
-        group, height = self._log.group, event.entry.height
+        group, height = self.promised.group, event.entry.height
         hashes = Hashes(entry_hash(group, event.entry), state_hash(group, event.state))
         yield from self._entry(self.promised.state, event.entry, place, hashes.state)
         try:
-            self._log.add_ack(height, hashes, event.ack, place)
+            self._log.add_ack(group, height, hashes, event.ack, place)
         except Refusal:
             yield f"stored an acknowledgement of entry {height} with an invalid signature"
             return
@@ -122,12 +123,14 @@ class MemberReplay(Replay):
         elif self.chain.heads.get(event.ack.head, place.record + 1) > place.record:
             yield f"acknowledged entry {height} with a log head that is not in its record log"
         self.acknowledged.add((height, hashes))
+        if self.promised.is_lost:
+            self._log.while_lost.add((height, self.chain.identity))
 
     def _opened(self, event: LockOpened) -> Iterator[str]:
         if event.entry is None:
             return
         try:
-            taken = validator.apply(self._log.group, self.promised.state, event.entry).channel(
+            taken = validator.apply(self.promised.group, self.promised.state, event.entry).channel(
                 event.channel.id
             )
         except Refusal:

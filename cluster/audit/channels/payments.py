@@ -17,7 +17,6 @@ from cluster.records.journal import JudgedRecord, PolicyRecord, RequestRecord
 from cluster.records.log import NO_WALLET
 from cluster.requests.subject import Subject
 from lightning.log.state import Payment
-from lightning.log.steps import Pay
 from lightning.values import encode
 
 
@@ -87,11 +86,10 @@ class Payments:
             booked.setdefault(chain.identity, set()).update(it.payment for _, it in chain.of(PaymentBooked))
             self._check_bookings(chain, result)
         for log in self._logs.values():
-            for step in (step for step in log.payment_steps() if isinstance(step, Pay)):
-                for member in (log.approver(step, verdict.member) for verdict in step.verdicts):
-                    result.checked += member in booked
-                    if member in booked and encode(step.payment) not in booked[member]:
-                        self._report_unbooked(log, member, step.payment, result)
+            for payment, member in (pair for pair in log.approvals() if pair[1] in booked):
+                result.checked += 1
+                if encode(payment) not in booked[member]:
+                    self._report_unbooked(log, member, payment, result)
 
     def _report_unbooked(self, log: ChannelLog, member: bytes, payment: Payment, result: Result) -> None:
         name = self._run.roster.name_of(member)

@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from cluster.records.channel_payloads import PreimageOpened, Stored
+from lightning.group import Group
 from lightning.log.events import Acknowledged, Certified, CloseSigned, LockOpened
 from lightning.log.mutual import is_quiet
 from lightning.log.state import Channel, State
@@ -16,7 +17,11 @@ from lightning.log.state import Channel, State
 class Promised:
     """What one member had stored so far. `is_lost` is True while it may have lost records."""
 
-    def __init__(self) -> None:
+    def __init__(self, identity: bytes, group: Group) -> None:
+        self._identity, self._group = identity, group
+        self.unvouched: dict[int, set[bytes]] = {}
+        """By the height of a `members` step, the channels that its retirement must list."""
+        self._height_when_lost = 0
         self.state = State()
         self.last: Acknowledged | None = None
         self.is_lost = False
@@ -30,10 +35,30 @@ class Promised:
         """The acknowledged entry on top of the certified state."""
         return self.last if self.last and self.last.entry.height > self.state.height else None
 
+    @property
+    def group(self) -> Group:
+        """The members in whose hands the certified state is."""
+        return self._group.of_epoch(self.state.epoch)
+
+    def lose_records(self) -> None:
+        """Note that the member may have lost records."""
+        self.is_lost, self._height_when_lost = True, self.state.height
+
+    def come_back(self) -> Iterator[str]:
+        """Note that the member takes part again. Yield a fault unless the log has taken it back since its loss."""
+        if not any(
+            it.identity == self._identity and it.height > self._height_when_lost for it in self.state.returns
+        ):
+            yield "took part again after a loss of records, without a certified `back` step"
+        self.is_lost = False
+
     def broken_by(self, event: Stored) -> Iterator[str]:
         """Yield each promise that the member's next event breaks."""
-        if self.is_lost and isinstance(event, Acknowledged | LockOpened | CloseSigned):
-            yield "promised something about channels although it may have lost records"
+        if isinstance(event, Acknowledged | LockOpened | CloseSigned):
+            if self.is_lost and not self._only_comes_back(event):
+                yield "promised something about channels although it may have lost records"
+            if self._identity not in self.group.members:
+                yield "promised something about channels that were in the hands of other members"
         match event:
             case Acknowledged():
                 yield from self._acknowledged(event)
@@ -56,6 +81,9 @@ class Promised:
                 self._nonces.update(event.nonces)
             case Certified():
                 self.state = event.state
+                if event.state.retiring is not None:
+                    unvouched = {it.id for it in event.state.channels if self._bar_to_vouching(it)}
+                    self.unvouched.setdefault(event.state.handed_at, unvouched)
             case LockOpened(channel=channel):
                 self._opened[channel.id] = max(_lock(channel), self._opened.get(channel.id, -1))
             case CloseSigned(channel=channel_id):
@@ -63,14 +91,31 @@ class Promised:
             case _:
                 pass
 
+    def _only_comes_back(self, event: Stored) -> bool:
+        """Return True for an acknowledgement that promises nothing, where no entry is certified without it."""
+        if not isinstance(event, Acknowledged) or self.group.w < self.group.n or event.nonces:
+            return False
+        return all(channel.id in event.ack.listed for channel in self.state.channels)
+
+    def _bar_to_vouching(self, channel: Channel) -> str:
+        """Return after what the member must not vouch for a channel, or ""."""
+        if self._opened.get(channel.id, -1) >= max(_lock(channel), 0):
+            return "opening its exit lock"
+        if channel.id in self._closing:
+            return "signing its close"
+        return "losing records of its commitment" if self._identity in self._doubted(channel) else ""
+
+    def _doubted(self, channel: Channel) -> set[bytes]:
+        """Return the members that came back too recently to know what they promised about the newest commitment."""
+        lasts = ((it.identity, dict(it.doubts).get(channel.proposal.index, -1)) for it in self.state.returns)
+        return {identity for identity, last in lasts if channel.ours and channel.ours[-1].number <= last}
+
     def _acknowledged(self, event: Acknowledged) -> Iterator[str]:
         height = event.entry.height
         if height != self.state.height + 1:
             yield f"acknowledged entry {height} while its certified state had height {self.state.height}"
         for channel in self.state.channels:
-            has_opened = self._opened.get(channel.id, -1) >= max(_lock(channel), 0)
-            if (has_opened or channel.id in self._closing) and channel.id not in event.ack.listed:
-                deed = "opening its exit lock" if has_opened else "signing its close"
+            if (deed := self._bar_to_vouching(channel)) and channel.id not in event.ack.listed:
                 yield f"vouched for channel {channel.id.hex()} in entry {height} after {deed}"
         for channel_id, lock in event.nonces:
             if lock <= self._nonces.get(channel_id, -1):
@@ -83,6 +128,11 @@ class Promised:
             yield f"opened an exit lock of {name} before its first commitment was certified"
         elif lock < (current := _lock(self._current(certified))):
             yield f"opened exit lock {lock} of {name}, whose current lock was {current}"
+        elif (
+            self._identity in (doubted := self._doubted(event.channel))
+            and len(doubted) <= self.group.n - self.group.t
+        ):
+            yield f"opened exit lock {lock} of {name}, which it had to leave to the others after its loss of records"
         elif event.entry is None and event.channel.ours[-1:] != certified.ours[-1:]:
             yield f"opened exit lock {lock} of {name} for a commitment that is in no entry"
 

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import count
 
+from msgspec.structs import replace
+
 from cluster.audit.channels.exits import Exits
 from cluster.audit.channels.log import ChannelLog, Place, spans
 from cluster.audit.channels.machines import CoordinatorReplay, MemberReplay, Replay
@@ -12,6 +14,8 @@ from cluster.audit.report import Finding, Progress, Result
 from cluster.audit.run import Run
 from cluster.channels.group import group_of
 from cluster.wallets.channel_wallet import is_channel_wallet
+from lightning.group import Group
+from lightning.values import Refusal
 
 PROGRESS_EVERY = 2_000
 """The number of records between two reports of progress."""
@@ -21,7 +25,7 @@ def every_entry(run: Run, progress: Progress) -> tuple[Result, Mapping[bytes, Ch
     """Check rule N7. Return the result, and each channel wallet's verified log."""
     result = Result("N7", "entries and acknowledgements")
     wallets = {key: wallet for key, wallet in run.wallets.items() if is_channel_wallet(wallet.charter)}
-    logs = {key: ChannelLog(group_of(wallet)) for key, wallet in wallets.items()}
+    logs = {key: ChannelLog(_all_epochs(run, key)) for key in wallets}
     chains = list(run.of_role("node", "coordinator"))
     total, done = sum(entry.wallet_id in logs for chain in chains for entry in chain.entries), count(1)
     for wallet_id, log in logs.items():
@@ -35,11 +39,21 @@ def every_entry(run: Run, progress: Progress) -> tuple[Result, Mapping[bytes, Ch
                     progress(number, total)
         name = f"wallet {wallets[wallet_id].charter.name}"
         result.checked += log.checked
-        result.findings += (*_forks(run, log, name), *exits.findings(log.group.t))
-        _check_stored(run, log, [replay for replay in replays if isinstance(replay, MemberReplay)], result)
+        result.findings += (*_forks(run, log, name), *exits.findings())
+        members = [replay for replay in replays if isinstance(replay, MemberReplay)]
+        result.findings += _false_retirements(log, members)
+        _check_stored(run, log, members, result)
         _report_gaps(log, name, result)
     result.gaps += [f"no database of {name}" for name in run.missing("node")]
     return result, logs
+
+
+def _all_epochs(run: Run, wallet_id: bytes) -> Group:
+    """Return a wallet's first group, which knows those of all its share epochs."""
+    first, *later = (group_of(wallet) for wallet in run.sharings.ever(wallet_id))
+    # An epoch of a shape that channels do not allow is not among its own `sharings`.
+    known = (group.bare for group in later if group.bare in group.sharings)
+    return replace(first, sharings=(first.bare, *known)) if later else first
 
 
 def _replay(replay: Replay, wallet_id: bytes, result: Result) -> Iterator[None]:
@@ -51,6 +65,10 @@ def _replay(replay: Replay, wallet_id: bytes, result: Result) -> Iterator[None]:
             result.findings += map(place.finding, replay.read(entry.body, place))
         except ValueError:
             result.findings.append(place.finding("a record about channels is malformed"))
+        except Refusal as refusal:
+            result.findings.append(
+                place.finding(f"stored an invalid state of the channels: {refusal.reason}")
+            )
         yield
 
 
@@ -59,7 +77,7 @@ def _forks(run: Run, log: ChannelLog, name: str) -> Iterator[Finding]:
     for height, rivals in log.acks.items():
         first: dict[bytes, Place] = {}
         for member, place in (signed for members in rivals.values() for signed in members.items()):
-            if member in first:
+            if member in first and (height, member) not in log.while_lost:
                 text = f"acknowledged two entries at height {height}; the other is in {first[member]}"
                 yield place._replace(party=run.roster.name_of(member)).finding(text)
             first.setdefault(member, place)
@@ -94,6 +112,15 @@ def _check_stored(run: Run, log: ChannelLog, members: Sequence[MemberReplay], re
         else:
             text = f"sent an acknowledgement of entry {height} that is not in its record log"
             result.findings.append(place._replace(party=name).finding(text))
+
+
+def _false_retirements(log: ChannelLog, members: Sequence[MemberReplay]) -> Iterator[Finding]:
+    for member in members:
+        for height, unvouched in member.promised.unvouched.items():
+            if (retired := log.retirements.get((member.chain.identity, height))) is not None:
+                for channel_id in sorted(unvouched.difference(retired[0].listed)):
+                    text = f"vouched in its retirement for channel {channel_id.hex()}, which it had to list"
+                    yield retired[1]._replace(party=member.chain.name).finding(text)
 
 
 def _report_gaps(log: ChannelLog, name: str, result: Result) -> None:

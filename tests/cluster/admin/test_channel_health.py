@@ -34,6 +34,7 @@ from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDu
 from cluster.admin.node_handler import NodeHandler
 from cluster.messages.codec import encode
 from cluster.node.channels.addresses import Listening
+from cluster.node.owner_commands import QuarantineEnded
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
 from lightning.log.state import State
@@ -249,6 +250,28 @@ def test_the_missing_sats_are_exactly_what_mends_the_exit_coins():
     assert (figures.books[0].locks_left, found(figures)["book-low"]) == (282, "warning")
     assert "book-low" in [warning.code for warning in movable(status, 3).warnings]
     assert found(without_host(cluster.wallet, figures)) == {"host-away": "warning"}
+
+
+@pytest.mark.slow
+def test_a_restored_member_says_what_it_waits_for_and_its_fellows_do_not_count_it():
+    cluster = Cluster(3, 4).accept()
+    copy = list(cluster.seats["node0"].disk)
+    cluster.exchange()
+    cluster.stop(HOST)
+    cluster.stop("node0")
+    cluster.seats["node0"].disk = copy
+    cluster.restart("node0")
+    [unfit] = (finding for finding in health(cluster).findings if finding.code == "channel-member-unfit")
+    assert "assent quarantine end" in unfit.text
+    cluster.answer("node0", QuarantineEnded())
+    cluster.listen().run(ms=5_000)
+    assert "member-returning" in found(health(cluster))
+    assert (health(cluster, "node1").spare_for_updates, health(cluster, "node1").spare_for_exits) == (0, 0)
+
+    cluster.restart(HOST)
+    cluster.wait(lambda: cluster.member("node0").membership.is_ready)
+    assert "member-returning" not in found(health(cluster))
+    assert health(cluster).spare_for_updates == 0, "it vouches again only after two more commitments"
 
 
 AWAY = channel_findings.with_findings(ChannelHealth("ln", 2, 3, 1, has_host=False))

@@ -8,7 +8,9 @@ from stored.stored_channels import SAMPLES, Reopened
 from worlds import paying_host, paying_members
 from worlds.audited_worlds import audit_of, blamed, log_of
 from worlds.audits import audited
+from worlds.channel_changes import dealt
 from worlds.channel_members import HOST, World
+from worlds.channels import Cluster
 from worlds.nested import fresh
 from worlds.tampering import changed, without
 
@@ -16,15 +18,19 @@ from cluster.audit.channels import rule
 from cluster.host.records import Proposed, Stored
 from cluster.messages.codec import encode as encode_message
 from cluster.node.channels.claiming import Kept
+from cluster.node.owner_commands import QuarantineEnded
 from cluster.records.channel_payloads import PreimageOpened, event_in, record_of
 from cluster.records.channel_payments import PaymentBooked, PaymentsEnded
 from cluster.records.channels import (
     ChannelEntryRecord,
     ChannelHostRecord,
+    ChannelsBack,
     ChannelStateRecord,
+    ChannelsUnproven,
     ChannelTxRecord,
 )
 from cluster.records.journal import JudgedRecord, RosterRecord, note, read
+from cluster.records.members import SharesKept
 from cluster.roster.public_part import PublicPart, write_public_part
 from cluster.storage.store import Store
 from lightning.claim_fees import Held
@@ -55,12 +61,16 @@ def check_blames(report, party, text, of="N7"):
 
 @cache
 def busy():
-    """Return a cluster that has paid, failed to pay, been paid, and closed by force."""
+    """Return a cluster that has paid, failed to pay, restarted from snapshots, been paid, and closed by force."""
     cluster = paying_host.Payers()
     cluster.settle_orders(cluster.ordered())
     refused = cluster.ordered()
     cluster.network.invoices.clear()
     cluster.failure(refused)
+    for name in (HOST, "node2"):
+        cluster.snapshot(name)
+        cluster.restart(name)
+    cluster.wait(lambda: cluster.peer.is_live and cluster.member("node2").membership.is_ready)
     cluster.be_paid(cluster.invoice(5_000_000))
     cluster.close(force=True)
     cluster.wait(lambda: cluster.blocks.mempool)
@@ -240,6 +250,55 @@ def test_a_revoked_commitment_is_found_by_its_signature_if_the_openers_hide_thei
     kept = note(ChannelTxRecord(0, encode(Kept(Held(world.channel.id, None, tx, 0)))), world.wallet.wallet_id)
     report = audit_of(world.nodes, node0=None, node1=None, node2=[*world.members[2].seat.disk, kept])
     check_blames(report, "the members", "completed commitment 0")
+
+
+# Restored and replaced members.
+
+
+@pytest.mark.parametrize(("t", "n"), [(3, 4), (2, 3)])
+def test_a_member_that_came_back_is_not_blamed_unless_it_did_so_by_itself(t, n):
+    cluster = Cluster(t, n).accept()
+    seat = cluster.seats["node0"]
+    copy = list(seat.disk)
+    cluster.exchange()
+    cluster.stop("node0")
+    lost, seat.disk = log_of("lost", seat.identity.public, seat.disk), copy
+    cluster.restart("node0")
+    cluster.answer("node0", QuarantineEnded())
+    cluster.wait(lambda: cluster.member("node0").membership.is_ready)
+    report = audit_of(cluster)
+    assert not blamed(report, "N7") and "node0 has lost records" in gaps(report)
+    assert audit_of(cluster, lost).results[-1].outcome == "holds"
+
+    again = [note(body, cluster.wallet.wallet_id) for body in (ChannelsUnproven(0), ChannelsBack(0, 9))]
+    opened = note(record_of(LockOpened(cluster.channel), 0), cluster.wallet.wallet_id)
+    for records, text in (
+        (again, "without a certified `back` step"),
+        ([again[0], opened], "although it may have lost records"),
+        ([opened], "had to leave to the others"),
+    ):
+        check_blames(audit_of(cluster, node0=[*seat.disk, *records]), "node0", text)
+
+
+def test_the_log_is_followed_across_a_change_of_members():
+    cluster = dealt().resume()
+    cluster.exchange()
+    report = audit_of(cluster)
+    assert outcomes(report) == ALL_HOLD, report.lines
+    assert report.results[-1].notes == [
+        f"wallet channels: its channel log has {cluster.state.height} certified entries"
+    ]
+
+    wallet_id, disk = cluster.wallet.wallet_id, list(cluster.seats["node1"].disk)
+    closed = note(record_of(CloseSigned(cluster.channel_id), 0), wallet_id)
+    last = max(
+        i
+        for i, record in enumerate(disk)
+        if isinstance(read(record), SharesKept) and read(record).retiring is not None
+    )
+    states = [i for i, record in enumerate(disk[:last]) if isinstance(read(record), ChannelStateRecord)]
+    disk.insert(states[-1], closed)
+    assert any("in its retirement" in text for _, text in blamed(audit_of(cluster, node1=disk), "N7"))
 
 
 # Payments.
