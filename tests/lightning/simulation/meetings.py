@@ -1,0 +1,88 @@
+"""The few minutes in which some honest members reach each other, and carry out their duties without a coordinator."""
+
+TURN_MS = 8_000
+"""How far the clock moves between two turns. Timers may so fire late, as on a slow machine."""
+
+SPREAD_MS, GIVE_UP_MS = 24_000, 90_000
+"""How long members get to pass on an uncertified entry, and for a duty on which they make no progress."""
+
+
+class Meeting:
+    """With a `listener`, the others reach only that member. `liar` speaks for the hostile members, or is None."""
+
+    def __init__(self, members, present, listener, liar):
+        self.members, self.present, self.liar = members, present, liar
+        self.links = {(i, j) for i in present for j in present if i != j and listener in (None, i, j)}
+
+    def hold(self, *, after_host):
+        """Let the members work until nothing is left to do. Return True if they stored or broadcast anything."""
+        members = self.members
+        members.has_news = False
+        for i in self.present:
+            members.look(i)
+        is_pending = after_host and any(members.member(i).membership.pending for i in self.present)
+        # Leaving out a meeting can only harm the members, so this may trust what they say of their duties.
+        if is_pending or self._has_work():
+            self._talk(members.now.monotonic_ms + SPREAD_MS * is_pending)
+        return bool([i for i in self.present if members.broadcast(i)]) or members.has_news
+
+    def _talk(self, least_ms):
+        members, linked, has_news = self.members, {}, False
+        end_ms = members.now.monotonic_ms + GIVE_UP_MS
+        if self.liar:
+            self.liar.join(self.present)
+        while (now_ms := members.now.monotonic_ms) < end_ms and (now_ms < least_ms or self._has_work()):
+            for i in self.present:
+                self._turn(i, linked)
+            self._deliver()
+            members.advance(TURN_MS)
+            if members.has_news:
+                has_news, members.has_news, end_ms = True, False, now_ms + GIVE_UP_MS
+        members.has_news = has_news
+        for i in self.present:
+            for key in members.group.members:
+                members.fellows(i).unlink(key)
+
+    def _turn(self, i, linked):
+        members = self.members
+        members.look(i)
+        if linked.get(i) is not members.fellows(i):
+            linked[i] = members.fellows(i)
+            for j in (j for j in self.present if (i, j) in self.links):
+                linked[i].link(members.key(j))
+        members.act(i, "tick")
+
+    def _deliver(self):
+        """Carry all messages and their answers."""
+        members = self.members
+        while members.wire:
+            sender, sent = members.wire.popleft()
+            to = members.group.members.index(sent.addressee)
+            if (sender, to) in self.links or (sender not in members.honest and to in self.present):
+                members.act(to, "receive", members.key(sender), sent.letter, sent.signature)
+            elif to not in members.honest and self.liar:
+                self.liar.hear(sender, to, sent)
+
+    def _has_work(self):
+        members = [self.members.member(i) for i in self.present]
+        return len({member.membership.state.height for member in members}) > 1 or any(
+            map(self._has_duty, members)
+        )
+
+    def _has_duty(self, member):
+        claiming, channel_id = member.claiming, self.members.run.start.channel_id
+        is_open = member.membership.state.channel(channel_id) and not claiming.has_commitment(channel_id)
+        return bool(
+            claiming.report(self.members.now).claims
+            or (is_open and member.exits.is_wanted(channel_id))
+            or self._awaits_preimage(member)
+        )
+
+    def _awaits_preimage(self, member):
+        expiries = {
+            part.expiry: each.invoice for each in member.membership.state.accepted for part in each.parts
+        }
+        lacking = member.preimages.lacking()
+        return any(
+            invoice in lacking and expiry > self.members.run.chain.tip for expiry, invoice in expiries.items()
+        )

@@ -1,0 +1,202 @@
+"""The honest members: real nodes on simulated disks, which sleep, crash, are rolled back, and talk to each other."""
+
+from collections import deque
+
+from msgspec.structs import replace
+from worlds.channel_members import HOST, Nodes
+from worlds.watch import Watch
+from worlds.world import Seat
+
+from cluster.channels.group import group_of
+from cluster.channels.orders import Orders, Replies
+from cluster.judge.chain_report import ChainReport, WalletOnChain
+from cluster.messages.channels import ChannelPayload
+from cluster.messages.codec import MessageSigner, SignedMessage, stored_message
+from cluster.messages.kinds import Kind
+from cluster.node.owner_commands import ClockConfirmed, QuarantineEnded
+from cluster.peers.heads import OBJECTION_MS
+from cluster.process.committing import anchor_updater
+from cluster.records.log import Anchored
+from lightning.publishing import unconfirmed
+from lightning.sightings import Sight, Trace, WalletCoin, advance
+from lightning.values import decode, encode
+from policy.judging.facts import CoinFacts
+from taproot import OutPoint
+
+DAY_MS = 86_400_000
+
+
+class Members(Nodes):
+    """The nodes of `start`, with its disks. `commits[i]` has the length of a member's disk after each commit.
+
+    `crash_in` counts the steps until the node that then acts is killed, before or after its commit.
+    """
+
+    def __init__(self, run, random, honest):
+        start = run.start
+        vars(self).update(vars(start.nodes))
+        self.run, self.honest, self.wallet, self.group = run, honest, start.wallet, group_of(start.wallet)
+        self.random, self.watch, self._senders, self._anchoring = random, Watch(), {}, None
+        self.seats = {
+            name: Seat(name, seat.identity, list(seat.disk), boots=seat.boots, anchor=seat.anchor)
+            for name, seat in start.nodes.seats.items()
+        }
+        self.commits = {i: list(start.commits.get(i, ())) for i in honest}
+        self.asleep, self.crash_in, self.wire, self.has_news = set(), 0, deque(), False
+        self._seen, self.claims = {}, {}
+        """The kind of each claim that a member has broadcast, by txid."""
+
+    def member(self, i):
+        return self.node(self.node_names[i]).channels.members[self.wallet.wallet_id]
+
+    def fellows(self, i):
+        return self.node(self.node_names[i]).channels.fellows
+
+    def signer(self, i):
+        return self.seats[self.node_names[i]].identity.sign
+
+    def key(self, i):
+        return self.group.members[i]
+
+    # The processes.
+
+    def perform(self, name, step):
+        """Commit a step, move the anchor, and queue its messages to other members. Return False after a crash."""
+        seat, i = self.seats[name], self.node_names.index(name)
+        self.crash_in -= 1
+        dies = self.crash_in == 0
+        if step.store and not (dies and self.random.random() < 0.5):
+            seat.disk.extend(step.store)
+            self.commits[i].append(len(seat.disk))
+            self.has_news |= any(record.kind.startswith("channel") for record in step.store)
+            self._anchoring = seat
+            anchor_updater(self, seat.machine)(seat.machine.head)
+        if dies:
+            self.run.note("crashes", f"member {i}")
+            self.boot(i)
+            return False
+        seat.wake_at_ms = step.wake_at_ms
+        self.wire.extend((i, sent) for sent in step.send if sent.addressee in self.group.members)
+        return True
+
+    def write(self, head, lineage):
+        """Write the anchor of the node that commits."""
+        self._anchoring.anchor = Anchored(head, lineage, "")
+
+    def boot(self, i):
+        """Start a member from its disk, and wait until it trusts its anchor. Its owner confirms the clock."""
+        name, crash_in, self.crash_in = self.node_names[i], self.crash_in, 0
+        self.restart(name)
+        self.tick(name, OBJECTION_MS)
+        self.answer(name, ClockConfirmed())
+        # No coordinator answers, so greetings and rollback queries would only cost time.
+        self.node(name)._hello_at_ms = self.node(name).heads._query.asked_ms = 2**62
+        self._seen.pop(i, None)
+        self.crash_in = crash_in
+        self.run.booted(i)
+
+    def roll_back(self, i, records):
+        """Give a member an older disk. The anchor shows that, and the owner lets it go on."""
+        name, self.crash_in = self.node_names[i], 0
+        del self.seats[name].disk[records:]
+        self.commits[i] = [length for length in self.commits[i] if length <= records]
+        self.boot(i)
+        assert self.node(name).heads.quarantine is not None, "the anchor did not show the rollback"
+        self.answer(name, QuarantineEnded())
+
+    def act(self, i, method, *args):
+        """Call an entry point of a node, and return its step, or None if it crashed."""
+        name = self.node_names[i]
+        step = getattr(self.node(name), method)(*args, self.now, self.entropy())
+        return step if self.perform(name, step) else None
+
+    # Orders.
+
+    def signed(self, sender, kind, addressee, body, life_ms=60_000, **ids):
+        if sender not in self._senders:
+            boot_id = self.entropy()[:16]
+            self._senders[sender] = MessageSigner(
+                self.seats[sender].identity, self.roster.cluster_id, boot_id
+            )
+        to, expiry_ms = self.seats[addressee].identity.public, self.now.wall_ms + life_ms
+        return self._senders[sender].send(
+            kind, to, body, expires_at_ms=expiry_ms, wallet_id=self.wallet.wallet_id, **ids
+        )
+
+    def ask(self, i, *orders, sender=HOST):
+        """Return a member's replies to a coordinator's orders, or None if it sleeps or crashes."""
+        if i in self.asleep:
+            return None
+        self.look(i)
+        body, session_id = ChannelPayload(encode(Orders(orders))), self.entropy()
+        signed = self.signed(sender, Kind.CHANNEL_ORDERS, self.node_names[i], body, session_id=session_id)
+        step = self.act(i, "receive", self.seats[sender].identity.public, signed.letter, signed.signature)
+        # The host has cut the members off from each other until they next meet.
+        self.wire.clear()
+        for sent in step.send if step else ():
+            message = stored_message(SignedMessage(sent.letter, sent.signature))
+            if message.header.session_id == session_id:
+                return decode(message.body.payload, Replies).replies
+        assert step is None, f"member {i} did not answer"
+        return None
+
+    def report(self, i):
+        """Return what a member reports when the host greets it."""
+        self.crash_in, name = 0, self.node_names[i]
+        return next(body.report for _, body in self.replies(name, self.greet(name).send) if body.report)
+
+    # The chain.
+
+    def look(self, i):
+        """Do what a node's chain threads do."""
+        chain, claiming = self.run.chain, self.member(i).claiming
+        for _ in range(2):  # the script of the second level follows from the first look
+            work, seen = claiming.chain_work(), self._seen.get(i)
+            key = chain.version, work.watches, dict(work.second_scripts)
+            if seen is None or seen[0] != key:
+                traces = {watch.channel: self._trace(watch, work.second_scripts) for watch in work.watches}
+                self._seen[i] = key, Sight(chain.tip, self.run.feerate, traces, self._coins())
+            claiming.see(self._seen[i][1], self.now)
+            if (seen is None or seen[0][0] != chain.version) and not self.act(
+                i, "receive_chain", self._report()
+            ):
+                self.look(i)
+                return
+
+    def broadcast(self, i):
+        """Offer all that a member holds, and return True if some of it is new to the mempool."""
+        self.look(i)
+        held, traces = self.member(i).claiming.chain_work().held, self._seen[i][1].traces
+        self.claims |= {
+            each.tx.txid(): str(each.kind) for items in held.values() for each in items if each.kind
+        }
+        offered = [tx for key in held for tx in unconfirmed(held[key], traces.get(key))]
+        return bool([tx for tx in offered if self.run.broadcast(tx)])
+
+    def _trace(self, watch, second_scripts):
+        trace = Trace(watch)
+        for height, _, mined in self.run.chain.confirmed:
+            trace = advance(trace, height, mined)
+            if mined.txid in second_scripts and trace.closing:
+                trace = replace(trace, second_script=second_scripts[mined.txid])
+        return trace
+
+    def _coins(self):
+        paths, coins = self.run.start.paths, self.run.chain.unspent.items()
+        return [
+            WalletCoin(*at, c.output.sats, *paths[c.output.script])
+            for at, c in coins
+            if c.output.script in paths
+        ]
+
+    def _report(self):
+        chain, coins = self.run.chain, {OutPoint(*coin.outpoint): coin for coin in self._coins()}
+        wallet = WalletOnChain(
+            sum(coin.sats for coin in coins.values()),
+            {point: CoinFacts(chain.unspent[coin.outpoint].height, 0) for point, coin in coins.items()},
+            outputs={
+                point: (chain.outputs[coin.outpoint].script, coin.sats) for point, coin in coins.items()
+            },
+            spent=frozenset(OutPoint(*at) for each in chain.confirmed for at in each.mined.spends),
+        )
+        return ChainReport("test", chain.tip, bytes(32), self.now.wall_ms, {self.wallet.wallet_id: wallet})

@@ -1,0 +1,54 @@
+"""The rules that can be taken from the members, to show that the runs would find a theft."""
+
+import pytest
+from worlds import once
+from worlds.removed_rules import remove_rule
+
+from lightning.claims import ClaimTag
+from lightning.log.tags import Tag
+from tests.lightning.simulation.seeds import prepare, run_seed
+
+
+def _replacing(target, weakened):
+    return lambda patch: patch.setattr(target, weakened)
+
+
+def _no_exchange(patch):
+    for name in ("_take_log", "_take_entry"):
+        patch.setattr(f"cluster.node.channels.exchange.Exchange.{name}", lambda *_: None)
+
+
+RULES = {
+    "w-vouches": _replacing("lightning.log.commitments.has_enough_vouches", lambda *_: True),
+    "no-old-exit-lock": _replacing("lightning.log.promises.choose_lock", lambda choices: choices[0]),
+    "listing-an-exit": _replacing("lightning.log.promises.has_opened", lambda *_: False),
+    "listing-a-close": _replacing("lightning.log.promises.has_signed_close", lambda *_: False),
+    "one-entry-a-height": _replacing("lightning.log.promises.check_height_is_free", lambda *_: None),
+    "rule-5-waiting": _replacing("cluster.node.channels.continuity.Continuity.fault", lambda _: None),
+    "rule-5-doubt": _replacing("lightning.log.returning.is_in_doubt", lambda *_: False),
+    "htlc-in-time": _replacing("lightning.log.receiving.check_in_time", lambda *_: None),
+    "relayed-openings": _replacing("lightning.log.receiving.blocks_back", lambda *_: 0),
+    "exit-at-36-blocks": _replacing("lightning.htlc_deadlines.EXIT_BLOCKS", -1_000),
+    "justice": _replacing("lightning.duties._justice_duty", lambda *_: ()),
+    "exchange": _no_exchange,
+    "failure-check": _replacing("cluster.node.channels.payment_failures.FailureCheck.check", lambda *_: None),
+    "claim-fee": lambda patch: remove_rule(patch, ClaimTag.FEE_RANGE),
+    "payment-approved": lambda patch: remove_rule(patch, Tag.PAYMENT_APPROVED),
+    "preimage-paid": _replacing("lightning.log.receiving.check_paid", lambda *_: None),
+    "htlc-fail": lambda patch: remove_rule(patch, Tag.HTLC_FAIL),
+}
+
+
+def run_without(rule, seed):
+    """Run a seed without a rule, or with all if that is None. The channel is made under all rules."""
+    prepare(seed)
+    with pytest.MonkeyPatch.context() as patch:
+        if rule is not None:
+            RULES[rule](patch)
+        return run_seed(seed)
+
+
+def share_work(patch):
+    """Cache the pure work that all members repeat."""
+    for share in (once.addresses, once.signatures, once.texts):
+        share(patch)

@@ -1,0 +1,157 @@
+"""With all rules a seed loses only fees and capped dust, and with one rule less it loses more."""
+
+import os
+from collections import Counter
+from functools import cache
+from itertools import count, islice
+
+import pytest
+from simulator.ranges import seeds_of
+
+from lightning.bolt3.tx import Input, Output, Tx
+from tests.lightning.simulation import campaign, money
+from tests.lightning.simulation.chain import Chain
+from tests.lightning.simulation.rules import RULES, run_without
+from tests.lightning.simulation.seeds import SHAPES, Outcome, plots_of
+
+CHOSEN = os.environ.get("ASSENT_CHANNEL_SEEDS")
+SEEDS = seeds_of(CHOSEN) if CHOSEN else (1, 2, 3, 5, 7, 8, 10, 11, 12, 13)
+
+PINNED = {
+    "w-vouches": 72,
+    "no-old-exit-lock": 17,
+    "listing-an-exit": 72,
+    "listing-a-close": 211,
+    "one-entry-a-height": 37,
+    "rule-5-waiting": 118,
+    "rule-5-doubt": 50,
+    "htlc-in-time": 147,
+    "relayed-openings": 66,
+    "exit-at-36-blocks": 135,
+    "justice": 49,
+    "exchange": 22,
+    "failure-check": 23,
+    "claim-fee": 9,
+    "payment-approved": 6,
+    "preimage-paid": 16,
+    "htlc-fail": 4,
+}
+"""For each rule, a seed that loses money without it."""
+
+with_all_rules = cache(lambda seed: run_without(None, seed))
+
+
+def alike(seed):
+    """Yield a seed and later ones with its shape and plots. A change of the product may move a crash in it."""
+    return (other for other in count(seed, len(SHAPES)) if plots_of(other) == plots_of(seed))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", SEEDS)
+def test_only_fees_and_capped_dust_are_lost(seed):
+    assert with_all_rules(seed).fault == "", f"make simulate-channels SEEDS={seed}"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("rule", RULES)
+def test_a_run_loses_money_without_a_rule(rule):
+    seeds = islice(alike(PINNED[rule]), 20)
+    seed = next((seed for seed in seeds if run_without(rule, seed).lost_sats > 5_000), None)
+    assert seed is not None
+    assert with_all_rules(seed).fault == ""
+
+
+@pytest.mark.slow
+def test_the_runs_are_not_idle():
+    counts = sum((with_all_rules(seed).counts for seed in {*SEEDS, *PINNED.values()}), Counter())
+    expected = {
+        "close by our commitment, by the members",
+        "close by the peer's commitment",
+        "close by the peer's revoked commitment",
+        "claim: justice",
+        "claim: htlc-success",
+        "claim: remote-success",
+        "crashes",
+        "lies in exits and claims",
+        "members in the dark",
+        "reorganisations",
+        "returns by rule 5",
+        "rival entries",
+        "sleepers",
+    }
+    assert expected - counts.keys() == set()
+
+
+@pytest.mark.slow
+def test_a_seed_tells_the_same_story_every_time(capsys):
+    story = with_all_rules(PINNED["exchange"]).story
+    assert campaign.main([str(PINNED["exchange"])]) == 0
+    assert capsys.readouterr().out.splitlines() == story
+
+
+def test_a_campaign_goes_on_after_a_failure_and_lists_it(capsys):
+    faults = {7: "", 8: "5 lost", 9: "", 10: "KeyError"}
+    assert (
+        campaign.report(Outcome(seed, f, 0, Counter(crashes=2), [], 0.5) for seed, f in faults.items()) == 1
+    )
+    assert capsys.readouterr().out.splitlines() == [
+        "seed 8 fails: 5 lost",
+        "seed 10 fails: KeyError",
+        "        8 crashes",
+        "4 runs, 2 failed, 0.50 s of CPU a run",
+        "failing seeds: 8 10",
+        "see one with: make simulate-channels SEEDS=8",
+    ]
+
+
+# The chain and the count, on which every run relies.
+
+WALLET, ANYBODY, A_KEY = b"\x52", b"\x51", b"\x51\x20" + b"k" * 32
+FIRST = Tx(
+    (Input(b"f" * 32, 0, 0),), (Output(100_000, ANYBODY), Output(50_000, WALLET), Output(9_000, A_KEY))
+)
+
+
+def spend(vout, *outputs, sequence=0, locktime=0, witness=()):
+    return Tx((Input(FIRST.txid(), vout, sequence, witness),), outputs or (Output(1_000, ANYBODY),), locktime)
+
+
+@pytest.mark.parametrize(
+    ("txs", "mined"),
+    [
+        ([spend(0, sequence=5, locktime=104)], 1),
+        ([spend(0, sequence=6)], 0),
+        ([spend(0, locktime=105)], 0),
+        ([spend(0, Output(100_001, ANYBODY))], 0),
+        ([spend(2, witness=(bytes(64),))], 0),
+        ([spend(0), spend(0, locktime=1)], 1),
+    ],
+    ids=["valid", "relative lock", "lock time", "too much", "signature", "double spend"],
+)
+def test_the_chain_mines_only_what_is_valid(txs, mined):
+    chain = Chain(100)
+    chain.give(FIRST)
+    assert len(chain.mine(105, txs)) == mined
+
+
+ORDERED = {"orders": {1: money.Order(b"h", 20_000_000, 0), 2: money.Order(b"h", 20_000_000, 0)}}
+
+
+@pytest.mark.parametrize(
+    ("ours_sats", "seen", "lost_sats"),
+    [
+        (60_000, {}, 0),
+        (40_000, {}, 19_998),
+        (40_000, ORDERED, 19_998),
+        (40_000, ORDERED | {"sold": {b"h"}}, 0),
+        (20_000, ORDERED | {"sold": {b"h"}}, 19_998),
+        (40_000, ORDERED | {"sold": {b"h"}, "failed": {1, 2}}, 19_998),
+        (60_000, {"invoices": {b"i": 10_000_000}}, 0),
+        (60_000, {"invoices": {b"i": 10_000_000}, "receipts": {b"i"}}, 9_998),
+        (60_000, {"invoices": {b"i": 2_000_000}, "receipts": {b"i"}}, 0),
+    ],
+)
+def test_the_count_allows_only_what_the_outside_world_saw(ours_sats, seen, lost_sats):
+    close = spend(0, Output(ours_sats, WALLET), Output(99_000 - ours_sats, ANYBODY))
+    outside = money.Outside(frozenset({WALLET}), (FIRST.txid(), 0), False, 110_000, **seen)
+    assert money.count(outside, [FIRST.to_bytes(), close.to_bytes()], 253).lost_sats == lost_sats

@@ -1,0 +1,158 @@
+"""The adversary on the chain. It is a miner, so its transactions pay no fee and win every race that they may enter."""
+
+from collections import defaultdict
+from functools import partial
+
+from curve import tweaked_secret
+from lightning.bolt3.tx import REPLACEABLE, SINGLE_ANYONECANPAY, Input, Output, Tx
+from lightning.log import sessions
+from tests.lightning.simulation import peer
+
+COIN_SCRIPT = b"\x51"
+"""The script of a coin of the adversary, with which it moves the HTLCs of a batch away from index 0."""
+
+NEVER = 10**9
+LIVE, REVOKED = "the peer's commitment", "the peer's revoked commitment"
+
+
+class Thief:
+    """It publishes a close at `close_at`, or with `front_runs` as soon as the mempool has ours.
+
+    `style` says when it takes what a preimage gives it: "early", in a "race" with the members' claim, or "never".
+    """
+
+    def __init__(self, run):
+        self.run, self.chain, self.loot, random = run, run.chain, run.loot, run.random
+        self.close_at, self.front_runs, self.wish = NEVER, random.random() < 0.3, None
+        self.style = random.choice(("early", "race", "race", "never"))
+        self.kinds = {}
+        """What each spend of the funding coin is, by txid."""
+
+    def next_height(self):
+        """Return the next block in which it can do something that does not wait for the members."""
+        heights = [height for height, _ in self._options()] if self.run.closing else [self.close_at]
+        return max(self.chain.tip + 1, min(heights, default=NEVER))
+
+    def transactions(self, height):
+        """Return its transactions for the block at `height`."""
+        if self.run.closing:
+            return [make() for first, make in self._options() if first <= height]
+        is_raced = self.front_runs and self._is_claimed(self.run.outside.funding)
+        if height < self.close_at and not is_raced:
+            return []
+        return [self._close()]
+
+    def _close(self):
+        """Choose a spend of the funding coin. Whatever it should never have got comes first."""
+        loot, random, kinds = self.loot, self.run.random, defaultdict(list)
+        for tx, is_revoked in loot.exits():
+            kinds["our revoked commitment" if is_revoked else "our commitment, by the adversary"].append(tx)
+        oldest_live = self.run.oldest_live_number()
+        for theirs in loot.theirs:
+            is_revoked = theirs.built.number < oldest_live
+            kinds[REVOKED if is_revoked else LIVE].append(theirs.tx)
+        if loot.closes:
+            kinds["mutual close"] = loot.closes
+        best = [kind for kind in ("our revoked commitment", self.wish, "mutual close") if kind in kinds]
+        kind = best[0] if best else random.choice(sorted(kinds) + [LIVE] * (LIVE in kinds))
+        tx = random.choice(kinds[kind][-4:] if random.random() < 0.7 else kinds[kind])
+        self.kinds[tx.txid()] = kind
+        if kind == REVOKED:
+            self.run.outside.revoked.add(tx.txid())
+        return tx
+
+    def _is_claimed(self, outpoint):
+        return any(spend.outpoint == outpoint for tx in self.chain.mempool.values() for spend in tx.inputs)
+
+    def _options(self):
+        """Yield the first height and the maker of each transaction that takes unspent outputs of the close."""
+        txid = self.run.closing.mined.txid
+        for theirs in self.loot.theirs:
+            if theirs.tx.txid() == txid:
+                yield from self._of_theirs(theirs)
+                return
+        for channel, ours in reversed(self.loot.ours):
+            built = sessions.our_commitment(channel, ours)
+            if built.tx.txid() == txid:
+                secret = self.loot.secret(channel, ours)
+                yield from self._of_revoked(built, secret) if secret else self._of_ours(built)
+                return
+
+    def _coins(self, tree):
+        return [
+            (outpoint, coin)
+            for outpoint, coin in self.chain.unspent.items()
+            if coin.output.script == tree.script
+        ]
+
+    def _htlcs(self, built):
+        """Yield each HTLC output that it wants and can take, with the first height for that."""
+        for out in built.htlcs:
+            outpoint, htlc = out.second.inputs[0].outpoint, out.htlc
+            if (coin := self.chain.unspent.get(outpoint)) is None:
+                continue
+            if not htlc.is_ours:
+                yield out, max(coin.height, htlc.expiry) + 1
+            elif self.style == "early" or (self.style == "race" and self._is_claimed(outpoint)):
+                yield out, coin.height + 1
+
+    def _of_revoked(self, built, secret):
+        key, trees = self.run.peer.revocation_key(secret), built.trees
+        for outpoint, coin in self._coins(trees.to_local):
+            yield 0, partial(_sweep, outpoint, coin, trees.to_local, key, leaf=1)
+        for tree in (trees.second_level, *(out.tree for out in built.htlcs)):
+            for outpoint, coin in self._coins(tree):
+                yield 0, partial(_sweep, outpoint, coin, tree, key)
+
+    def _of_ours(self, built):
+        for out, height in self._htlcs(built):
+            yield height, partial(self._take_htlc, built, out)
+
+    def _take_htlc(self, built, out):
+        outpoint, htlc = out.second.inputs[0].outpoint, out.htlc
+        terms = {"items": (self.run.buy(htlc.payment_hash),)} if htlc.is_ours else {"locktime": htlc.expiry}
+        key = self.run.peer.htlc_key(built.point)
+        return _sweep(outpoint, self.chain.unspent[outpoint], out.tree, key, leaf=1, sequence=1, **terms)
+
+    def _of_theirs(self, theirs):
+        built, delay = theirs.built, self.run.start.delay
+        key, batches = self.run.peer.delayed_key(built.point), defaultdict(list)
+        for tree in (built.trees.to_local, built.trees.second_level):
+            for outpoint, coin in self._coins(tree):
+                yield coin.height + delay, partial(_sweep, outpoint, coin, tree, key, leaf=0, sequence=delay)
+        for out, height in self._htlcs(built):
+            batches[height, out.second.locktime].append(out)
+        for position, ((height, _), outs) in enumerate(batches.items()):
+            yield height, partial(self._second_level, theirs, outs, is_shifted=not position)
+
+    def _second_level(self, theirs, outs, *, is_shifted):
+        built, coins = theirs.built, self.chain.unspent.items()
+        own = [
+            (Input(*at, REPLACEABLE), c.output)
+            for at, c in coins
+            if is_shifted and c.output.script == COIN_SCRIPT
+        ]
+        tx = Tx(
+            (*(spend for spend, _ in own), *(out.second.inputs[0] for out in outs)),
+            (*(output for _, output in own), *(out.second.outputs[0] for out in outs)),
+            outs[0].second.locktime,
+            (*(output for _, output in own), *(out.second.spent[0] for out in outs)),
+        )
+        witnesses, key = [()] * len(own), self.run.peer.htlc_key(built.point)
+        for index, out in enumerate(outs, len(own)):
+            leaf, ours = out.tree.leaves[0], theirs.htlc_signatures[built.htlcs.index(out)]
+            preimage = (self.run.buy(out.htlc.payment_hash),) if out.htlc.is_ours else ()
+            signatures = ours + bytes([SINGLE_ANYONECANPAY]), peer.sign(key, tx.digest(index, leaf))
+            witnesses.append((*signatures, *preimage, *out.tree.proof(leaf)))
+        self.run.note("second levels of the peer" + ", batched" * (len(outs) > 1))
+        return tx.witnessed(*witnesses)
+
+
+def _sweep(outpoint, coin, tree, key, *, leaf=None, sequence=REPLACEABLE, locktime=0, items=()):
+    """Return a spend of one output to the peer, by a leaf or else by the key."""
+    output = coin.output
+    tx = Tx((Input(*outpoint, sequence),), (Output(output.sats, peer.SCRIPT),), locktime, (output,))
+    if leaf is None:
+        return tx.witnessed((peer.sign(tweaked_secret(key, [tree.tweak]), tx.digest()),))
+    script = tree.leaves[leaf]
+    return tx.witnessed((peer.sign(key, tx.digest(0, script)), *items, *tree.proof(script)))
