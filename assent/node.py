@@ -17,8 +17,8 @@ from msgspec import Struct
 
 from assent._control import Process, Signer
 from cluster.admin import member_requests, replies, reports, requests
-from cluster.admin.channel_replies import MemberChannel
-from cluster.admin.channel_requests import ApproveExit
+from cluster.admin.channel_replies import HostApproved, MemberChannel
+from cluster.admin.channel_requests import ApproveExit, ApproveHost
 from cluster.admin.member_replies import MembersProposal, MembersShown
 from cluster.admin.pending import ChangeShown, DecisionResult, Matter, PolicySet, PolicyWeighed, RequestShown
 from cluster.admin.request_fields import id_of
@@ -112,6 +112,10 @@ class Node(Process):
     def approve_exit(self, wallet: str, channel_id: bytes, signer: Signer) -> MemberChannel:
         """Approve the forced close of a channel for this node, for good. It closes once t members have approved."""
         return self._call_as_owner(ApproveExit(wallet, channel_id), signer)
+
+    def approve_host(self, wallet: str, host: str, signer: Signer) -> HostApproved:
+        """Approve the coordinator that a client has named as a channel wallet's host. It takes t members' approvals."""
+        return self._call_as_owner(ApproveHost(wallet, host), signer)
 
     def confirm_clock(self, signer: Signer) -> replies.ClockConfirmation:
         """Tell the node that the system clock is correct, after the node has stopped trusting it.

@@ -63,6 +63,17 @@ def unlock(t: int, openings: Mapping[int, bytes], lock: bytes, label: bytes) -> 
 
     An opening has no proof, so this tries every subset of t. The caller bounds their number.
     """
+    secret = unlock_secret(t, openings, lock, label)
+    return None if secret is None else secret.expose()
+
+
+def unlock_alone(key: SecretScalar, lock: bytes, label: bytes) -> SecretScalar:
+    """Return the secret of a lock to the point of `key`. Raise ValueError if it was made for another key or label."""
+    return _recover(lock, label, key.ecdh(lock_point(lock)))
+
+
+def unlock_secret(t: int, openings: Mapping[int, bytes], lock: bytes, label: bytes) -> SecretScalar | None:
+    """Do as `unlock` does, for a secret that must stay in its buffer."""
     points = {}
     for signer_id, data in sorted(openings.items()):
         with suppress(ValueError):
@@ -70,7 +81,7 @@ def unlock(t: int, openings: Mapping[int, bytes], lock: bytes, label: bytes) -> 
     for ids in combinations(points, t):
         shared = derive_pubshare_at(ids, [points[i] for i in ids], -1)
         with suppress(ValueError):
-            return _recover(lock, label, SecretBytes(sha256(shared.to_bytes()).digest())).expose()
+            return _recover(lock, label, SecretBytes(sha256(shared.to_bytes()).digest()))
     return None
 
 

@@ -36,6 +36,11 @@ def locks_size(header: BookHeader) -> int:
     return 2 * LOCK_SIZE << header.bits
 
 
+def without_index(data: bytes, header: BookHeader) -> bytes:
+    """Return a book as it was dealt, from a file that may have a host's index at its end."""
+    return data[: _first_lock(data) + locks_size(header)]
+
+
 def _first_lock(head: bytes) -> int:
     start = len(MAGIC) + 2
     return start + int.from_bytes(head[len(MAGIC) : start])

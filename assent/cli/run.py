@@ -74,7 +74,14 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
         log.info("waiting for the owner's approval", id=question.subject.hex()[:16], see="assent pending")
 
     def log_notice(notice: Notice) -> None:
-        if notice.code in {"channel-opened", "channel-closed", "channel-exit"}:
+        if notice.code in {
+            "channel-opened",
+            "channel-closed",
+            "channel-exit",
+            "channel-backup",
+            "channel-host-asked",
+            "channel-host-changed",
+        }:
             log.warning("channel notice", code=notice.code, wallet=notice.wallet, message=notice.text)
             return
         if notice.code:  # an alarm's text names nodes and record counts, never amounts

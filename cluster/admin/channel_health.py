@@ -106,7 +106,7 @@ class _Hearing:
 
     def has_host(self) -> bool:
         """Return True if the wallet's host has sent anything lately."""
-        return any(map(self._member._is_host, self._coordinators()))
+        return any(map(self._member.hosts.is_host, self._coordinators()))
 
     def members(self) -> tuple[MemberHeard, ...]:
         """Return all members by participant index, this one included."""

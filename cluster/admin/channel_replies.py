@@ -113,3 +113,11 @@ class MemberOfChannels(Struct, frozen=True):
     channels: tuple[MemberChannel, ...]
     warnings: tuple[str, ...]  # what keeps the node from watching or closing a channel
     health: ChannelHealth | None = None
+
+
+class HostApproved(Struct, frozen=True):
+    """This node's approval of a new host, which takes over once `threshold` members have approved it."""
+
+    wallet: str
+    host: str
+    threshold: int

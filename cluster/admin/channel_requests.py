@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.admin.channel_replies import MemberChannel
+from cluster.admin.channel_replies import HostApproved, MemberChannel
 from cluster.admin.request_fields import Id, Text
 from cluster.admin.requests import Request
 
@@ -13,3 +13,11 @@ class ApproveExit(Request[MemberChannel], frozen=True, tag="force-close"):
     needs_proof = True
     wallet: Text
     channel: Id
+
+
+class ApproveHost(Request[HostApproved], frozen=True, tag="approve-host"):
+    """Approve the coordinator `host` that a client has named. It hosts the channels once t members have."""
+
+    needs_proof = True
+    wallet: Text
+    host: Text

@@ -224,5 +224,6 @@ def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletPr
     wallet = wallets[plan.charter.wallet_id]
     history = node.members.board.history
     backup = with_history(backup_of(roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history)
-    file = write_backup(backup, plan.made_ms, judge.swaps.terms_of(wallet.wallet_id))
+    channels = () if node.channels is None else node.channels.backup_items(wallet.wallet_id)
+    file = write_backup(backup, plan.made_ms, judge.swaps.terms_of(wallet.wallet_id), channels)
     return BackupFile(plan.charter.name, plan.stage, file.decode())

@@ -15,7 +15,7 @@ from typing import Any, Protocol
 from msgspec import Struct
 
 from cluster.admin import bundles, replies, requests
-from cluster.admin.channel_requests import ApproveExit
+from cluster.admin.channel_requests import ApproveExit, ApproveHost
 from cluster.admin.facts import address_window, called
 from cluster.admin.member_requests import MEMBER_REQUESTS, AnswerMembers
 from cluster.admin.node_facts import grants_facts, wallet_of_node
@@ -97,6 +97,7 @@ class NodeHandler:
             requests.UseAddresses: self._use_addresses,
             requests.StartBundleJob: lambda *args: bundles.start_job(node, *args),
             ApproveExit: self._approve_exit,
+            ApproveHost: self._approve_host,
             **dict.fromkeys(MEMBER_REQUESTS, self._members),
         }
         self.verbs = requests.by_verb(
@@ -170,6 +171,11 @@ class NodeHandler:
         from cluster.admin.channel_facts import approve_exit
 
         return approve_exit(self._node, request, now, entropy)
+
+    def _approve_host(self, request: ApproveHost, now: Now, entropy: bytes) -> Result:
+        from cluster.admin.channel_hosts import approve_host
+
+        return approve_host(self._node, request, now, entropy)
 
     def _challenge(self, request: requests.GetChallenge, now: Now, entropy: bytes) -> Result:
         return replies.Challenge(self._challenges.fresh(now, entropy)), None

@@ -11,6 +11,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.channels.handover import HandoverOrder, PastPage, Retirements
+from cluster.channels.hosts import AskIdentity, Hosting, KeepNotes, ShowHost
 from cluster.messages.types import SignedMessage
 from lightning.log.state import Bounds, OurCommitment, Proposal, State
 from lightning.log.steps import (
@@ -258,6 +259,9 @@ Order = (
     | ShowEnded
     | AskPreimage
     | ShowPreimage
+    | ShowHost
+    | KeepNotes
+    | AskIdentity
     | HandoverOrder
 )
 
@@ -357,6 +361,7 @@ Reply = (
     | ClaimParts
     | Opening
     | ExitOpening
+    | Hosting
     | Retirements
     | PastPage
 )
@@ -399,6 +404,8 @@ class Report(Value, frozen=True):
     """The ids of booked payments whose end it has missed."""
     channels_covered: U32 | None = None
     """In how many channels at once the wallet's coins can pay for claiming HTLCs, if it sees the coins."""
+    hosting: Annotated[bytes, Meta(max_length=8)] = b""
+    """The mark of its `Hosting`, for which a coordinator asks when this changes."""
     back: Back | None = None
     """The step that it waits for, after it may have lost records."""
 

@@ -57,6 +57,22 @@ class AskInvoices(Value, frozen=True, tag="ask-invoices"):
     hashes: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)]
 
 
+class OldInvoice(Value, frozen=True):
+    """An invoice that a host with the same node id has signed."""
+
+    lock: InvoiceLock
+    invoice: InvoiceText
+
+
+class RestoreInvoices(Value, frozen=True, tag="restore-invoices"):
+    """Gives a host the unpaid invoices that it lacks."""
+
+    invoices: Annotated[tuple[OldInvoice, ...], Meta(max_length=MAX_BATCH)]
+
+
+PaymentAsks = AskQuote | PayInvoices | AddInvoices | AskInvoices | RestoreInvoices
+
+
 class Progress(StrEnum):
     """How far a payment is, in the host's unverified account."""
 
@@ -144,4 +160,4 @@ class News(Value, frozen=True):
 class PaymentRequest(Value, frozen=True):
     """The payload of `Kind.CHANNEL_PAYMENTS`."""
 
-    asks: AskQuote | PayInvoices | AddInvoices | AskInvoices
+    asks: PaymentAsks

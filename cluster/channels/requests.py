@@ -8,6 +8,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from cluster.channels.addresses import SignedAddresses
+from cluster.channels.host_requests import HostAsks
 from cluster.channels.orders import Refused
 from lightning.book import BookHeader
 from lightning.log.state import State
@@ -80,7 +81,7 @@ class CloseChannel(Value, frozen=True, tag="close"):
 class Request(Value, frozen=True):
     """The payload of `Kind.CHANNEL_REQUEST`."""
 
-    asks: Query | BookPiece | OpenChannel | FundChannel | CancelChannel | CloseChannel
+    asks: Query | BookPiece | OpenChannel | FundChannel | CancelChannel | CloseChannel | HostAsks
 
 
 class Phase(StrEnum):

@@ -60,6 +60,7 @@ from cluster.messages.statements import read_beat
 from cluster.messages.states import StatusState
 from cluster.messages.swaps import SwapsRelay
 from cluster.messages.wallet_relay import WalletRelayReply
+from cluster.records.channels import HostNamed
 from cluster.records.drills import DrillPassed
 from cluster.records.journal import (
     CharterRecord,
@@ -285,6 +286,12 @@ class Client(Device):
         """Send a request about a channel wallet, and repeat it until `call` has its replies or is ended."""
         turn = self._turn(now, entropy)
         self._begin(call, turn)
+        return self._said(turn)
+
+    def note_host(self, wallet_id: bytes, since_ms: int, host: bytes, now: Now, entropy: bytes) -> Step:
+        """Record a verified change of a channel wallet's host."""
+        turn = self._turn(now, entropy)
+        turn.store(HostNamed(now.wall_ms, since_ms, host), wallet_id)
         return self._said(turn)
 
     def ask_host_news(self, now: Now, entropy: bytes) -> Step:

@@ -9,6 +9,7 @@ from cluster.machine.restoring import replaying
 from cluster.members.board import later_roster
 from cluster.messages.codec import decode, encode, open_inner
 from cluster.messages.kinds import Kind, SignedMessage
+from cluster.records.channels import HostNamed
 from cluster.records.drills import DrillPassed
 from cluster.records.held import WalletHeld
 from cluster.records.journal import (
@@ -98,6 +99,8 @@ class ClientWallets:
     """The wallets that a client has proposed or imported. They change only when a log record is applied."""
 
     proposed: dict[bytes, Proposed] = field(default_factory=dict)
+    hosts: dict[bytes, tuple[int, bytes]] = field(default_factory=dict)
+    """By wallet id, the time and the identity of the newest change of a channel wallet's host."""
 
     @classmethod
     def of(cls, records: Iterable[Record]) -> ClientWallets:
@@ -205,6 +208,8 @@ class ClientWallets:
                 proposed.wallet, proposed.acks = proposed.wallet.with_acks(), acks
             case AddressRecord() | LaneRecord() | MoveRecord() | DrillPassed():
                 self.of_wallet(wallet_id).apply(entry)
+            case HostNamed(since_ms=since_ms, host=host):
+                self.hosts[wallet_id] = max((since_ms, host), self.hosts.get(wallet_id, (0, b"")))
             case FinalRecord() | UsedRecord():
                 self._used(wallet_id, entry.next_receive, entry.next_change)
 

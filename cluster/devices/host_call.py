@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from cluster.machine.turn import MESSAGE_LIFE_MS, Topic, Turn
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import Message
-from cluster.messages.hello import reads_channel_payments, reads_channels
+from cluster.messages.hello import reads_channel_payments, reads_channel_recovery, reads_channels
 from cluster.messages.kinds import Kind
 
 
@@ -24,6 +24,8 @@ class HostCall:
     payload: bytes = b""
     life_ms: int = MESSAGE_LIFE_MS
     kind: Kind = Kind.CHANNEL_REQUEST
+    is_recovery: bool = False
+    """True if only a release that knows the recovery of channels reads the payload."""
     replies: dict[bytes, bytes] = field(default_factory=dict)
     older: set[bytes] = field(default_factory=set)
     _sent: set[bytes] = field(default_factory=set)
@@ -36,7 +38,7 @@ class HostCall:
     def offer(self, coordinator: bytes, revision: bytes, turn: Turn, *, again: bool) -> None:
         """Send the request to a coordinator that has greeted with this revision. With `again`, also a second time."""
         reads = reads_channels if self.kind is Kind.CHANNEL_REQUEST else reads_channel_payments
-        if not reads(revision):
+        if not (reads_channel_recovery if self.is_recovery else reads)(revision):
             self.older.add(coordinator)
         elif not self.payload:
             self.replies[coordinator] = b""

@@ -52,6 +52,8 @@ class Context:
     listens: str = ""
     books: Books | None = None
     key: NodeKey | None = None
+    own_key: NodeKey | None = None
+    """The node key that derives from this coordinator's seed. `key` may be an earlier host's."""
     graph: Graph = field(default_factory=Graph)
     _turn: Turn | None = None
     _started_ms: int = 0

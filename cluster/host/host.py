@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from typing import TypeVar
 
 from cluster.channels.group import group_of, successor_of
@@ -69,6 +70,7 @@ class Host:
             self.wallets[wallet.wallet_id] = HostedWallet(
                 group, key, self._context, self._peers, leads, successor
             )
+            self.wallets[wallet.wallet_id].succession.other_key = partial(self._key_beside, wallet.wallet_id)
 
     def apply(self, record: ChannelHostRecord | ChannelItemRecord, wallet_id: bytes) -> None:
         """Take a new or replayed record."""
@@ -78,6 +80,7 @@ class Host:
             wallet.parts.records.apply(record.payload)
         elif (shelf := wallet.parts.shelves.get(record.shelf)) is not None:
             shelf.apply(record)
+            wallet.succession.follow()
 
     def needs(self, record: ChannelHostRecord | ChannelItemRecord, wallet_id: bytes) -> bool:
         """Return True if a start must replay the record."""
@@ -157,6 +160,21 @@ class Host:
         """True if a channel wallet names this coordinator as its host."""
         return any(wallet.parts.log.leads for wallet in self.wallets.values())
 
+    @property
+    def node_key(self) -> NodeKey | None:
+        """The key to attach, which may be an earlier host's. It is None while this coordinator hosts no wallet."""
+        return self._key_beside(NO_ID)
+
+    def give_key(self, own: NodeKey) -> None:
+        """Give the coordinator the node key that derives from its seed. It also seals any other."""
+        self._context.own_key, self._due_ms = own, 0
+
+    def detach(self) -> None:
+        """Take note that all connections to peers are closed."""
+        self._context.books, self._context.listens = None, ""
+        for connection in self._peers.connections():
+            connection.is_open = False
+
     def attach(self, key: NodeKey, listens: str, books: Books, graph: Graph) -> None:
         """Give the host its node key, the address at which it listens (or ""), its books, and the public channels."""
         self._context.node_id, self._context.listens, self._context.books = key.node_id, listens, books
@@ -183,6 +201,12 @@ class Host:
         return actions
 
     # Internals.
+
+    def _key_beside(self, wallet_id: bytes) -> NodeKey | None:
+        """Return the one node key of the wallets that this coordinator hosts besides this one, or None."""
+        led = [each for key, each in self.wallets.items() if key != wallet_id and each.parts.log.leads]
+        adopted = (each.succession.adopted_key() for each in led)
+        return next(filter(None, adopted), self._context.own_key) if led else None
 
     @contextmanager
     def _contained(self) -> Iterator[None]:
@@ -234,6 +258,7 @@ class Host:
             peers = served if wallet.parts.log.is_working else stalled
             for peer, address in wallet.peers().items():
                 peers[peer] = address or peers.get(peer, "")
+            served |= {peer: address or served.get(peer, "") for peer, address in wallet.lost_peers.items()}
         for connection in self._peers.connections() if self._context.is_settled else ():
             if connection.peer in stalled and connection.peer not in served:
                 connection.hang_up()

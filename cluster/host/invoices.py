@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from cluster.channels.orders import Refused
-from cluster.channels.payments import MAX_BATCH, InvoiceNews, NewInvoice, PayTrouble
+from cluster.channels.payments import MAX_BATCH, InvoiceNews, NewInvoice, OldInvoice, PayTrouble
 from cluster.host.allowances import Allowances
 from cluster.host.hints import Hints
 from cluster.host.hosted import WalletParts
@@ -18,6 +18,7 @@ from lightning.log import capacity, queries
 from lightning.log.state import Accepted
 from lightning.preimages import check_invoice_lock
 from lightning.values import Refusal, Value
+from taproot.invoices import NotProven
 
 MAX_UNPAID, UNPAID_EVERY_MS = 20_000, 1_000
 """A client's allowance of invoices, since each stays on disk for ever. One that is paid does not count."""
@@ -76,15 +77,48 @@ class Invoices:
                 news.append(InvoiceNews(new.lock.payment_hash, refused=shown(refusal)))
         return news
 
+    def restore(self, old: Sequence[OldInvoice], client: bytes) -> list[InvoiceNews]:
+        """Store invoices that our node key has signed and that the records lack, and return the news of each."""
+        news = []
+        for each in old:
+            try:
+                news.append((self.find(each.lock.payment_hash) or self._restore(each, client)).news())
+            except Refusal as refusal:
+                news.append(InvoiceNews(each.lock.payment_hash, refused=shown(refusal)))
+        return news
+
+    def _restore(self, old: OldInvoice, client: bytes) -> Issued:
+        context, group, lock = self._wallet.context, self._wallet.group, old.lock
+        if not self._unpaid.has_left(client, context.now_ms):
+            raise Refusal(PayTrouble.BUSY, "this client has too many invoices that are unpaid; try again")
+        self._unpaid.use(client, 1, context.now_ms)
+        check_invoice_lock(group.key, lock)
+        try:
+            payable = invoices.read_payable(old.invoice, group.network)
+        except NotProven:
+            raise Refusal(Trouble.BAD_REQUEST, "the invoice cannot be read") from None
+        if (payable.payee, payable.payment_hash, payable.msat) != (
+            context.node_id,
+            lock.payment_hash,
+            lock.msat,
+        ):
+            raise Refusal(Trouble.BAD_REQUEST, "the invoice is of another node id, or not that of its lock")
+        asked = NewInvoice(lock, min(payable.invoice.expires_s, 2**62), 0)
+        issued = Issued(asked, client, payable.secret, old.invoice)
+        self._shelf.put(issued, lock.payment_hash, is_open=False)
+        return issued
+
     def mark_paid(self, accepted: Accepted, preimage: bytes) -> None:
-        """Store that an invoice is paid."""
-        issued = self.find(accepted.invoice.payment_hash)
-        if issued is not None and issued.preimage is None:
+        """Store that an invoice is paid. One that an earlier host signed is kept for the client that asks."""
+        unknown = Issued(NewInvoice(accepted.invoice, 0, 0), b"", b"", "")
+        issued = self.find(accepted.invoice.payment_hash) or unknown
+        if issued.preimage is None:
             msat, now_ms = sum(part.msat for part in accepted.parts), self._wallet.context.turn.now.wall_ms
             paid = replace(issued, preimage=preimage, received_msat=msat, paid_at_ms=now_ms)
             self._shelf.put(paid, accepted.invoice.payment_hash, is_open=False)
-            self._unpaid.use(paid.client, -1, self._wallet.context.now_ms)
-            self._untold.setdefault(paid.client, []).append(paid.news())
+            if paid.client:
+                self._unpaid.use(paid.client, -1, self._wallet.context.now_ms)
+                self._untold.setdefault(paid.client, []).append(paid.news())
 
     def tell_clients(self) -> None:
         """Send the news of the invoices that were paid in this turn. A client that misses it asks."""

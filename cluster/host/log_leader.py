@@ -64,9 +64,23 @@ class LogLeader:
         """Adds to an entry, after the steps that jobs wait for, those that follow from the state."""
         self.on_reached: Callable[[State, CertifiedEntry | None], None] = lambda before, proof: None
         """Gets the state before each newer one, and the entry between them if that was ours."""
-        self._is_woken = True
+        self._is_woken, self._has_stale_entry = True, False
         self._begun: tuple[Certificate | None, State] | None = None
         self._built: tuple[Entry, State] | None = None
+
+    def lead(self, leads: bool) -> None:
+        """Begin or cease to propose entries. A new leader reads the members' logs first."""
+        if leads == self.leads:
+            return
+        self.leads, self._is_read, self._is_current = leads, False, False
+        for wish in (*self._queued, *self._flying):
+            wish.refusal = Refusal(Trouble.NOT_HOST, "another coordinator has become the host")
+        self._queued, self._flying = [], []
+        self.worker.hurry()
+
+    def prefer_held_entry(self) -> None:
+        """Let an entry that members hold replace ours. Another host has led since we stored it."""
+        self._has_stale_entry = True
 
     def wake(self) -> None:
         """Call `fill` again, since it may have new steps although the state is the same."""
@@ -191,10 +205,11 @@ class LogLeader:
             raise Refusal(
                 Trouble.MEMBERS_ASLEEP, "the host waits for the other members' logs; try again shortly"
             )
-        if self._records.pending is None and (held := self.held_entries(logs.values())):
+        may_replace = self._records.pending is None or self._has_stale_entry
+        if may_replace and (held := self.held_entries(logs.values())):
             self._store(Proposed(held[0]))
             self._is_current = False
-        self._is_read = True
+        self._is_read, self._has_stale_entry = True, False
 
     def _adopt(self, member: int, log: Log) -> bool:
         """Verify a member's state, and store it if it is newer than ours."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from cluster.channels.orders import Report
-from cluster.channels.payments import AddInvoices, AskInvoices, AskQuote, PayInvoices
+from cluster.channels.payments import AskInvoices, AskQuote, PayInvoices, PaymentAsks, RestoreInvoices
 from cluster.host import filling
 from cluster.host.hints import Hints
 from cluster.host.hosted import WalletParts
@@ -32,6 +32,7 @@ class Money:
         self._invoices = Invoices(wallet, self.hints)
         self._receiver = Receiver(wallet, self._invoices)
         self._refill_at_ms = 0
+        self._has_run = False
         wallet.log.fill, wallet.log.on_reached = self._fill, self._reached
         wallet.preimages.on_learned = self._learned
         wallet.on_failed = payer.failed
@@ -41,7 +42,7 @@ class Money:
         """True while something waits for members or a short timer."""
         return self._wallet.opener.is_busy or self.payer.is_busy
 
-    def answer(self, asks: AskQuote | PayInvoices | AddInvoices | AskInvoices, message: Message) -> None:
+    def answer(self, asks: PaymentAsks, message: Message) -> None:
         """Carry out a client's request, and answer it. Raise Refusal if it is refused as a whole."""
         wallet = self._wallet
         if isinstance(asks, AskQuote):
@@ -52,6 +53,8 @@ class Money:
             return self.payer.answer(asks, message)
         if isinstance(asks, AskInvoices):
             news = [self._invoices.news(payment_hash) for payment_hash in asks.hashes]
+        elif isinstance(asks, RestoreInvoices):
+            news = self._invoices.restore(asks.invoices, message.header.sender)
         elif self._can_be_paid():
             news = self._invoices.add(asks.invoices, message.header.sender)
         else:
@@ -67,6 +70,9 @@ class Money:
 
     def run(self, now_ms: int) -> bool:
         """Do what is due, and return True if anything moved."""
+        if not self._has_run:
+            self._has_run = True
+            self._mark_paid_before()
         if now_ms >= self._refill_at_ms:
             self._refill_at_ms = now_ms + REFILL_MS
             self._wallet.log.wake()
@@ -93,7 +99,15 @@ class Money:
     def _reached(self, before: State, proof: CertifiedEntry | None) -> None:
         self._wallet.onions.tidy(self._wallet.records.state)
         self.hints.tidy()
+        if proof is None:
+            self._mark_paid_before()
         self.payer.certified(before, proof)
+
+    def _mark_paid_before(self) -> None:
+        """Store the preimages that another host, or this one before it lost its records, has put into the log."""
+        for accepted in self._wallet.records.state.accepted:
+            if accepted.preimage is not None:
+                self._invoices.mark_paid(accepted, accepted.preimage)
 
     def _learned(self, payment_hash: bytes, preimage: bytes) -> None:
         if (accepted := self._wallet.records.state.accepted_for(payment_hash)) is not None:

@@ -104,6 +104,16 @@ class PeerSide(Protocol):
     def is_named(self) -> bool:
         """True if a channel wallet names this coordinator as its host. Otherwise it needs no sockets and no books."""
 
+    @property
+    def node_key(self) -> NodeKey | None:
+        """The key to attach, which may be an earlier host's. It is None while this coordinator hosts no wallet."""
+
+    def give_key(self, own: NodeKey) -> None:
+        """Give the coordinator the node key that derives from its seed. It also seals any other."""
+
+    def detach(self) -> None:
+        """Take note that all connections to peers are closed."""
+
     def attach(self, key: NodeKey, listens: str, books: Books, graph: Graph) -> None:
         """Give the host its node key, the address at which it listens (or ""), its books, and the public channels.
 

@@ -27,7 +27,8 @@ def check_host(wallet: WalletParts) -> None:
     """Raise Refusal unless this coordinator is the one that speaks to the wallet's peers."""
     if not wallet.log.leads:
         raise Refusal(
-            Trouble.NOT_HOST, "this coordinator is not the wallet's host; it can only close by force"
+            Trouble.NOT_HOST,
+            "this coordinator is not the wallet's host, or no longer; it can only close by force",
         )
     if wallet.context.books is None:
         raise Refusal(NOT_READY, "the host is starting; try again shortly")
@@ -125,7 +126,12 @@ def _check_peer(wallet: WalletParts, asked: OpenChannel) -> None:
         raise Refusal(Trouble.BAD_REQUEST, "the peer's node id is not a public key") from None
     if asked.peer == wallet.context.node_id:
         raise Refusal(Trouble.BAD_REQUEST, "the peer's node id is the host's own")
-    address = _ADDRESS.fullmatch(asked.address)
+    check_address(asked.address)
+
+
+def check_address(text: str) -> None:
+    """Raise Refusal unless this is a peer's `HOST:PORT`."""
+    address = _ADDRESS.fullmatch(text)
     if address is None or not 0 < int(address[2]) < 2**16:
         raise Refusal(Trouble.BAD_REQUEST, "the peer's address must have the form HOST:PORT")
 

@@ -21,6 +21,8 @@ class Trouble(StrEnum):
 
     MAINNET = "channel-mainnet"
     NOT_HOST = "channel-not-host"
+    NODE_ID = "channel-node-id"
+    NOT_LOST = "channel-not-lost"
     UNKNOWN = "channel-unknown"
     WRONG_PHASE = "channel-phase"
     BAD_REQUEST = "channel-request"

@@ -8,8 +8,9 @@ from functools import partial
 from msgspec.structs import replace
 
 from cluster.channels.claims import ClaimLeader
+from cluster.channels.host_requests import HostAnswer, HostAsks
 from cluster.channels.orders import Replies
-from cluster.channels.payments import AddInvoices, AskInvoices, AskQuote, PayInvoices
+from cluster.channels.payments import PaymentAsks
 from cluster.channels.requests import (
     BookPiece,
     CancelChannel,
@@ -32,16 +33,19 @@ from cluster.host.log_leader import LogLeader
 from cluster.host.members import Members
 from cluster.host.money import Money
 from cluster.host.news import blank_news, send_news
+from cluster.host.notekeeping import Notekeeper
 from cluster.host.onions import Onions
 from cluster.host.paying.payer import Payer
 from cluster.host.peers import Peers, Talk
 from cluster.host.preimage_relay import PreimageRelay
 from cluster.host.preimages import Opener, Preimages
 from cluster.host.records import HostRecords, Note
+from cluster.host.recovering import Recovery
 from cluster.host.returning import Returns
 from cluster.host.rounds import Rounds
 from cluster.host.shelves import Shelves
 from cluster.host.status import status_of
+from cluster.host.succession import Succession
 from cluster.host.troubles import Trouble, shown
 from cluster.messages.codec import Message
 from frost.keys import ThresholdKey
@@ -90,6 +94,9 @@ class HostedWallet:
         self.addresses = AddressRelay(group.wallet_id, context)
         self.payer = Payer(self.parts)
         self.money = Money(self.parts, self.payer)
+        self.succession = Succession(self.parts)
+        self._notes = Notekeeper(self.parts, self.succession)
+        self._recovery = Recovery(self.parts, self.succession, self._notes)
         self.handover = HandoverLeader(self.parts, successor)
 
     @property
@@ -114,6 +121,11 @@ class HostedWallet:
                 addresses[note.peer] = note.address or addresses.get(note.peer, "")
         return addresses
 
+    @property
+    def lost_peers(self) -> dict[bytes, str]:
+        """The peers that are asked to close because the members have lost their records, with their addresses."""
+        return self._recovery.peers
+
     def take_offer(self, talk: Talk, offer: wire.OpenChannel) -> None:
         """Start to judge a peer's `open_channel`."""
         note = Note(self.parts.context.turn.random(), talk.connection.peer, offer.sats, we_fund=False)
@@ -137,7 +149,7 @@ class HostedWallet:
             return parts.rounds.take_replies(member, session_id, replies.replies) or report is not None
         return True
 
-    def answer(self, request: Request, message: Message) -> Status | None:
+    def answer(self, request: Request, message: Message) -> Status | HostAnswer | None:
         """Carry out a client's request, and return the status. Return None if the client should ask again."""
         book_bytes, refused, context = 0, None, self.parts.context
         has_payments = self.parts.records.state.rules >= PAYMENT_RULES
@@ -147,6 +159,8 @@ class HostedWallet:
         if is_older and is_new_to_release_11(self.parts.records.state):
             return Status(context.node_id, State(), refused=shown(_CLIENT_OF_RELEASE_11))
         self._follow_records()
+        if isinstance(request.asks, HostAsks):
+            return self._recovery.answer(request.asks, message)
         try:
             if isinstance(request.asks, BookPiece):
                 book_bytes = requests.add_piece(self._usable_parts(), request.asks)
@@ -169,9 +183,7 @@ class HostedWallet:
         )
         return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses)
 
-    def answer_payments(
-        self, asks: AskQuote | PayInvoices | AddInvoices | AskInvoices, message: Message
-    ) -> None:
+    def answer_payments(self, asks: PaymentAsks, message: Message) -> None:
         """Carry out a client's request about payments or invoices, and answer it."""
         self._follow_records()
         try:
@@ -192,6 +204,7 @@ class HostedWallet:
             has_paid = parts.log.leads and self.money.run(now_ms)
             if not [worker for worker in self._workers() if worker.run(now_ms)] and not has_paid:
                 break
+        self._recovery.run()
         self.money.end_turn()
         parts.rounds.flush()
         self.handover.flush()
@@ -201,6 +214,8 @@ class HostedWallet:
         return self._claims.due_ms(now_ms)
 
     def _workers(self) -> Iterator[Worker]:
+        # These come first, so that a host hears of its successor before it reads the log and calls the peers.
+        yield from (self.succession.reader, self.succession.taker, self._notes.worker)
         for workers in self._channels.values():
             yield from workers.all
         yield self.handover.worker

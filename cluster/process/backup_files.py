@@ -2,7 +2,7 @@
 
 A backup is first written before any member has acknowledged it, so it must be written again when all have.
 It is also written again after each change of members or shares, and when that change is final. A node that joined
-later gets its first file here.
+later gets its first file here. That of a channel wallet is also written again when its channels change.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ from cluster.wallets.backup import (
     made_ms_in,
     write_backup,
 )
+from cluster.wallets.backup_channels import channels_in
 from cluster.wallets.backup_swaps import swaps_in
 
 __all__ = ["refresh_backups"]
@@ -66,19 +67,24 @@ def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletPro
         backup_of(party.roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history
     )
     thresholds = {plan.charter.t, wallet.charter.t}
-    if old is not None and not _is_outdated(old, own, history, thresholds):
+    channels = [] if node.channels is None else node.channels.backup_items(wallet.wallet_id)
+    is_own = old is not None and old.recovery_data == own.recovery_data
+    has_old_channels = is_own and channels_in(stored) != (channels, 0)
+    if old is not None and not has_old_channels and not _is_outdated(old, own, history, thresholds):
         return ""
     content = backup_file_of(node, judge, party.roster_exact, plan).file.encode()
     if old is not None and (joint := _joint_history(own, old)):
         merged = with_history(own, joint)
-        if not _is_outdated(old, merged, joint, thresholds):
+        if not has_old_channels and not _is_outdated(old, merged, joint, thresholds):
             return ""
-        content = write_backup(merged, made_ms_in(content), swaps_in(content)[0])
+        content = write_backup(merged, made_ms_in(content), swaps_in(content)[0], channels)
     elif old is not None and old.links:
         # The new file lacks its links, and they may be the only way to some shares.
         write_private(file.with_name(f"{file.name}.{digest(stored).hex()[:8]}.old"), stored)
     backup, _ = open_backup(content)  # a recovery must accept it
     _write_and_read_back(file, content)
+    if has_old_channels:
+        return f"the backup {file} now has the wallet's present channels; copy it off this device again"
     if backup.sharing:
         state = "final" if backup.sharing.final else "not final yet"
         return (

@@ -1,4 +1,4 @@
-"""Gives a coordinator's host its sockets, books and gossip, from the turn in which a channel wallet first names it.
+"""Gives a coordinator's host its sockets, books and gossip, while a channel wallet names it.
 
 Every coordinator loads this module, so it imports channel code only then.
 """
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
     from cluster.host.ports import PeerEvent, PeerSide
     from cluster.process.gossip_work import GossipWork
     from cluster.process.peer_links import PeerLinks
+    from lightning.node_key import NodeKey
 
 Do = Callable[[Callable[[Now, bytes], Step]], object]
 
@@ -41,14 +42,22 @@ class ChannelHost:
         self._wake, self._on_notice = wake, on_notice
         self._links: PeerLinks | None = None
         self._gossip: GossipWork | None = None
+        self._has_given_key = False
+        self._node_id = b""
 
     def deliver(self, do: Do) -> None:
         """Tell the host what has happened on its connections. Call this at every turn. `do` is `Driver.do`."""
         host: PeerSide | None = self._coordinator.host
-        if host is None or (self._links is None and not host.is_named):
+        if host is None:
+            return
+        key = self._key_of(host)
+        # The new host has the same node id, and a peer would drop its connection for one to this machine.
+        if self._links is not None and (key is None or key.node_id != self._node_id):
+            self._detach(host)
+        if key is None:
             return
         links, gossip = (
-            (self._links, self._gossip) if self._links and self._gossip else self._attach(host, do)
+            (self._links, self._gossip) if self._links and self._gossip else self._attach(host, key, do)
         )
         if events := gossip.sift(links.events(), links.favour(host.partners())):
             do(partial(self._coordinator.visited, partial(_tell, host, events)))
@@ -80,15 +89,26 @@ class ChannelHost:
             if part is not None:
                 part.close()
 
-    def _attach(self, host: PeerSide, do: Do) -> tuple[PeerLinks, GossipWork]:
+    def _key_of(self, host: PeerSide) -> NodeKey | None:
+        if not self._has_given_key:
+            from lightning.node_key import NodeKey
+
+            host.give_key(NodeKey(self._keys.lightning_key()))
+            self._has_given_key = True
+        return host.node_key
+
+    def _detach(self, host: PeerSide) -> None:
+        self.close()
+        self._links = self._gossip = None
+        host.detach()
+
+    def _attach(self, host: PeerSide, key: NodeKey, do: Do) -> tuple[PeerLinks, GossipWork]:
         from cluster.process.book_files import BookFiles
         from cluster.process.gossip_work import GossipWork
         from cluster.process.peer_links import PeerLinks
-        from lightning.node_key import NodeKey
 
-        config, identity = self._party.config, self._keys.lightning_key()
-        self._links = links = PeerLinks(config.network, identity, config.socks, self._wake)
-        key, datadir = NodeKey(identity), self._party.datadir
+        config, datadir, self._node_id = self._party.config, self._party.datadir, key.node_id
+        self._links = links = PeerLinks(config.network, key.secret, config.socks, self._wake)
         self._gossip = gossip = GossipWork(datadir.gossip_file, config.network, key.node_id, self._wake)
         listens = self._listen(links, config.lightning_listen)
         host.attach(key, listens, BookFiles(datadir.books_dir), gossip.graph)

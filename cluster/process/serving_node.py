@@ -125,7 +125,7 @@ def serve_node(
 
         def on_committed(records: Sequence[Record]) -> None:
             on_record(records)
-            if any(record.kind in {"wallet-complete", "roster-link"} for record in records):
+            if any(record.kind in {"wallet-complete", "roster-link", "channel-notes"} for record in records):
                 refresh_backups(party, node, judge, on_backup)
 
         memory = CommitPipeline(party.store, on_committed, mirror, anchor_updater(anchor, node))

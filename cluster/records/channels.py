@@ -35,6 +35,17 @@ class ChannelAddressRecord(ChannelRecord, frozen=True):
     """A member's signed statement of where it listens for the other members, and which listeners it knows."""
 
 
+class ChannelNotesRecord(ChannelRecord, frozen=True):
+    """Who hosts a wallet, the lock of its node key, and each channel's note. It replaces the one before."""
+
+
+class HostNamed(Body, frozen=True):
+    """A client has verified that the owners named this coordinator as the host, on a request of `since_ms`."""
+
+    since_ms: int
+    host: bytes
+
+
 class ChannelHtlcsRecord(ChannelRecord, frozen=True):
     """The HTLC outputs of the peer's commitment `number`, which justice needs. It is found by the index."""
 

@@ -45,12 +45,14 @@ from cluster.records.channels import (
     ChannelHostRecord,
     ChannelHtlcsRecord,
     ChannelItemRecord,
+    ChannelNotesRecord,
     ChannelOpenedRecord,
     ChannelsBack,
     ChannelStateRecord,
     ChannelsUnproven,
     ChannelTxRecord,
     ChannelVerdictRecord,
+    HostNamed,
     HostPaymentRecord,
 )
 from cluster.records.clocks import (
@@ -466,6 +468,8 @@ KINDS: dict[str, type[Body]] = {
     "channel-booked": PaymentBooked,
     "channel-ended": PaymentsEnded,
     "channel-rolled-up": PaymentsRolledUp,
+    "channel-notes": ChannelNotesRecord,
+    "channel-host-named": HostNamed,
     "channel-tx": ChannelTxRecord,
     "channel-address": ChannelAddressRecord,
     "channel-htlcs": ChannelHtlcsRecord,

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from cluster.messages.codec import decode, encode
 from cluster.messages.members import Link
+from cluster.wallets.backup_channels import channel_lines
 from cluster.wallets.backup_codes import BackupError, checksum
 from cluster.wallets.backup_contents import VERSION, Backup, Decoded, OtherWallet, Sharing
 from cluster.wallets.backup_swaps import swap_lines
@@ -47,6 +48,7 @@ class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True)
     checksum: str
     made: str = ""
     swaps: tuple[str, ...] = ()
+    channels: tuple[str, ...] = ()
     upgrade: int = msgspec.field(default=0, name="upgrade Assent if it cannot read version")
     epoch: int = 1
     shares: Sharing | None = None
@@ -58,8 +60,10 @@ class _Version(Struct, frozen=True):
     version: int
 
 
-def write_backup(backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = ()) -> bytes:
-    """Return a backup as a JSON file. It includes the creation time `made_ms` and Lightning `swaps`, if given."""
+def write_backup(
+    backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = (), channels: Iterable[bytes] = ()
+) -> bytes:
+    """Return a backup as a JSON file. It includes the creation time `made_ms`, `swaps` and `channels`, if given."""
     wallet = backup.read_wallet()
     file = _File(
         format=FORMAT,
@@ -75,6 +79,7 @@ def write_backup(backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = ()) 
         checksum=checksum(_encoded(backup)),
         made=datetime.fromtimestamp(made_ms / 1000, UTC).date().isoformat() if made_ms else "",
         swaps=swap_lines(swaps),
+        channels=channel_lines(channels),
         upgrade=RESHARED_VERSION if backup.sharing else 0,
         epoch=backup.epoch,
         shares=backup.sharing,

@@ -5,27 +5,40 @@ from __future__ import annotations
 import os
 import re
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
+from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.events import BookProgressed
 from assent._client.channels.host_link import HostLink, check_network
 from assent._client.channels.listing import BookInfo, book_info
 from assent.events import Progress
 from cluster.channels.group import group_of
 from cluster.channels.requests import BOOK_PIECE_BYTES, MAX_BOOKS, BookPiece, Request, Status
-from cluster.errors import Misbehaviour, Refused, UsageError
+from cluster.errors import ConfigError, Misbehaviour, Refused, StateError, UsageError
 from cluster.messages.codec import Identity
 from cluster.settings.user_files import read_user_file
+from cluster.storage.datadir import DataDir
 from cluster.wallets.wallet import Wallet
 from curve import Point
 from frost.locks import LOCK_SIZE
 from lightning.book import BookHeader
+from lightning.book_index import locks_size, without_index
 from lightning.dealing import MAX_FILE_SIZE, Book, deal, read_header
 from lightning.values import Refusal
 
-__all__ = ["check_room", "deal_book", "header_of", "parse_dealing_key", "read_book", "upload_book"]
+__all__ = [
+    "check_room",
+    "deal_book",
+    "header_of",
+    "parse_dealing_key",
+    "read_book",
+    "restore_books",
+    "upload_book",
+]
 
 _DEALING_KEY = re.compile(r"([a-z0-9]{1,20}):(0[23][0-9a-f]{64})")
+_NOT_TAKEN = "the host did not take the book"
 _MAX_SETBACKS = 3
 _QUIET_BELOW = 1 << 13
 
@@ -57,8 +70,11 @@ def deal_book(network: str, key: bytes, bits: int, dealer: Identity, progress: P
 
 def read_book(path: Path, wallet: Wallet) -> bytes:
     """Return a book's file once it is verified. Raise UsageError if it is damaged or for another wallet."""
-    data, group = read_user_file(path, max_bytes=MAX_FILE_SIZE), group_of(wallet)
+    data, group = read_user_file(path, max_bytes=2 * MAX_FILE_SIZE), group_of(wallet)
     try:
+        data = without_index(
+            data, read_header(data, group.network, group.key)
+        )  # it may be from a host's disk
         Book.read(data, group.network, group.key)
     except Refusal as refusal:
         raise UsageError(f"{path}: {refusal.reason}", code="invalid-book") from None
@@ -80,18 +96,45 @@ def check_room(status: Status, count: int) -> None:
         )
 
 
-def upload_book(link: HostLink, data: bytes, progress: Progress) -> BookInfo:
-    """Send a book to the host. A repeat continues where the host's copy ends."""
+def restore_books(link: HostLink, status: Status, datadir: DataDir, progress: Progress) -> list[bytes]:
+    """Upload this client's copies of the books that the host lacks. Return the ids of channels that have none."""
+    copies, lacking = BookCopies(datadir, link.wallet.wallet_id), []
+    copies.delete_used(status.state)
+    needed = {channel.proposal.book.id: channel for channel in status.state.channels}
+    for book_id, channel in needed.items():
+        held = link.demand(Request(BookPiece(channel.proposal.book, 0, b"")), _NOT_TAKEN).book_bytes
+        is_whole = held > locks_size(channel.proposal.book)
+        if not is_whole and not _upload_copy(link, copies.path(book_id), datadir, progress):
+            lacking.append(channel.id)
+    spare = [key for key in copies.ids() if key not in {*needed, *(header.id for header in status.books)}]
+    for book_id in spare[: MAX_BOOKS - len(status.books)]:
+        _upload_copy(link, copies.path(book_id), datadir, progress)
+    return lacking
+
+
+def _upload_copy(link: HostLink, path: Path, datadir: DataDir, progress: Progress) -> bool:
+    with suppress(UsageError, ConfigError, StateError):  # the copy is missing or damaged
+        upload_book(link, read_book(path, link.wallet), datadir, progress)
+        return True
+    return False
+
+
+def upload_book(link: HostLink, data: bytes, datadir: DataDir, progress: Progress) -> BookInfo:
+    """Send a book to the host, and keep a copy for the next host. A repeat continues where the host's copy ends."""
     header, status = header_of(data, link.wallet), link.ask()
-    if header.id in status.state.used_ids:
+    is_in_use = any(channel.proposal.book == header for channel in status.state.channels)
+    if header.id in status.state.used_ids and not is_in_use:
         raise Refused(
             "this book has served a channel, and serves only once; deal a new one with `assent channel deal`",
             code="book-used",
         )
+    copies = BookCopies(datadir, link.wallet.wallet_id)
+    copies.delete_used(status.state)
+    copies.keep(header.id, data)
     offset, setbacks, report = 0, 0, _tenths("uploading", progress)
-    while header not in status.books:
+    while offset < len(data) if is_in_use else header not in status.books:
         piece = BookPiece(header, offset, data[offset : offset + BOOK_PIECE_BYTES])
-        status = link.demand(Request(piece), "the host did not take the book")
+        status = link.demand(Request(piece), _NOT_TAKEN)
         setbacks += status.book_bytes <= offset
         if setbacks > _MAX_SETBACKS:
             raise Misbehaviour(

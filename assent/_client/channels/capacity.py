@@ -56,7 +56,7 @@ class CapacityWatch:
         line, now_s = self._line, time.monotonic()
         if self._call is not None and self._call.replies:
             with suppress(ClusterError):
-                status = read_status(line.wallet, self._call.replies[line.host.identity])
+                status = read_status(line.wallet, next(iter(self._call.replies.values())))
                 _store(self._wallet, status)
                 self._answered_at = now_s
                 self._on_status(status)

@@ -13,6 +13,7 @@ from assent._client.channels.events import CancellingPlanned, ClosingPlanned, Cl
 from assent._client.channels.following import Follower
 from assent._client.channels.funding import channel_of, funding_of, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
+from assent._client.channels.host_search import known_host
 from assent._client.channels.listing import ChannelInfo, find_channel
 from assent._client.fees import Fee, choose_rate
 from assent._client.payments.requesting import collect_signatures
@@ -22,7 +23,6 @@ from cluster.channels.orders import Refused as HostRefusal
 from cluster.channels.requests import CancelChannel, CloseChannel, Phase, Request, Status
 from cluster.errors import ClusterError, Misbehaviour, PeerError, UsageError, Waiting
 from cluster.roster.roster import CoordinatorEntry
-from cluster.wallets.channel_wallet import channel_spec
 from lightning.log.state import Stage
 
 __all__ = ["Closing", "close_channel"]
@@ -94,12 +94,8 @@ def _close_anywhere(link: HostLink, wallet: SyncedWallet, closing: Closing) -> C
 
 def _other_coordinators(link: HostLink) -> list[CoordinatorEntry]:
     """Return the coordinators except the host and the one that `link` asks."""
-    spec = channel_spec(link.wallet.charter)
-    return [
-        entry
-        for entry in link.roster.coordinators
-        if entry != link.stand_in and not (spec is not None and entry.identity.startswith(spec.host_prefix))
-    ]
+    asked = link.stand_in, known_host(link.connection, link.wallet)
+    return [entry for entry in link.roster.coordinators if entry not in asked]
 
 
 def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closing) -> ChannelInfo:

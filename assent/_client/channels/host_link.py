@@ -3,27 +3,29 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from assent._client.channels.host_search import HostSearch, host_of, note_appointment
 from assent._client.channels.listing import ChannelInfo, ChannelList, channel_list, read_status
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.wallets import require_complete
+from cluster.channels.host_requests import HostAnswer, HostAsks
 from cluster.channels.orders import Refused as HostRefusal
 from cluster.channels.requests import Query, Request, Status
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.devices.host_call import HostCall
-from cluster.errors import ClusterError, ConfigError, NoQuorum, PeerError, Refused, one_line
+from cluster.errors import ClusterError, ConfigError, Misbehaviour, NoQuorum, PeerError, Refused, one_line
 from cluster.machine.turn import MESSAGE_LIFE_MS, Topic
 from cluster.messages.kinds import NO_ID
 from cluster.process.device_connection import ClientConnection, now
 from cluster.roster.roster import CoordinatorEntry, Roster
-from cluster.wallets.channel_shape import NOT_ON_MAINNET, host_in
-from cluster.wallets.channel_wallet import channel_spec, is_channel_wallet
+from cluster.wallets.channel_shape import NOT_ON_MAINNET
+from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.wallet import Wallet
-from lightning.values import encode
+from lightning.values import decode, encode
 
 __all__ = [
     "HOST_AWAY",
@@ -76,23 +78,10 @@ def channel_wallet(book: ClientWallets, network: str, name: str) -> Proposed:
     return entry
 
 
-def host_of(wallet: Wallet, roster: Roster) -> CoordinatorEntry:
-    """Return the coordinator that hosts a channel wallet. Raise PeerError if it has left the roster."""
-    spec = channel_spec(wallet.charter)
-    host = None if spec is None else host_in(roster, spec)
-    if host is None:
-        raise PeerError(
-            f"the host of wallet {wallet.charter.name} has left the roster; close its channels with "
-            "`assent channel close ID --force`, where ID comes from `assent status` on a member",
-            code="channel-host-gone",
-        )
-    return host
-
-
-def older_coordinator(name: str) -> PeerError:
+def older_coordinator(name: str, lacking: str = "channels") -> PeerError:
     """Return the error for a coordinator whose release has no channels."""
     return PeerError(
-        f"coordinator {name} runs a release without channels; upgrade it, restart it, and try again",
+        f"coordinator {name} runs a release without {lacking}; upgrade it, restart it, and try again",
         code="coordinator-too-old",
     )
 
@@ -116,11 +105,16 @@ class HostLink:
     answer_s: float = ANSWER_S
     stand_in: CoordinatorEntry | None = None
     """Another coordinator to ask instead of the host. It can only list channels and close them by force."""
+    search: HostSearch = field(default_factory=HostSearch)
 
     @property
     def roster(self) -> Roster:
         """The client's newest roster."""
         return self.connection.client.roster
+
+    def host(self) -> CoordinatorEntry:
+        """Return the coordinator that is asked. Raise PeerError if the host has left the roster."""
+        return self.stand_in or self.search.host(self.connection, self.wallet)
 
     def ask(
         self, request: Request = _QUERY, request_id: bytes = NO_ID, life_ms: int = MESSAGE_LIFE_MS
@@ -131,21 +125,45 @@ class HostLink:
             PeerError: the host does not answer, or runs an older release.
             Misbehaviour: its answer is invalid.
         """
-        host, topic = (
-            self.stand_in or host_of(self.wallet, self.roster),
-            Topic(self.wallet.wallet_id, request_id),
-        )
-        call = HostCall(topic, os.urandom(32), (host.identity,), encode(request), life_ms)
-        run_call(self.connection, call, self.answer_s)
+        return read_status(self.wallet, self._call(request, request_id, life_ms))
+
+    def ask_about_host(
+        self, asks: HostAsks, request_id: bytes = NO_ID, life_ms: int = MESSAGE_LIFE_MS
+    ) -> HostAnswer:
+        """Send a request about the host, and store the appointment that the answer proves. Raise as `ask` does."""
+        try:
+            answer = decode(self._call(Request(asks), request_id, life_ms), HostAnswer)
+        except ValueError as fault:
+            raise Misbehaviour(
+                f"the coordinator's account of the host is invalid ({one_line(str(fault))}); check that machine",
+                code="channel-host-invalid",
+            ) from None
+        note_appointment(self.connection, self.wallet, answer.appointment)
+        return answer
+
+    def _call(self, request: Request, request_id: bytes, life_ms: int) -> bytes:
+        """Return the host's reply. If another host has taken over meanwhile, ask that one."""
+        topic, is_recovery = Topic(self.wallet.wallet_id, request_id), isinstance(request.asks, HostAsks)
+        while True:
+            host = self.host()
+            call = HostCall(
+                topic, os.urandom(32), (host.identity,), encode(request), life_ms, is_recovery=is_recovery
+            )
+            run_call(self.connection, call, self.answer_s, self._has_moved)
+            if not self._has_moved():
+                break
         if call.older:
-            raise older_coordinator(host.name)
+            raise older_coordinator(host.name, "new hosts for channels" if is_recovery else "channels")
         if not call.replies:
             raise PeerError(
                 f"coordinator {host.name} did not answer about the channels; check that it runs (`assent run`), and "
-                "run this command again",
+                "run this command again; if it is lost, see `assent pages recover-channels`",
                 code="channel-host-unreachable",
             )
-        return read_status(self.wallet, call.replies[host.identity])
+        return call.replies[host.identity]
+
+    def _has_moved(self) -> bool:
+        return self.stand_in is None and self.search.has_moved(self.connection, self.wallet)
 
     def demand(
         self,
@@ -169,11 +187,13 @@ class HostLink:
         return next((info for info in self.listing(status).channels if info.id == channel_id.hex()), None)
 
 
-def run_call(connection: ClientConnection, call: HostCall, timeout_s: float) -> None:
-    """Send a call, and wait until all its coordinators have answered or the time is up."""
+def run_call(
+    connection: ClientConnection, call: HostCall, timeout_s: float, is_over: Callable[[], bool] = bool
+) -> None:
+    """Send a call, and wait until all its coordinators have answered, the time is up, or it `is_over`."""
     connection.send(connection.client.call_host(call, now(), os.urandom(32)))
     try:
-        connection.wait(lambda: not call.awaited, timeout_s)
+        connection.wait(lambda: not call.awaited or is_over(), timeout_s)
     finally:
         call.end()
 

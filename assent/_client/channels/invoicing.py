@@ -9,6 +9,7 @@ from functools import cache
 
 from assent._client.channels.capacity import refresh_capacity
 from assent._client.channels.host_link import refusal_error
+from assent._client.channels.invoice_locks import keep_locks
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.invoice_wish import InvoiceWish
 from assent._client.payment_state.channel_index import StoredInvoice
@@ -41,7 +42,7 @@ def issue(
             batch = wishes[start : start + MAX_BATCH]
             with wallet.ledger.locked():
                 new = {place: wish for place, wish in enumerate(batch) if _keyed(wallet, wish) is None}
-            signed = _signed(line(), list(new.values()), wallet.ledger.now_ms()) if new else []
+            signed = _signed(line(), list(new.values()), wallet) if new else []
             issued += _store(wallet, batch, dict(zip(new, signed, strict=True)))
         if line.cache_info().currsize and _needs_figures(wallet, wishes):
             refresh_capacity(wallet, line())
@@ -86,8 +87,8 @@ def _store(
     return [(stored, is_new) for stored, is_new in issued if stored is not None]
 
 
-def _signed(line: NewsLine, wishes: Sequence[InvoiceWish], now_ms: int) -> list[InvoiceRecord]:
-    key = group_of(line.wallet).key
+def _signed(line: NewsLine, wishes: Sequence[InvoiceWish], wallet: SyncedWallet) -> list[InvoiceRecord]:
+    key, now_ms = group_of(line.wallet).key, wallet.ledger.now_ms()
     asked = [
         NewInvoice(
             make_invoice_lock(key, wish.amount_msat, os.urandom(32)), now_ms // 1000, wish.life_s, wish.note
@@ -97,6 +98,7 @@ def _signed(line: NewsLine, wishes: Sequence[InvoiceWish], now_ms: int) -> list[
     news = line.ask(AddInvoices(tuple(asked)))
     if news.refused is not None:
         raise refusal_error(news.refused, _LEAD)
+    keep_locks(wallet.ledger, (new.lock for new in asked))
     said = {item.payment_hash: item for each in (*line.take(), news) for item in each.invoices}
     network = line.wallet.charter.network
     return [

@@ -7,9 +7,10 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from assent._client.channels.host_link import ANSWER_S, host_of, run_call
+from assent._client.channels.host_link import ANSWER_S, run_call
+from assent._client.channels.host_search import HostSearch, known_host
 from assent._client.session import ClientSession
-from cluster.channels.payments import AddInvoices, AskInvoices, AskQuote, News, PayInvoices, PaymentRequest
+from cluster.channels.payments import News, PaymentAsks, PaymentRequest, RestoreInvoices
 from cluster.devices.host_call import HostCall
 from cluster.devices.host_news import HostNews
 from cluster.errors import Misbehaviour, PeerError, one_line
@@ -20,8 +21,6 @@ from cluster.wallets.wallet import Wallet
 from lightning.values import decode, encode
 
 __all__ = ["NewsLine", "news_line"]
-
-Asks = AskQuote | PayInvoices | AddInvoices | AskInvoices
 
 _FRESH_S = 5.0
 """How long the log's height and the tip in a message are good for new requests."""
@@ -35,7 +34,8 @@ class NewsLine:
 
     def __init__(self, connection: ClientConnection, wallet: Wallet) -> None:
         self.connection, self.wallet = connection, wallet
-        self.host = host_of(wallet, connection.client.roster)
+        self._search = HostSearch()
+        self.host = self._search.host(connection, wallet)
         self.inbox = connection.client.host_news = HostNews(wallet.wallet_id, self.host.identity)
         self.latest: News | None = None
         self._heard_at, self._connected_at = 0.0, time.monotonic()
@@ -45,13 +45,13 @@ class NewsLine:
         """The newest message, unless it is too old to tell the log's height."""
         return self.latest if time.monotonic() - self._heard_at < _FRESH_S else None
 
-    def send(self, asks: Asks) -> HostCall:
+    def send(self, asks: PaymentAsks) -> HostCall:
         """Send a request, and repeat it until it is answered or the returned call is ended."""
         call = self._call(asks)
         self.connection.send(self.connection.client.call_host(call, now(), os.urandom(32)))
         return call
 
-    def ask(self, asks: Asks) -> News:
+    def ask(self, asks: PaymentAsks) -> News:
         """Send a request and return the answer, which `take` returns too.
 
         Raises:
@@ -59,7 +59,11 @@ class NewsLine:
             Misbehaviour: its answer is invalid.
         """
         try:
-            run_call(self.connection, call := self._call(asks), ANSWER_S)
+            while True:
+                run_call(self.connection, call := self._call(asks), ANSWER_S, self._has_moved)
+                if not self._has_moved():
+                    break
+                self._follow_host()
         except PeerError as error:  # this one names whichever coordinator was tried last
             raise self.silence() if error.code == "coordinator-unreachable" else error from None
         if (news := self.answer(call)) is None:
@@ -74,18 +78,19 @@ class NewsLine:
                 "upgrade it, restart it, and try again",
                 code="coordinator-too-old",
             )
-        return self._read(call.replies[self.host.identity]) if call.replies else None
+        return self._read(next(iter(call.replies.values()))) if call.replies else None
 
     def silence(self) -> PeerError:
         """Return the error for a host that does not answer."""
         return PeerError(
             f"coordinator {self.host.name}, which hosts the channels, does not answer; check that it runs "
-            "(`assent run`)",
+            "(`assent run`), or see `assent pages recover-channels`",
             code="channel-host-unreachable",
         )
 
     def take(self) -> list[News]:
         """Return the messages that have arrived since the last call. An invalid one is the same as none."""
+        self._follow_host()
         taken = []
         while self.inbox.payloads:
             try:
@@ -104,9 +109,20 @@ class NewsLine:
         else:
             self._connected_at = time.monotonic()
 
-    def _call(self, asks: Asks) -> HostCall:
+    def _has_moved(self) -> bool:
+        return self._search.has_moved(self.connection, self.wallet)
+
+    def _follow_host(self) -> None:
+        self._search.step(self.connection, self.wallet)
+        if (host := known_host(self.connection, self.wallet)) is not None and host != self.host:
+            self.host, self.inbox.host, self.latest = host, host.identity, None
+
+    def _call(self, asks: PaymentAsks) -> HostCall:
         topic, payload = Topic(self.wallet.wallet_id, NO_ID), encode(PaymentRequest(asks))
-        return HostCall(topic, os.urandom(32), (self.host.identity,), payload, kind=Kind.CHANNEL_PAYMENTS)
+        hosts, is_recovery = (self.host.identity,), isinstance(asks, RestoreInvoices)
+        return HostCall(
+            topic, os.urandom(32), hosts, payload, kind=Kind.CHANNEL_PAYMENTS, is_recovery=is_recovery
+        )
 
     def _read(self, payload: bytes) -> News:
         try:

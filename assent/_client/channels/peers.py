@@ -9,7 +9,7 @@ from typing import NamedTuple
 from cluster.errors import UsageError, one_line
 from curve import Point
 
-__all__ = ["Peer", "parse_peer"]
+__all__ = ["Peer", "parse_address", "parse_peer"]
 
 _DEFAULT_PORT = 9735
 _ADDRESS = re.compile(r"(?P<host>\[[0-9a-f:.]{2,45}\]|[a-z0-9][a-z0-9._-]{0,252})(:(?P<port>[0-9]{1,5}))?")
@@ -28,13 +28,30 @@ def parse_peer(text: str) -> Peer:
     node_id, _, address = text.strip().lower().partition("@")
     if not _is_node_id(node_id):
         raise _invalid(text, "NODE must be the peer's public key, 66 hex digits")
+    try:
+        return Peer(bytes.fromhex(node_id), _address(address))
+    except ValueError as problem:
+        raise _invalid(text, str(problem)) from None
+
+
+def parse_address(text: str) -> str:
+    """Parse `HOST:PORT`, where the port may be left out. Raise UsageError if it is malformed."""
+    try:
+        return _address(text.strip().lower())
+    except ValueError as problem:
+        raise UsageError(
+            f"`{one_line(text[:100])}` is not HOST:PORT: {problem}", code="invalid-peer"
+        ) from None
+
+
+def _address(address: str) -> str:
     match = _ADDRESS.fullmatch(address)
     if match is None or not _is_host(match["host"]):
-        raise _invalid(text, "HOST must be a name, an IPv4 address, or an IPv6 address in brackets")
+        raise ValueError("HOST must be a name, an IPv4 address, or an IPv6 address in brackets")
     port = int(match["port"] or _DEFAULT_PORT)
     if not 0 < port < 1 << 16:
-        raise _invalid(text, "PORT must be 1 to 65535")
-    return Peer(bytes.fromhex(node_id), f"{match['host']}:{port}")
+        raise ValueError("PORT must be 1 to 65535")
+    return f"{match['host']}:{port}"
 
 
 def _is_node_id(text: str) -> bool:

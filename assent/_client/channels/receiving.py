@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import time
 from collections.abc import Sequence
+from contextlib import suppress
 
 from assent._client.channels.capacity import refresh_capacity
 from assent._client.channels.host_link import refusal_error
+from assent._client.channels.invoice_locks import forgotten_invoices
 from assent._client.channels.news_line import NewsLine, news_line
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.reporting import Reporter
@@ -15,6 +17,7 @@ from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.channels.payments import MAX_BATCH, AskInvoices, News
 from cluster.devices.host_call import HostCall
+from cluster.errors import PeerError
 from cluster.records.payments import InvoicePaidRecord, InvoiceRecord
 from lightning.preimages import hash_of
 
@@ -58,6 +61,7 @@ class InvoiceWatch:
         self._ledger, self._line = ledger, line
         self._after, self._ask_at = 0, 0.0
         self._call: HostCall | None = None
+        self._restoring: HostCall | None = None
 
     def step(self, arrived: Sequence[News]) -> bool:
         """Store what has arrived, and ask the next question if it is due. Return True if a record was added."""
@@ -68,6 +72,10 @@ class InvoiceWatch:
             self._call = self._line.send(AskInvoices(tuple(hash_ for _, hash_ in page))) if page else None
             self._after = page[-1][0] if len(page) == MAX_BATCH else 0
             self._ask_at = time.monotonic() + (_NEXT_PAGE_S if self._after else _ASK_EVERY_S)
+        if (forgotten := forgotten_invoices(self._ledger, arrived)) is not None:
+            if self._restoring is not None:
+                self._restoring.end()
+            self._restoring = self._line.send(forgotten)
         return store_paid(self._ledger, arrived)
 
 
@@ -103,4 +111,7 @@ def _ask(wallet: SyncedWallet, line: NewsLine, hashes: tuple[bytes, ...]) -> Non
     news = line.ask(AskInvoices(hashes))
     if news.refused is not None:
         raise refusal_error(news.refused, "the host does not show the invoices")
+    if (forgotten := forgotten_invoices(wallet.ledger, [news])) is not None:
+        with suppress(PeerError):  # a host of an older release cannot take them
+            line.ask(forgotten)
     store_paid(wallet.ledger, line.take())

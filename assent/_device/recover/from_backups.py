@@ -48,6 +48,7 @@ from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
 from cluster.wallets.backup import MAX_FILE_BYTES, every_wallet, made_ms_in, write_backup
+from cluster.wallets.backup_channels import channels_in
 from cluster.wallets.backup_swaps import swaps_in
 from cluster.wallets.channel_wallet import is_channel_wallet
 
@@ -115,13 +116,17 @@ def recover_from_backups(
 def _wallet_records(
     options: RecoveryOptions, backup_files: Sequence[Path], backups: Sequence[Read], progress: Progress
 ) -> list[Record]:
-    """Return the records of each wallet's used addresses, creation time and swaps."""
+    """Return the records of each wallet's used addresses, creation time, swaps and notes of channels."""
     at_ms, wallets = now_ms(), [wallet for _, wallet in backups]
     used = UsedRecord(at_ms, options.next_receive, options.next_change)
     records = [note(used, wallet.wallet_id) for _, wallet in every_wallet(backups)]
     records += birthdays(backup_files, wallets, at_ms)
     for path, wallet in zip(backup_files, wallets, strict=True):
         records += records_of_swaps(swaps_of_file(progress, path), wallet, at_ms)
+        if is_channel_wallet(wallet.charter):
+            from assent._device.recover.channels import channel_records
+
+            records += channel_records(path, wallet, at_ms, progress)
     return records
 
 
@@ -130,7 +135,9 @@ def _backup_files(paths: Sequence[Path], backups: Sequence[Read]) -> dict[str, b
     files = {}
     for path, (backup, wallet) in zip(paths, backups, strict=True):
         given = read_user_file(path, max_bytes=MAX_FILE_BYTES)
-        files[wallet.charter.name] = write_backup(backup, made_ms_in(given), swaps_in(given)[0])
+        files[wallet.charter.name] = write_backup(
+            backup, made_ms_in(given), swaps_in(given)[0], channels_in(given)[0]
+        )
     return files
 
 

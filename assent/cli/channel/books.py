@@ -89,7 +89,7 @@ def upload(call: Call, *, wallet: str, file: Path) -> None:
     known = known_channel_wallet(call, wallet)
     data = read_book(file, known.wallet)
     with linked(call, known) as (client, link):
-        book = upload_book(link, data, client.progress)
+        book = upload_book(link, data, client.party.datadir, client.progress)
         _print_uploaded(call, [book], len(link.ask().books))
 
 
@@ -100,7 +100,7 @@ def _deal_and_upload(call: Call, wallet: str, bits: int, count: int) -> None:
         check_room(link.ask(), count)
         for _ in range(count):
             data = deal_book(group.network, group.key, bits, client.keys.identity(), client.progress)
-            books.append(upload_book(link, data, client.progress))
+            books.append(upload_book(link, data, client.party.datadir, client.progress))
         _print_uploaded(call, books, len(link.ask().books))
 
 

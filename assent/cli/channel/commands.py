@@ -10,12 +10,16 @@ from assent.cli.channel.listening import listen
 from assent.cli.channel.listing import listed, show
 from assent.cli.channel.opening import open_command
 from assent.cli.channel.options import LIMITS
+from assent.cli.channel.recovery import address, host, recover
 from assent.cli.channel.setup import setup
 
 __all__ = ["channel"]
 
 
-@click.group(commands=[setup, listen, deal, upload, open_command, listed, show, close], epilog=LIMITS)
+@click.group(
+    commands=[setup, listen, deal, upload, open_command, listed, show, close, address, host, recover],
+    epilog=LIMITS,
+)
 def channel() -> None:
     """Open and close Lightning channels whose key is split among the nodes. Not on mainnet.
 

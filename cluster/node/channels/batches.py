@@ -8,7 +8,7 @@ from typing import Annotated
 
 import msgspec
 
-from cluster.channels import handover, orders
+from cluster.channels import handover, hosts, orders
 from cluster.channels.orders import MAX_ORDERS, NONCES_GONE, Order, Refused, Replies, Reply
 from cluster.messages.codec import BadMessage
 from cluster.messages.kinds import KINDS, Kind
@@ -92,6 +92,8 @@ def _channel_of(order: Order) -> bytes:
         case orders.AskPreimage() | orders.ShowPreimage():
             return b""
         case handover.AskHandover() | handover.AskRetirements() | handover.ShowPastHtlcs():
+            return b""
+        case hosts.ShowHost() | hosts.KeepNotes() | hosts.AskIdentity():
             return b""
         case orders.AskVerdict():
             return order.proposal.channel

@@ -18,6 +18,7 @@ from cluster.messages.hello import reads_channel_payments, reads_channel_recover
 from cluster.messages.kinds import Kind
 from cluster.node.chain import ChainHandler
 from cluster.node.channels.addresses import AddressHandler
+from cluster.node.channels.backups import backup_items
 from cluster.node.channels.batches import answer_batch, refuse_stranger
 from cluster.node.channels.continuity import Continuity
 from cluster.node.channels.exchange import Exchange
@@ -93,6 +94,10 @@ class ChannelHandler:
         member = self.members.get(wallet_id)
         # The member's own view decides, or a host that stops the log would block changes of the roster for good.
         return member is not None and any(map(member.judging.gate.holds_coins, member.membership.channels))
+
+    def backup_items(self, wallet_id: bytes) -> list[bytes]:
+        """Return what a wallet's backup must hold of its channels."""
+        return backup_items(self.members[wallet_id].hosts.kept) if wallet_id in self.members else []
 
     def is_claim(self, wallet_id: bytes, spent: Spent, turn: Turn) -> bool:
         """Return True if a confirmed spend of a wallet's coins only paid for one of our commitments."""
@@ -182,7 +187,7 @@ class ChannelHandler:
             # The host knows the height that it has certified, and a report for each entry would only cost time.
             if last is None or report != replace(last, height=report.height) or due_ms <= now_ms:
                 sent = readable_report(report) if self._is_older(coordinator) else report
-                sent = replace(sent, back=None) if self._lacks_recovery(coordinator) else sent
+                sent = replace(sent, back=None, hosting=b"") if self._lacks_recovery(coordinator) else sent
                 body = ChannelPayload(encode(Replies(report=sent)))
                 turn.send(Kind.CHANNEL_REPLIES, coordinator, body, wallet_id=wallet_id)
                 self._reported[coordinator, wallet_id] = report, now_ms + REPORT_EVERY_MS

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TypeVar
 
+from cluster.channels.host_requests import NameHost
 from cluster.channels.orders import BEHIND, NOT_READY, AskAbandon, AskVerdict, Judged, Wishes
 from cluster.channels.requests import CloseChannel, OpenChannel, Request
 from cluster.judge.judgement import Judge
@@ -44,7 +45,7 @@ MAX_BIRTH_BLOCKS = 1_008
 MAX_VERDICTS_AN_HOUR = 64
 """Each verdict is stored, so a hostile host must not get them without limit."""
 
-_Asks = TypeVar("_Asks", OpenChannel, CloseChannel)
+_Asks = TypeVar("_Asks", OpenChannel, CloseChannel, NameHost)
 
 
 class Judging:
@@ -256,6 +257,12 @@ class Judging:
         _refuse(closing_violations(self._profile, client, force=force, fee_sats=asks.fee_sats, frozen=frozen))
 
     # Clients' messages.
+
+    def read_request(self, request: SignedMessage, kind: type[_Asks], turn: Turn) -> tuple[bytes, _Asks]:
+        """Return the client of a valid request, and what it asks. Raise Refusal if that client is suspended."""
+        message, asks = self._read(request, kind, turn)
+        self._check_not_suspended(message.header.sender)
+        return message.header.sender, asks
 
     def _read(self, request: SignedMessage | None, kind: type[_Asks], turn: Turn) -> tuple[Message, _Asks]:
         """Verify that a client of the roster signed this request for this wallet, and that it has not expired."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from cluster.channels import orders
+from cluster.channels import hosts, orders
 from cluster.channels.handover import HandoverOrder
 from cluster.channels.orders import Done, Order, Reply, Report
 from cluster.judge.judgement import Judge
@@ -17,6 +17,7 @@ from cluster.node.channels.claiming import Claiming
 from cluster.node.channels.coming_back import ComingBack
 from cluster.node.channels.exits import Exits
 from cluster.node.channels.following import Follower
+from cluster.node.channels.hosts import Hosts
 from cluster.node.channels.judging import Judging
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.outlook import AT_RISK
@@ -30,7 +31,6 @@ from cluster.node.channels.signing import ChannelSigner
 from cluster.node.signing import SigningHandler
 from cluster.records.log import Body
 from cluster.records.past import RecordLog
-from cluster.wallets.channel_wallet import channel_spec
 from lightning.bolt3.tx import Outpoint
 from lightning.log.certificates import sign_verdict
 from lightning.log.state import Stage
@@ -96,6 +96,7 @@ class Member:
         self._coming_back = ComingBack(membership, secrets, judge)
         self.follower.listeners.append(self._coming_back.certified)
         self.judging = Judging(membership, judge, self.claiming.view)
+        self.hosts = Hosts(membership, secrets, judge, self.judging)
         self.preimages = PreimageOpener(
             membership, secrets, self.claiming, self.judging.gate.channels_covered
         )
@@ -117,18 +118,25 @@ class Member:
     def apply(self, entry: Body) -> None:
         """Pass a new or replayed record of this wallet to every part."""
         self.membership.apply(entry)
+        self.hosts.apply(entry)
         self.judging.apply(entry)
         self.claiming.apply(entry)
         self.closes.apply(entry)
 
     def needs(self, entry: Body) -> bool:
         """Return False for a record that a snapshot may archive."""
-        return self.membership.needs(entry) and self.judging.needs(entry) and self.claiming.needs(entry)
+        return (
+            self.membership.needs(entry)
+            and self.hosts.needs(entry)
+            and self.judging.needs(entry)
+            and self.claiming.needs(entry)
+        )
 
     # Reports.
 
     def report(self, turn: Turn) -> Report:
         """Return what the coordinators must know of this member, and tell its owner of new warnings."""
+        self.hosts.follow(turn)
         self.claiming.remember(turn)
         self.closes.tick(turn)
         membership, fault, on_chain = self.membership, self.membership.fault(), self.claiming.report(turn.now)
@@ -151,6 +159,7 @@ class Member:
             unsettled=self.payments.ends.unsettled(),
             trouble=(_SUSPENDED if self._is_host_suspended() else "") if fault is None else fault.reason,
             preimages=self.claiming.preimages_for_log(),
+            hosting=self.hosts.account()[1],
             channels_covered=self.judging.gate.channels_covered(),
             back=self._coming_back.request(),
         )
@@ -171,7 +180,11 @@ class Member:
         self.membership.check_network()
         if isinstance(order, _OfAnyCoordinator):
             return self._obey_anybody(coordinator, order, turn)
+        if isinstance(order, hosts.ShowHost):
+            return self.hosts.show(order, coordinator, turn)
         self._check_host(coordinator)
+        if isinstance(order, hosts.KeepNotes | hosts.AskIdentity):
+            return self.hosts.keep(order, turn) if isinstance(order, hosts.KeepNotes) else self.hosts.open()
         if isinstance(order, orders.Certified):
             return self.follower.certified(order, turn)
         if isinstance(order, orders.Propose):
@@ -236,19 +249,15 @@ class Member:
                 return self.claiming.show_preimage(order, turn)
 
     def _check_host(self, coordinator: bytes) -> None:
-        if not self._is_host(coordinator):
+        if not self.hosts.is_host(coordinator):
             raise Refusal(
                 NOT_THE_HOST, "only the coordinator that the wallet names as its host may ask for this"
             )
         if self._is_host_suspended():
             raise Refusal(NOT_THE_HOST, _SUSPENDED)
 
-    def _is_host(self, identity: bytes) -> bool:
-        spec = channel_spec(self.membership.wallet.charter)
-        return spec is not None and identity.startswith(spec.host_prefix)
-
     def _is_host_suspended(self) -> bool:
-        return any(map(self._is_host, self._judge.suspensions.keys))
+        return any(map(self.hosts.is_host, self._judge.suspensions.keys))
 
     def _sign_close(self, order: orders.SignClose, turn: Turn) -> Reply:
         if order.peer_psig is None and order.request is None:

@@ -32,6 +32,7 @@ from lightning.log.events import Acknowledged, Certified
 from lightning.log.promises import Promises
 from lightning.log.state import Channel, State
 from lightning.log.steps import Certificate, Fact, Verdict
+from lightning.notes import ChannelNote, channel_of
 from lightning.values import MAX_CHANNELS, Refusal
 
 MAINNET = "channel-mainnet"
@@ -55,7 +56,7 @@ class Membership:
         self.group = group_of(wallets[wallet_id], roster)
         self.index = self.group.members.index(identity.public)
         self.continuity = continuity
-        self._identity = identity
+        self._identity, self.me = identity, identity.public
         self._wallets = wallets
         self.promises = Promises()
         self.exits_approved: set[bytes] = set()
@@ -70,6 +71,7 @@ class Membership:
         self._secrets: dict[bytes, tuple[int, bytes]] = {}
         """By channel, the number and secret of a commitment that the peer has revoked outside this member's log."""
         self._storing: tuple[Body, Stored] | None = None
+        self._notes: tuple[ChannelNote, ...] = ()
         self._channels: tuple[Channel, ...] | None = ()
         self.verdict_on = lru_cache(2 * MAX_CHANNELS)(self._state_fact)
         """Signs a fact. A report repeats its facts after every record."""
@@ -167,7 +169,20 @@ class Membership:
                 _merged(known, self._shown_of(key), self.opened(key), self._secrets.get(key))
                 for key, known in versions.items()
             )
+            self._channels = self._with_noted(self._channels)
         return self._channels
+
+    def take_notes(self, notes: tuple[ChannelNote, ...]) -> None:
+        """Take the channels' notes. One that the log lacks comes from a backup, and is watched for claims."""
+        self._notes, self._channels = notes, None
+
+    def _with_noted(self, logged: tuple[Channel, ...]) -> tuple[Channel, ...]:
+        channels = {channel.id: channel for channel in logged}
+        for note in self._notes:
+            known = channels.get(note.channel)
+            if note.channel not in self.state.used_ids if known is None else known.terms is None:
+                channels[note.channel] = channel_of(self.group, note)
+        return tuple(channels.values())
 
     def _shown_of(self, channel_id: bytes) -> list[Channel]:
         # Before our first commitment is certified, a rival may name another funding coin, and nothing is at stake.

@@ -23,6 +23,7 @@ from lightning.book import BOOK_TAG, Lock, Purpose, lock_label
 from lightning.group import Group
 from lightning.keys import Role, base_path
 from lightning.log.state import Signers
+from lightning.node_key import identity_label
 from lightning.preimages import InvoiceLock, invoice_label
 from lightning.signing import BySigner, KeyTask, check_nonces, scaled_key
 from lightning.values import Refusal, digest
@@ -204,6 +205,10 @@ class ChannelSecrets:
         """Return this member's opening of a preimage. Raise ValueError if the lock is not for its hash and amount."""
         label = invoice_label(group.key, invoice.payment_hash, invoice.msat)
         return opening(self._share(group), invoice.lock, label)
+
+    def identity_opening(self, group: Group, lock: bytes) -> bytes:
+        """Return this member's opening of the node key. Raise ValueError if the lock was made for anything else."""
+        return opening(self._share(group), lock, identity_label(group.key, lock[:33]))
 
     def wipe(
         self,

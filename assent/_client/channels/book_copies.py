@@ -1,0 +1,45 @@
+"""A client's copies of the books that it has uploaded. They are public, and a new host needs them."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from pathlib import Path
+
+from cluster.errors import StateError
+from cluster.storage.datadir import DataDir
+from cluster.storage.files import write_private
+from lightning.log.state import State
+
+__all__ = ["BookCopies"]
+
+
+class BookCopies:
+    """The files `books/WALLET/BOOK.book` in a client's data directory."""
+
+    def __init__(self, datadir: DataDir, wallet_id: bytes) -> None:
+        self._directory = datadir.books_dir / wallet_id.hex()[:16]
+
+    def path(self, book_id: bytes) -> Path:
+        """Return where the copy of a book is, if there is one."""
+        return self._directory / f"{book_id.hex()}.book"
+
+    def ids(self) -> list[bytes]:
+        """Return the ids of the copies."""
+        return [bytes.fromhex(path.stem) for path in sorted(self._directory.glob("[0-9a-f]" * 64 + ".book"))]
+
+    def keep(self, book_id: bytes, data: bytes) -> None:
+        """Store a copy. Raise StateError if that fails."""
+        try:
+            for directory in (self._directory.parent, self._directory):
+                directory.mkdir(mode=0o700, exist_ok=True)
+        except OSError as error:
+            raise StateError(f"{self._directory}: {error.strerror}", code="write-failed") from None
+        write_private(self.path(book_id), data)
+
+    def delete_used(self, state: State) -> None:
+        """Delete the copies of the books whose channels have left a certified state."""
+        in_use = {channel.proposal.book.id for channel in state.channels}
+        for book_id in self.ids():
+            if book_id in state.used_ids and book_id not in in_use:
+                with suppress(OSError):
+                    self.path(book_id).unlink()

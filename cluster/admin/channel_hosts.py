@@ -1,0 +1,40 @@
+"""Stores the owner's approval of a new host for a channel wallet."""
+
+from __future__ import annotations
+
+from cluster.admin.channel_replies import HostApproved
+from cluster.admin.channel_requests import ApproveHost
+from cluster.errors import StateError, UsageError, one_line
+from cluster.machine.step import Now, Step
+from cluster.node.node import Node
+
+__all__ = ["approve_host"]
+
+
+def approve_host(node: Node, request: ApproveHost, now: Now, entropy: bytes) -> tuple[HostApproved, Step]:
+    """Approve the waiting change that names a coordinator. Raise ClusterError, with nothing changed, if none does."""
+    name, members = (
+        one_line(request.host[:40]),
+        () if node.channels is None else node.channels.members.values(),
+    )
+    found = [
+        (member, change)
+        for member in members
+        for change in member.hosts.waiting(now.wall_ms)
+        if request.wallet in {"", member.membership.wallet.charter.name}
+        and node.roster.name_of(change.host) == request.host
+    ]
+    if not found:
+        raise StateError(
+            f"no client has asked for {name} as the host, or it is the host already; a client asks with "
+            "`assent channel host NAME`, while that coordinator runs",
+            code="command-not-applicable",
+        )
+    if len(found) > 1:
+        raise UsageError(
+            f"{name} is asked to host several wallets; choose one with --wallet", code="ambiguous-wallet"
+        )
+    [(member, change)] = found
+    step = node.visited(lambda turn: member.hosts.approve(change, turn), now, entropy)
+    charter = member.membership.wallet.charter
+    return HostApproved(charter.name, request.host, charter.t), step
