@@ -61,8 +61,6 @@ class Fellows:
         """Returns the nodes that are members of a wallet in another epoch."""
         self.on_link: list[Callable[[bytes], None]] = []
         """Each is called with the identity of a node to which a connection is new."""
-        self.by_kind: dict[Kind, Callable[[Message, Turn], None]] = {}
-        """Who takes the other kinds of message that nodes send each other. It must check the sender's membership."""
         self.dropped: Counter[bytes] = Counter()
         """By sender, the messages and items beyond an allowance, or about a wallet that the two do not share."""
         self._readers: dict[object, _Reader] = {}
@@ -125,9 +123,6 @@ class Fellows:
     def receive(self, message: Message, turn: Turn) -> None:
         """Pass on the items of a message with a checked header. Raise BadMessage if it is malformed."""
         header, now_ms = message.header, turn.now.monotonic_ms
-        if header.kind in self.by_kind:
-            self.by_kind[header.kind](message, turn)
-            return
         if header.kind is not Kind.CHANNEL_FELLOW or not isinstance(message.body, ChannelPayload):
             raise BadMessage("letter-role", f"a node may not send a {header.kind.name} to another node")
         sender = Fellow(header.wallet_id, header.sender)

@@ -17,6 +17,7 @@ from cluster.channels.orders import (
     ExitOpening,
     Publish,
 )
+from cluster.channels.requests import CloseChannel, Request
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.kinds import Kind
 from cluster.node.channels import fellows
@@ -153,8 +154,10 @@ def test_an_entry_that_only_a_hostile_fellow_has_acknowledged_forces_no_exit_and
 
 def test_rivals_of_one_commitment_with_other_htlc_signatures_are_stored_once_and_give_one_exit():
     cluster = Unhosted().accept()
-    cluster.close(force=True)
-    order = cluster.take_over(lambda order: isinstance(order, AskExit))
+    asks = ChannelPayload(encode(Request(CloseChannel(cluster.channel_id, True, 0))))
+    request = cluster.signed("client", Kind.CHANNEL_REQUEST, HOST, asks, wallet_id=cluster.wallet.wallet_id)
+    order = AskExit(cluster.channel_id, request)
+    cluster.stop(HOST)
     first, second = (cluster.command(name, order) for name in (HOSTILE, VICTIM))
     membership = cluster.member(VICTIM).membership
     channel, rival = membership.state.channels[0], replace(first.commitment, htlc_signatures=(bytes(64),))
