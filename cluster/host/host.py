@@ -156,11 +156,6 @@ class Host:
     # For the process.
 
     @property
-    def is_named(self) -> bool:
-        """True if a channel wallet names this coordinator as its host."""
-        return any(wallet.parts.log.leads for wallet in self.wallets.values())
-
-    @property
     def node_key(self) -> NodeKey | None:
         """The key to attach, which may be an earlier host's. It is None while this coordinator hosts no wallet."""
         return self._key_beside(NO_ID)

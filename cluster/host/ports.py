@@ -101,10 +101,6 @@ class PeerSide(Protocol):
     """The host, as its process sees it."""
 
     @property
-    def is_named(self) -> bool:
-        """True if a channel wallet names this coordinator as its host. Otherwise it needs no sockets and no books."""
-
-    @property
     def node_key(self) -> NodeKey | None:
         """The key to attach, which may be an earlier host's. It is None while this coordinator hosts no wallet."""
 

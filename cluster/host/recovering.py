@@ -79,6 +79,15 @@ class Recovery:
                 if (connection := wallet.peers.connection(note.peer)) is not None:
                     self._ask(note, connection.talk(wire_channel_id(note.txid, note.vout)))
 
+    def check_not_lost(self) -> None:
+        """Raise Refusal if the wallet's log can never go on."""
+        if self._is_lost():
+            raise Refusal(
+                Trouble.LOST,
+                "the members have lost their records, so this wallet opens no more channels; get the coins back "
+                "with `assent channel recover`, and make a new channel wallet",
+            )
+
     def _carry_out(self, asks: HostAsks, message: Message) -> None:
         if isinstance(asks, NameHost):
             self._succession.ask_owners(asks.change, message.signed)

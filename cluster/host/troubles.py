@@ -22,6 +22,7 @@ class Trouble(StrEnum):
     MAINNET = "channel-mainnet"
     NOT_HOST = "channel-not-host"
     NODE_ID = "channel-node-id"
+    LOST = "channel-wallet-lost"
     NOT_LOST = "channel-not-lost"
     UNKNOWN = "channel-unknown"
     WRONG_PHASE = "channel-phase"

@@ -165,6 +165,7 @@ class HostedWallet:
             if isinstance(request.asks, BookPiece):
                 book_bytes = requests.add_piece(self._usable_parts(), request.asks)
             elif isinstance(request.asks, OpenChannel):
+                self._recovery.check_not_lost()
                 requests.open_channel(self._usable_parts(), request.asks, message)
             elif not isinstance(request.asks, Query):
                 self._carry_out(request.asks, message)
