@@ -17,7 +17,7 @@ from cluster.members.channel_changes import (
 from cluster.members.nodes import Exit
 from cluster.members.statements import Edits
 from cluster.node.channels.handler import ChannelHandler
-from cluster.node.channels.handover_relay import HandoverRelay
+from cluster.node.channels.retirement_relay import RetirementRelay
 from lightning.log.returning import sure_members
 from lightning.log.state import RECOVERY_RULES, Stage
 
@@ -28,7 +28,7 @@ class ChannelChanges:
     def __init__(self, board: Board, channels: ChannelHandler) -> None:
         self._board, self._members, self._addresses = board, channels.members, channels.addresses
         self.has_channels = channels.has_channels
-        self._relay = HandoverRelay(channels.members, channels.fellows)
+        self._relay = RetirementRelay(channels.members, channels.fellows)
 
     def follow(self, wallet_id: bytes) -> None:
         """Change shares in the same commit as the certified state that demands it."""
