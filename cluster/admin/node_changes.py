@@ -106,9 +106,8 @@ def _left_out(board: Board, edits: Edits) -> Iterator[WalletLeftOut]:
             board, [member.identity for member in charter.members], (*edits.lost, *edits.stolen)
         )
         if is_channel_wallet(first):
-            why = (
-                change_obstacle(board, first, edits)
-                or "this device cannot tell that its members could hand it over"
+            why = change_obstacle(board, first, edits) or (
+                "a successor is no computer, a member has an older release, or the proposer is no member of it"
             )
             do = f"for other members, {CLOSE_FIRST}; then empty it, and make another with `assent channel setup`"
         elif why := resharing_obstacle(first) or (

@@ -139,7 +139,7 @@ def read_status(wallet: Wallet, payload: bytes) -> Status:
     """Parse a host's reply, and verify the certificate of its state. Raise Misbehaviour if either fails."""
     try:
         status = decode(payload, Status)
-        check_certified(group_of(wallet), status.state, status.certificate)
+        check_certified(group_of(wallet).of_epoch(status.state.epoch), status.state, status.certificate)
     except (ValueError, Refusal) as fault:
         raise Misbehaviour(
             f"the host's account of the channels is invalid ({one_line(str(fault))}); check that machine",
@@ -155,7 +155,7 @@ def dealing_key(wallet: Wallet) -> str:
 
 def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
     """Describe a status from `read_status`. A certified channel is listed even if the host leaves it out."""
-    group, troubles = group_of(wallet), dict(status.troubles)
+    group, troubles = group_of(wallet).of_epoch(status.state.epoch), dict(status.troubles)
     hosted = {channel.channel: channel for channel in status.channels}
     hidden = [_unhosted(channel) for channel in status.state.channels if channel.id not in hosted]
     sendable, receivable, warnings = movable(status, group.w)

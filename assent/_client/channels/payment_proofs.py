@@ -39,11 +39,11 @@ class Proofs:
 
     def has_lapsed(self, payment: log.Payment, said: PaymentNews) -> bool:
         """Return True if w members have stated that they never approve this payment."""
-        try:
-            check_verdicts(self._group, Lapsed(payment), said.lapsed)
-        except Refusal:
-            return False
-        return True
+        for group in self._group.sharings or (self._group,):  # the members may have changed since
+            with suppress(Refusal):
+                check_verdicts(group, Lapsed(payment), said.lapsed)
+                return True
+        return False
 
     @cached_property
     def _ends(self) -> dict[log.Payment, End]:

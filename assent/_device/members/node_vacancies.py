@@ -25,6 +25,8 @@ from cluster.members.nodes import Exit
 from cluster.members.statements import Member
 from cluster.roster.roster import NodeEntry
 from cluster.storage.datadir import DataDir
+from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.wallets.origin import Origin
 
 __all__ = ["NodeOptions", "Offer", "node_addition", "node_replacement", "renewed_node"]
 
@@ -82,14 +84,15 @@ def node_replacement(
     successor: str = "",
     renewed: NodeEntry | None = None,
     own_coordinator: bytes = b"",
+    works: bool = False,
 ) -> Offer:
     """Return the offer of a successor for each of these nodes, which have left in this `way`.
 
     `renewed` is the voter's own node, if that takes a new seed phrase in the same change. So do its client, and
-    the coordinator on its device, whose identity key is `own_coordinator`.
+    the coordinator on its device, whose identity key is `own_coordinator`. A retired node must be one that `works`.
     """
     cluster = Cluster.at(voter)
-    board, old = cluster.board, _nodes_named(cluster, names, way)
+    board, old = cluster.board, _nodes_named(cluster, names, way, works=works)
     if successor and len(old) != 1:
         raise UsageError("--with names the successor of one other node", code="conflicting-options")
     check_names(*filter(None, [successor]))
@@ -118,6 +121,8 @@ def node_replacement(
         leaving[renewed.identity] = Exit.RENEWED
         removed += [seat.replaces for seat in own.seats[1:] if seat.replaces]
     origins = cluster.dealable(leaving, "node-not-replaceable")
+    if not options.has_client:
+        origins = _without_channel_wallets(board, origins)
     vacancy = NodeVacancy(tuple(places), origins, leaving, options.t, tuple(removed), own=own)
     return Offer(vacancy, choices)
 
@@ -134,11 +139,17 @@ def renewed_node(datadir: DataDir, board: Board, names: Sequence[str]) -> NodeEn
     return node
 
 
+def _without_channel_wallets(board: Board, origins: tuple[Origin, ...]) -> tuple[Origin, ...]:
+    """Leave out the wallets of which a phone or an air-gapped signer can be no member."""
+    barred = {charter.wallet_id for charter in board.charters.values() if is_channel_wallet(charter)}
+    return tuple(origin for origin in origins if origin.wallet_id not in barred)
+
+
 def _companions(cluster: Cluster, node: NodeEntry) -> list[Member]:
     return sorted(cluster.companions(node.identity), key=lambda member: member.kind)
 
 
-def _nodes_named(cluster: Cluster, names: Sequence[str], way: Exit) -> list[NodeEntry]:
+def _nodes_named(cluster: Cluster, names: Sequence[str], way: Exit, *, works: bool) -> list[NodeEntry]:
     nodes = []
     for name in dict.fromkeys(names):
         if (node := node_named(cluster.board, name)) is None:
@@ -147,9 +158,10 @@ def _nodes_named(cluster: Cluster, names: Sequence[str], way: Exit) -> list[Node
                 "replaced with it, and any other member in a separate change",
                 code="conflicting-options",
             )
-        if way is Exit.RETIRED:
+        if way is Exit.RETIRED and not works:
             raise UsageError(
-                f"say what happened to {name}: give --lost if nobody else can use it, and otherwise --stolen",
+                f"say what happened to {name}: give --lost if nobody else can use it, and otherwise --stolen; "
+                "give --retire if it still works",
                 code="node-not-replaceable",
             )
         if node.identity == cluster.board.me and way >= Exit.LOST:

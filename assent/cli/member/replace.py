@@ -24,6 +24,9 @@ __all__ = ["replace"]
     is_flag=True,
     help="Like --lost. Also freezes a node's wallets, and says how to stop the thief.",
 )
+@click.option(
+    "--retire", is_flag=True, help="The old node still works, and stays on until the change is done."
+)
 @click.option("--new-words", is_flag=True, help="Make this node its own successor, with a new seed phrase.")
 @click.option(
     "--kdf-memory", type=int, help="With --new-words: memory of the passphrase hash, in MiB (default: 256)."
@@ -37,6 +40,7 @@ def replace(
     successor: str,
     lost: bool,
     stolen: bool,
+    retire: bool,
     new_words: bool,
     kdf_memory: int | None,
     options: NewcomerOptions,
@@ -56,9 +60,10 @@ def replace(
       assent member replace home --lost --listen 192.168.1.30:7711
       assent member replace spare --lost --air-gapped
       assent member replace home --new-words
+      assent member replace office --retire
       assent member replace ben --with cara
       assent member replace home-coordinator home-client --listen 192.168.1.30:7711
     """
     from assent.cli.member.replacing import Replacement, run_replacement
 
-    run_replacement(call, Replacement(names, successor, lost, stolen, new_words, kdf_memory), options)
+    run_replacement(call, Replacement(names, successor, lost, stolen, new_words, kdf_memory, retire), options)

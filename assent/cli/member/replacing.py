@@ -37,6 +37,7 @@ class Replacement:
     stolen: bool = False
     new_words: bool = False
     kdf_memory_mib: int | None = None
+    retire: bool = False
 
 
 def run_replacement(call: Call, wish: Replacement, options: NewcomerOptions) -> None:
@@ -72,7 +73,14 @@ def _replace_nodes(call: Call, board: Board, wish: Replacement, options: Newcome
             own_identity_beside(datadir.beside("coordinator").database),
         )
         return node_replacement(
-            voter, others, way, for_nodes, successor=wish.successor, renewed=renewed, own_coordinator=own
+            voter,
+            others,
+            way,
+            for_nodes,
+            successor=wish.successor,
+            renewed=renewed,
+            own_coordinator=own,
+            works=wish.retire,
         )
 
     invite_nodes(call, offer_of, options, wish.kdf_memory_mib)
@@ -80,6 +88,9 @@ def _replace_nodes(call: Call, board: Board, wish: Replacement, options: Newcome
 
 def _exit_of(wish: Replacement, options: NewcomerOptions) -> Exit:
     way = exit_of(lost=wish.lost, stolen=wish.stolen)
+    if wish.retire:
+        others = {"--lost": wish.lost, "--stolen": wish.stolen, "--new-words": wish.new_words}
+        refuse_given(others, "does not go with --retire")
     if wish.new_words and options.air_gapped:  # the old data directory still deals, and a new one joins
         refuse_given(
             {"--lost": wish.lost, "--stolen": wish.stolen}, "does not go with --new-words --air-gapped"
@@ -90,6 +101,7 @@ def _exit_of(wish: Replacement, options: NewcomerOptions) -> Exit:
 
 def _replace_member(call: Call, wish: Replacement, options: NewcomerOptions) -> None:
     options.check_not_for_nodes()
+    refuse_given({"--retire": wish.retire}, "is only for a node")
 
     def vacancy_of(shown: MembersShown) -> Vacancy:
         vacancy = replacement(shown, wish.names, wish.successor, options.listen)
