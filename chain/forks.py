@@ -82,13 +82,9 @@ class Fork(Headers):
         self._recent.clear()
         self.rebase()
 
-    def includes_stored(self, height: int) -> bool:
-        """Return True if this chain has the store's block at `height`."""
-        return height <= self._base[0]
-
     def outweighs(self, height: int) -> bool:
         """Return True if this chain has the store's block at `height`, or else more work than the store up to there."""
-        if self.includes_stored(height):
+        if height <= self._base[0]:
             return True
         first = max(self._base[0], height - _COMPARED_BLOCKS) + 1
         stored = [raw for at in range(first, height + 1) if (raw := Headers.header_at(self, at))]

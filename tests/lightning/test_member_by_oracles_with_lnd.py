@@ -2,6 +2,7 @@
 
 import os
 import shutil
+from contextlib import suppress
 
 import pytest
 from e2e.tour import REPOSITORY
@@ -9,6 +10,7 @@ from worlds import channel_cluster as worlds
 from worlds.channel_cluster import AnchoredCluster, channel_cluster
 from worlds.lnd import Lnd
 
+from cluster.errors import Refused
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
 
@@ -39,13 +41,20 @@ class WithOracles(AnchoredCluster):
 
 
 def test_a_member_without_a_backend_opens_is_paid_and_exits(btcd, tmp_path, monkeypatch):
-    configure = worlds._configure
+    configure, set_up = worlds._configure, worlds._set_up
+
+    def once_heartbeats_show_the_backends(cluster, threshold):
+        for _ in range(5):
+            with suppress(Refused):
+                return set_up(cluster, threshold)
+        return set_up(cluster, threshold)
 
     def without_a_backend(cluster, name, **keys):
         if name != SMALL:
             configure(cluster, name, **keys, oracle=name in ORACLES and "true")
 
     monkeypatch.setattr(worlds, "_configure", without_a_backend)
+    monkeypatch.setattr(worlds, "_set_up", once_heartbeats_show_the_backends)
     (tmp_path / "lnd").mkdir()
     with (
         Lnd(tmp_path / "lnd", btcd) as lnd,
@@ -67,5 +76,5 @@ def test_a_member_without_a_backend_opens_is_paid_and_exits(btcd, tmp_path, monk
         world.close(channel, "--force")
         commitment = world.spender(channel["funding_txid"], channel["funding_vout"])
         btcd.mine(1)
-        btcd.mine(world.reaches(channel, ending="our-commitment")["sweep_height"] - btcd("getblockcount"))
+        btcd.mine(channel["exit_delay_blocks"] - 1)
         assert world.spender(commitment, world.amounts_sats(commitment).index(350_000))

@@ -91,7 +91,7 @@ class SharedChain:
             for fellow in fellows:
                 self.send(fellow, replace(self._ports.offer, tip=tip), b"", turn)
             self._tell_owner(turn)
-        if self.follower is not None:
+        if self.follower is not None and self._claiming.fresh_sight(turn.now) is None:
             offers |= dict.fromkeys(self._ports.routers, COORDINATOR)
         self._views.tick(offers, self._judging.exit_feerate, turn, by_oracles=self.follower is not None)
 

@@ -56,9 +56,6 @@ class ShownHeaders(Protocol):
     def extend(self, raw_headers: Sequence[bytes], now_s: int) -> None:
         """Validate and add headers, or raise ChainFault."""
 
-    def includes_stored(self, height: int) -> bool:
-        """Return True if this chain has the member's own block at `height`."""
-
     def outweighs(self, height: int) -> bool:
         """Return True if this chain has the member's own block at `height`, or more work than that block's chain."""
 

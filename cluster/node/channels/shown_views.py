@@ -19,7 +19,7 @@ PATIENCE_MS = 10_000
 """How long a member's own view may lack something before it asks. Backends see a block some seconds apart."""
 
 COORDINATOR = ChainOffer(2**32 - 1, has_backend=True)
-"""What stands for a coordinator's offer. It states no tip, so it is always asked, and it serves only headers."""
+"""What stands for a coordinator's offer. It states no tip, so it counts as ahead, and it serves only headers."""
 
 Send = Callable[[bytes, object, bytes, Turn], None]
 """Sends a body with a session id to a fellow member or a coordinator."""
@@ -60,20 +60,19 @@ class ShownViews:
         claiming, now_ms = self._claiming, turn.now.monotonic_ms
         outlook, watches = claiming.look(), claiming.chain_work().watches
         own = outlook.sight if outlook else Sight(0, 0, {})
-        is_attested = by_oracles and claiming.fresh_sight(turn.now) is not None
         is_partial = outlook is None or not all(outlook.covers(watch.channel) for watch in watches)
         # Whoever serves the proofs can leave out a deposit, and a fellow may pay a fee with it.
         is_partial |= by_oracles and outlook is not None and outlook.needs_coins
         for key in {*offers, *self._sources}:
             offer, known = offers.get(key, ChainOffer()), self._sources.get(key)
-            is_ahead = not is_attested and max(offer.tip, known.tip if known else 0) > own.tip
+            is_ahead = max(offer.tip, known.tip if known else 0) > own.tip
             if not watches or not (is_ahead or is_partial) or not (known or offer.has_backend):
                 self._drop(key)
                 continue
             source = self._sources.setdefault(key, _Source(now_ms))
             if offer.has_backend and now_ms - source.since_ms >= PATIENCE_MS:
                 self._ask(key, source, offer, turn)
-            self._show(key, source, own, feerate, is_attested=is_attested, is_partial=is_partial)
+            self._show(key, source, own, feerate, is_partial=is_partial)
 
     def take(self, sender: bytes, session_id: bytes, body: object, turn: Turn) -> bool:
         """Take an answer. Return False if it is not to an open query."""
@@ -98,16 +97,14 @@ class ShownViews:
             source.chain.awaited = turn.random()
             self._send(key, query, source.chain.awaited, turn)
 
-    def _show(
-        self, key: bytes, source: _Source, own: Sight, feerate: int, *, is_attested: bool, is_partial: bool
-    ) -> None:
+    def _show(self, key: bytes, source: _Source, own: Sight, feerate: int, *, is_partial: bool) -> None:
         chain, watches = source.chain, self._claiming.chain_work().watches
         if chain is None:
             return
-        made_of = chain.answers, own.tip, feerate, is_attested, is_partial, watches, source.second_scripts
+        made_of = chain.answers, own.tip, feerate, is_partial, watches, source.second_scripts
         sight = None
         if made_of != source.made_of:
-            source.made_of, source.tip = made_of, _usable_tip(chain.headers, own.tip, is_attested=is_attested)
+            source.made_of, source.tip = made_of, _usable_tip(chain.headers, own.tip)
             if source.tip > own.tip or (source.tip and is_partial):
                 # A frozen backend's rate is old too.
                 sight = chain.sight(source.tip, max(feerate, own.feerate), watches, source.second_scripts)
@@ -120,9 +117,7 @@ class ShownViews:
             source.chain.headers.close()
 
 
-def _usable_tip(headers: ShownHeaders, own_tip: int, *, is_attested: bool) -> int:
-    """Return up to which block a source's chain counts, or 0. Beside fresh attestations it adds no block."""
+def _usable_tip(headers: ShownHeaders, own_tip: int) -> int:
+    """Return the height of a source's chain, or 0 if it is behind the member's own or a fork with less work."""
     headers.rebase()
-    if is_attested:
-        return own_tip if headers.includes_stored(own_tip) else 0
     return headers.height if headers.height >= own_tip and headers.outweighs(own_tip) else 0

@@ -41,7 +41,6 @@ def blind(world):
     """Leave `node2` with an old view: its backend repeats itself, or all its oracles are silent."""
     if world.by_oracles:
         world.silent.update(ORACLES)
-        world.advance(10 * 60_000)
     else:
         world.freeze()
 

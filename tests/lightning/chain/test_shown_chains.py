@@ -64,8 +64,7 @@ def longer(chain, at, count):
 @pytest.mark.parametrize(("at", "count", "tip"), [(OWN, 3, 13), (7, 4, 11), (7, 3, 0), (7, 2, 0)])
 def test_only_a_chain_with_more_work_counts_and_none_is_stored(chain, store, fork, at, count, tip):
     fork.extend(headers(longer(chain, at, count), at), NOW_S)
-    assert _usable_tip(fork, OWN, is_attested=False) == tip
-    assert _usable_tip(fork, OWN, is_attested=True) == (OWN if at == OWN else 0)
+    assert _usable_tip(fork, OWN) == tip
     assert store.tip.hash == chain.follow().hash
 
 
@@ -86,7 +85,7 @@ def test_a_fork_follows_its_store(chain, store, fork):
     fork.extend(real, NOW_S)
     store.adopt(real[:3], NOW_S)
     fork.rebase()
-    assert fork.height == OWN + 5 and fork.includes_stored(OWN + 3) and not fork.includes_stored(OWN + 4)
+    assert fork.height == OWN + 5 and len(fork._own) == 2
     store.adopt(headers(longer(chain, 5, 2), 5), NOW_S)
     fork.rebase()
     assert fork.height == 7
