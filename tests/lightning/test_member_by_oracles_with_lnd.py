@@ -2,6 +2,7 @@
 
 import os
 import shutil
+import time
 from contextlib import suppress
 
 import pytest
@@ -11,6 +12,7 @@ from worlds.channel_cluster import AnchoredCluster, channel_cluster
 from worlds.lnd import Lnd
 
 from cluster.errors import Refused
+from cluster.node.node import HELLO_EVERY_MS
 from cluster.process.party import unseal_seed
 from cluster.storage.datadir import DataDir
 
@@ -45,6 +47,7 @@ def test_a_member_without_a_backend_opens_is_paid_and_exits(btcd, tmp_path, monk
 
     def once_heartbeats_show_the_backends(cluster, threshold):
         for _ in range(5):
+            time.sleep(2 * HELLO_EVERY_MS / 1000)  # no command shows what other nodes' heartbeats say
             with suppress(Refused):
                 return set_up(cluster, threshold)
         return set_up(cluster, threshold)

@@ -6,7 +6,7 @@ from worlds.oracles import DEEP, chain_section, oracle_key
 from worlds.policed import FRIENDS, PolicedWorld
 
 from cluster.judge.chain_report import ChainReport
-from cluster.judge.channel_policy import _chain_text
+from cluster.judge.channel_policy import _chain_text, channel_policy_lines
 from cluster.oracles.independence import blinding_fault
 from cluster.settings.files import profile_of_text
 
@@ -34,6 +34,10 @@ def test_a_node_with_oracles_joins_and_keeps_them_in_the_wallet_s_policy(monkeyp
     monkeypatch.setattr("worlds.channel_keys.equip", lambda world: None)
     wallet = make_channel_wallet(world)
     assert not world.node(SMALL).chain.has_backend
+    told = (
+        channel_policy_lines(world.node(name).policies.profiles, "regtest", ()) for name in (SMALL, "node0")
+    )
+    assert ["cannot check" in lines[-1] for lines in told] == [True, False]
     kept = world.node(SMALL).policies.profiles.profile_for(wallet.wallet_id)
     assert (
         kept.channel_rules and kept.oracles == profile_of_text(profile(("node0", "node1", "far"), 2)).oracles

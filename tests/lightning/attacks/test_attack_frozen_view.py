@@ -6,19 +6,21 @@ The host is gone and `node1` takes no part, so `node0` needs `node2` for every e
 from dataclasses import replace as changed
 
 import pytest
+from worlds.channel_chain import Parties
 from worlds.channel_members import HOST
 from worlds.oracle_members import ORACLES, SMALL, OracleCluster, in_block
 
 from chain import blocks
 from cluster.channels.payments import PayInvoices
 from cluster.messages.blocks import BlockPiece, BlockQuery
-from cluster.node.channels.claiming import Claiming
+from cluster.node.channels.claiming import ChainWork, Claiming
 from cluster.node.oracles import proven_channels
 from cluster.oracles import freshness
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.preimages import hash_of
-from lightning.sightings import Sight
+from lightning.sightings import Sight, watch_of
+from policy.profile.oracles import OracleRule
 
 pytestmark = pytest.mark.slow
 
@@ -76,6 +78,7 @@ def test_a_member_with_an_old_view_exits_and_claims_in_time_by_a_fellow_s_header
     own = world.small.claiming
     assert own.look().sight.tip == tip and not own.view(world.channel_id).closing_height
     assert not own.report(world.now).facts
+    assert {held.kind for held in own.chain_work().held[world.channel_id]} == {None}
 
 
 def test_without_its_fellows_headers_the_deadline_passes(make, monkeypatch):
@@ -129,6 +132,7 @@ def preimages_past_a_stripping_host(world):
     world.ask_news(PayInvoices((world.order(invoice)[1],)))
     world.wait(lambda: world.peer.network.held)
     world.blocks.offer(world.peer.commitment_tx())
+    world.blocks.mine()
     world.blocks.offer(world.peer.success_tx(preimage))
     stripped = []
 
@@ -150,7 +154,24 @@ def test_a_block_without_its_witnesses_is_refused_and_fetched_from_a_fellow(make
     world = make()
     preimage, read = preimages_past_a_stripping_host(world)
     assert read == [preimage]
+    # The script of the second level became known only after that block was read.
+    traces = world.member("node0").claiming.look().sight.traces
+    assert traces[world.channel_id].seconds
+    world.wait(lambda: world.sight().traces == traces)
     assert world.member(SMALL).claiming.has_preimage(hash_of(preimage))
+
+
+def test_a_block_without_a_witness_commitment_is_refused_if_it_spends_from_a_commitment():
+    parties = Parties()
+    channel = parties.channel(b"f" * 32, 7)
+    close = parties.commitment(channel, is_ours=False)
+    sweep = Tx((Input(close.txid(), 2, 1),), (Output(1_000, b"\x51"),))
+    channels = proven_channels.ProvenChannels(b"w", OracleRule((), 1))
+    channels.follow(ChainWork((watch_of(parties.group, channel),), {}, {}), 1, None)
+    mined = [blocks.stripped_transaction(tx.to_bytes(witness=False)) for tx in (close, sweep)]
+    with pytest.raises(ValueError, match="no witness"):
+        channels.add(1, b"h", mined)
+    assert channels.next_height(1) == 1
 
 
 def test_if_witnesses_were_not_checked_the_preimage_would_be_hidden(make, monkeypatch):
