@@ -34,7 +34,7 @@ _ADVICE = {
     "channel-no-backend": "each member must see the chain, so run `assent chain use URL --node` there and restart it, "
     "or name oracles with `use: filters` in its policy",
     "channel-few-backends": "more members than may be hostile need a chain backend, so run `assent chain use URL "
-    "--node` on another and restart it",
+    "--node` on another and restart it, or try again in a minute if they have just started",
     "channel-oracles": "the host's device and the members that may be hostile hold too many of a member's oracle "
     "keys, so add oracles to its policy and raise `need`",
     "keygen-charter": "a member may run a release without channels, so upgrade it, or the name is taken there",

@@ -64,8 +64,8 @@ def setup(
     """Create the wallet that holds channels, and say how many machines must stay on. Run this on a client.
 
     It has its own key, so a flaw in channels cannot reach the other wallets. Each member needs an anchor and its own
-    chain backend. Each owner approves it and verifies a backup, as for `assent keygen`. Its members, threshold and host
-    never change.
+    chain backend, or oracles with `use: filters` in its policy. Each owner approves it and verifies a backup, as for
+    `assent keygen`. Its members, threshold and host never change.
 
     \b
     Examples:
