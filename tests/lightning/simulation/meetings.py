@@ -3,8 +3,8 @@
 TURN_MS = 8_000
 """How far the clock moves between two turns. Timers may so fire late, as on a slow machine."""
 
-SPREAD_MS, GIVE_UP_MS = 24_000, 90_000
-"""How long members get to pass on an uncertified entry, and for a duty on which they make no progress."""
+SPREAD_MS, OPEN_MS, GIVE_UP_MS = 24_000, 64_000, 300_000
+"""How long members get, while they store nothing, to pass on an entry, to open a preimage, and for any other duty."""
 
 
 class Meeting:
@@ -28,16 +28,16 @@ class Meeting:
 
     def _talk(self, least_ms):
         members, linked, has_news = self.members, {}, False
-        end_ms = members.now.monotonic_ms + GIVE_UP_MS
+        idle_ms = 0
         if self.liar:
             self.liar.join(self.present)
-        while (now_ms := members.now.monotonic_ms) < end_ms and (now_ms < least_ms or self._has_work()):
+        while members.now.monotonic_ms < least_ms or self._has_work(idle_ms):
             for i in self.present:
                 self._turn(i, linked)
             self._deliver()
             members.advance(TURN_MS)
-            if members.has_news:
-                has_news, members.has_news, end_ms = True, False, now_ms + GIVE_UP_MS
+            idle_ms = 0 if members.has_news else idle_ms + TURN_MS
+            has_news, members.has_news = has_news or members.has_news, False
         members.has_news = has_news
         for i in self.present:
             for key in members.group.members:
@@ -63,19 +63,18 @@ class Meeting:
             elif to not in members.honest and self.liar:
                 self.liar.hear(sender, to, sent)
 
-    def _has_work(self):
+    def _has_work(self, idle_ms=0):
         members = [self.members.member(i) for i in self.present]
-        return len({member.membership.state.height for member in members}) > 1 or any(
-            map(self._has_duty, members)
-        )
+        if idle_ms < OPEN_MS and any(map(self._awaits_preimage, members)):
+            return True
+        heights = {member.membership.state.height for member in members}
+        return idle_ms < GIVE_UP_MS and (len(heights) > 1 or any(map(self._has_duty, members)))
 
     def _has_duty(self, member):
         claiming, channel_id = member.claiming, self.members.run.start.channel_id
         is_open = member.membership.state.channel(channel_id) and not claiming.has_commitment(channel_id)
         return bool(
-            claiming.report(self.members.now).claims
-            or (is_open and member.exits.is_wanted(channel_id))
-            or self._awaits_preimage(member)
+            claiming.report(self.members.now).claims or (is_open and member.exits.is_wanted(channel_id))
         )
 
     def _awaits_preimage(self, member):

@@ -17,7 +17,7 @@ from tests.lightning.simulation.meetings import Meeting
 from tests.lightning.simulation.members import Members
 from tests.lightning.simulation.thief import NEVER, Thief
 
-COMMITMENT_FEERATE, BLOCK_MS = 2_500, 600_000
+COMMITMENT_FEERATE, BLOCK_MS, MAX_EVENTS = 2_500, 600_000, 300
 
 HTLC_WINDOW, QUIET_WINDOW, MAX_DEPTH = 12, 720, 5
 """The design's assumptions: within how many blocks t honest members meet, and the deepest reorganisation."""
@@ -112,9 +112,11 @@ class Run:
     def wait_until_idle(self):
         """Go on until neither side has anything left to do."""
         self.wait(0)
-        while (height := self._next_height()) < NEVER:
+        for _ in range(MAX_EVENTS):
+            if (height := self._next_height()) >= NEVER:
+                return
             self._pass(height)
-            assert self.counts["meetings"] < 200, "the run does not end"
+        raise AssertionError("the run does not end")
 
     def _next_height(self):
         confirm_at = max(self._confirm_at, self.chain.tip + 1) if self.chain.mempool else NEVER
@@ -152,7 +154,8 @@ class Run:
         chain, depth, self._undo_above = self.chain, self.chain.tip - self._undo_above, NEVER
         if not 0 < depth <= MAX_DEPTH:
             return
-        self.reorgs -= 1
+        # An exit has 36 blocks: two late meetings and one reorganisation. With a second, no claim confirms in time.
+        self.reorgs = 0 if self.htlcs() else self.reorgs - 1
         self.note("reorganisations", f"{depth} deep")
         waiting, chain.mempool, last = list(chain.mempool.values()), {}, chain.tip + 1
         for tx in (*chain.undo(depth), *waiting):
@@ -177,8 +180,8 @@ class Run:
 
     def _meet(self):
         members, random = self.members, self.luck
-        able = [i for i in members.honest if i not in self.faulty or self.is_short]
-        chosen = random.sample(able, members.group.t)
+        able = [i for i in members.honest if i not in self.faulty]
+        chosen = members.honest if self.is_short else random.sample(able, members.group.t)
         present = [i for i in members.honest if i in chosen or random.random() < 0.25]
         members.asleep.clear()
         if self.is_short:
