@@ -1,6 +1,6 @@
 # `make demo` and `make test` need nothing but Python 3.11-3.13, make and git.
 .DEFAULT_GOAL := help
-.PHONY: help demo test collect test-fast coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate bench lock docs env phone wheel shell clean distclean
+.PHONY: help demo test collect test-fast coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate simulate-channels bench lock docs env phone wheel shell clean distclean
 
 # The environment is rebuilt when the lock changes, or the part of pyproject.toml above the tools' settings.
 ENV_ID := $(shell { cat requirements.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
@@ -17,6 +17,7 @@ VECTORS := tests/vectors
 NO_OFFICIAL := --no-official
 endif
 SEEDS ?= 1-100
+PROCESSES ?= 2
 PYTEST_ARGS ?=
 # Tests of real processes wait for half of their time: five workers keep two cores busy.
 WORKERS ?= $(shell cores=$$(getconf _NPROCESSORS_ONLN) && echo $$((cores * 2 + 1)))
@@ -33,6 +34,7 @@ help:
 	@echo "make conformance  our test vectors, and the official ones if present; VECTORS=DIR runs any directory"
 	@echo "make sample       store this version's data, commands, names and formats in tests/stored/releases"
 	@echo "make simulate     SEEDS=1-1000  whole clusters with faults and malicious members, each audited; SEEDS=7 replays one"
+	@echo "make simulate-channels SEEDS=1-1000  a channel against a hostile host, peer and members; SEEDS=7 tells one story"
 	@echo "make bench        CPU against the raw C calls, latency against its lower bound, memory, start"
 	@echo "make lock         resolve the dependencies again into requirements.lock"
 	@echo "make docs         regenerate the references (commands, config.yaml, errors, policy, messages), man page and units"
@@ -137,6 +139,9 @@ conformance: $(READY)
 
 simulate: $(READY)
 	@PYTHONPATH=.:tests $(PY) -m simulator "$(SEEDS)"
+
+simulate-channels: $(READY)
+	@PYTHONPATH=.:tests $(PY) -m tests.lightning.simulation "$(SEEDS)" --processes "$(PROCESSES)" $(if $(WITHOUT),--without "$(WITHOUT)")
 
 bench: $(READY)
 	@PYTHONPATH=.:tests $(PY) -m bench
