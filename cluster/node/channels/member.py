@@ -93,8 +93,8 @@ class Member:
         self.follower = Follower(membership, secrets, self._check_entry)
         self.closes = OwnCloses(membership, judge, self.claiming)
         self.exits = Exits(membership, secrets, self.claiming.is_overdue, self.closes)
-        self._coming_back = ComingBack(membership, secrets, judge)
-        self.follower.listeners.append(self._coming_back.certified)
+        self.coming_back = ComingBack(membership, secrets, judge)
+        self.follower.listeners.append(self.coming_back.certified)
         self.judging = Judging(membership, judge, self.claiming.view)
         self.hosts = Hosts(membership, secrets, judge, self.judging)
         self.preimages = PreimageOpener(
@@ -161,7 +161,7 @@ class Member:
             preimages=self.claiming.preimages_for_log(),
             hosting=self.hosts.account()[1],
             channels_covered=self.judging.gate.channels_covered(),
-            back=self._coming_back.request(),
+            back=self.coming_back.request(),
         )
 
     def _given_up(self) -> Iterator[tuple[Fact, Verdict]]:

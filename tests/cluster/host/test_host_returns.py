@@ -1,0 +1,136 @@
+"""The host brings a restored member back by itself, and upgrades the log for that only if every member allows it."""
+
+import pytest
+from msgspec.structs import replace
+from worlds.channel_members import HOST, made
+from worlds.channel_returns import roll_back
+from worlds.channels import Cluster
+
+from cluster.channels.payments import AskInvoices
+from cluster.channels.requests import Phase
+from cluster.host.troubles import Trouble
+from cluster.messages.codec import seal_message
+from cluster.messages.kinds import PROTOCOL_VERSION, Hello, Kind
+from cluster.wallets.scheme_table import SCHEMES
+from lightning.log.steps import Back, Take
+from lightning.views import Ending
+
+pytestmark = pytest.mark.slow
+
+RELEASE_11 = (7).to_bytes(32)
+
+
+class Restoring(Cluster):
+    """The nodes in `older` greet the host as release 11."""
+
+    older = ()
+
+    def deliver(self, envelope):
+        if envelope.kind is Kind.HELLO and envelope.sender in self.older:
+            hello, identity = self._open(envelope), self.seats[envelope.sender].identity
+            signed = seal_message(replace(hello.header, session_id=RELEASE_11), hello.body, identity)
+            envelope.letter, envelope.signature = signed.letter, signed.signature
+        super().deliver(envelope)
+
+    @property
+    def records(self):
+        return self.hosted().parts.records
+
+    def restore(self, name):
+        """Give a member the disk that it had before any channel."""
+        roll_back(self, name, made(self.t, len(self.node_names))[0][name][0])
+
+    def wait_until_back(self, name):
+        self.wait(lambda: self.member(name).membership.is_ready and self.hosted().parts.log.is_working)
+
+
+def test_a_restored_member_comes_back_and_later_stands_in_for_payments_and_an_exit():
+    cluster = Restoring(3, 4).accept()
+    before_sats = cluster.balance_sats()
+    cluster.restore("node3")
+    cluster.wait_until_back("node3")
+    assert cluster.records.state.rules == 3
+
+    # It may not vouch yet, so the channel waits for the sleeper, and does not close.
+    cluster.stop("node0")
+    cluster.run(ms=20_000)
+    cluster.peer.add(5_000_000)
+    cluster.run(ms=5_000)
+    assert cluster.channel.ours[-1].number == 0 and cluster.shown().trouble.reason.endswith("node0")
+    cluster.restart("node0")
+    cluster.wait(lambda: cluster.peer.is_quiet)
+
+    cluster.stop("node0")
+    cluster.run(ms=20_000)
+    assert isinstance(cluster.be_paid(cluster.invoice(50_000_000))[0], bytes)
+    assert cluster.close(force=True).refused is None
+    assert cluster.finish().view.ending is Ending.OURS
+    assert cluster.balance_sats() > before_sats + 340_000
+
+
+def test_no_certificate_closes_a_channel_because_a_restored_member_answered_in_place_of_a_sleeper():
+    cluster = Restoring(3, 4).accept()
+    cluster.restore("node2")
+    cluster.wait_until_back("node2")
+    cluster.run(ms=1_000)
+    cluster.peer.add(5_000_000)
+    cluster.wait(
+        lambda: cluster.records.pending and any(isinstance(s, Take) for s in cluster.records.pending.steps)
+    )
+    cluster.stop("node3")
+    cluster.run(ms=40_000)
+    assert cluster.records.pending is not None
+    cluster.restart("node3")
+    cluster.wait(lambda: cluster.peer.is_quiet)
+    assert not cluster.channel.must_close
+
+
+def test_where_all_members_are_needed_the_channels_close_with_the_peer_and_new_ones_open():
+    cluster = Restoring(books=2).accept()
+    before_sats = cluster.balance_sats()
+    cluster.restore("node2")
+    # The member is lost again while its first `back` entry is in flight, which only it can complete.
+    cluster.wait(lambda: cluster.records.pending and isinstance(cluster.records.pending.steps[-1], Back))
+    cluster.stop("node2")
+    cluster.run(ms=1_000)
+    cluster.restore("node2")
+    cluster.wait_until_back("node2")
+    assert [each.count for each in cluster.records.state.returns] == [2]
+    assert "new ones can be opened" in next(
+        n.text for n in cluster.seats["node2"].told if n.code == "channel-back"
+    )
+    shown = cluster.wait_for(Phase.CLOSING)
+    assert "closes by itself because a member was restored" in shown.trouble.reason
+    assert cluster.finish().view.ending is Ending.MUTUAL
+    assert cluster.balance_sats() > before_sats + 299_000
+
+    cluster.peer = type(cluster.peer)()
+    cluster.cut()
+    cluster.accept().exchange()
+    assert cluster.shown().trouble is None and not cluster.channel.must_close
+
+
+def test_the_log_is_upgraded_only_for_a_return_and_only_when_no_member_is_older():
+    cluster = Restoring(3, 4).accept()
+    cluster.older = ("node0",)
+    cluster.restart("node0")
+    cluster.run(ms=8_000)
+    cluster.restore("node3")
+    cluster.run(ms=20_000)
+    assert cluster.records.state.rules == 1 and dict(cluster.status().troubles)[3].endswith("upgrade node0")
+    hello = Hello(PROTOCOL_VERSION, SCHEMES, cluster.roster_digest, 0, bytes(32), cluster.now.wall_ms, ())
+    signed, key = (
+        cluster.signed("client", Kind.HELLO, HOST, hello, session_id=RELEASE_11),
+        cluster.seats["client"],
+    )
+    cluster.coordinator.receive(
+        key.identity.public, signed.letter, signed.signature, cluster.now, cluster.entropy()
+    )
+    assert cluster.status().refused is None
+
+    cluster.older = ()
+    cluster.restart("node0")
+    cluster.wait_until_back("node3")
+    status = cluster.status()
+    assert status.refused.tag == Trouble.OLD_CLIENT and not status.state.returns
+    assert cluster.ask_news(AskInvoices((bytes(32),))).refused is None
