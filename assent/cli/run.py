@@ -78,6 +78,8 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
             "channel-opened",
             "channel-closed",
             "channel-exit",
+            "channel-back",
+            "channel-closing",
             "channel-backup",
             "channel-host-asked",
             "channel-host-changed",
