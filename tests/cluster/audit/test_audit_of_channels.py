@@ -5,7 +5,7 @@ from functools import cache
 import pytest
 from msgspec.structs import replace
 from stored.stored_channels import SAMPLES, Reopened
-from worlds import paying_host, paying_members
+from worlds import paying_host, paying_members, repeats
 from worlds.audited_worlds import audit_of, blamed, log_of
 from worlds.audits import audited
 from worlds.channel_changes import dealt
@@ -280,6 +280,7 @@ def test_a_member_that_came_back_is_not_blamed_unless_it_did_so_by_itself(t, n):
         check_blames(audit_of(cluster, node0=[*seat.disk, *records]), "node0", text)
 
 
+@pytest.mark.skipif(not repeats.ALL, reason="set ASSENT_STORIES=all")
 def test_the_log_is_followed_across_a_change_of_members():
     cluster = dealt().resume()
     cluster.exchange()
