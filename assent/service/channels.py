@@ -85,7 +85,7 @@ class ChannelWorker:
             self._health, self._check_at = without_host(wallet, self._health), 0.0
         elif status.refused is None and time.monotonic() >= self._check_at:
             roster, self._check_at = self._line.connection.client.roster, time.monotonic() + _CHECK_EVERY_S
-            self._health = health_of(wallet, roster, status, free_coins_sats(self._wallet))
+            self._health = health_of(wallet, roster, status, free_coins_sats(self._wallet, status.tip))
         else:
             return
         self._progress(ChannelsChecked(self._health))

@@ -22,7 +22,9 @@ pytestmark = [
 
 def codes(world, name):
     facts = world.cluster.run(name, "doctor").facts
-    return {each["code"] for each in (*facts["found"], *facts["reminders"]) if each["code"].startswith("channel")}
+    return {
+        each["code"] for each in (*facts["found"], *facts["reminders"]) if each["code"].startswith("channel")
+    }
 
 
 def metrics(world, name):
@@ -47,6 +49,9 @@ def test_the_client_and_a_member_show_a_channel_and_its_log_passes_the_audit(btc
         assert codes(world, CLIENT) == {"channels-unchecked"}
         cluster.running[CLIENT] = cluster.begin(CLIENT, "service", "run")
         world.until("all is well", lambda: not codes(world, CLIENT) and not codes(world, "cloud"), 2)
+        # The client's database is from before the deposit, so it must not say that the coins are missing.
+        assert f"channel_exit_coins_missing_sats {WALLET}" not in metrics(world, CLIENT)
+        world.balance_sats()
         for name in (CLIENT, "cloud"):
             shown = text_of(world, name, "status", passphrase=name == CLIENT)
             print(shown)
@@ -63,7 +68,13 @@ def test_the_client_and_a_member_show_a_channel_and_its_log_passes_the_audit(btc
         cluster.stop(CLIENT, "home", "office")
         with capsys.disabled():
             print(capsys.readouterr().out)
-        run(["audit", "--json", *(str(cluster.datadir(name) / NETWORK) for name in (COORDINATOR, *cluster.nodes))])
+        run(
+            [
+                "audit",
+                "--json",
+                *(str(cluster.datadir(name) / NETWORK) for name in (COORDINATOR, *cluster.nodes)),
+            ]
+        )
     rules = {rule["rule"]: rule for rule in json.loads(capsys.readouterr().out)["rules"]}
     assert [rule["findings"] for rule in rules.values()] == [[]] * 7
     assert (rules["N7"]["outcome"], rules["N4"]["outcome"], rules["N4"]["checked"]) == ("holds", "holds", 3)

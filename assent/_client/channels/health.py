@@ -37,19 +37,19 @@ _ANSWER_S = 5.0
 def ask_health(client: ClientSession, connection: ClientConnection, entry: Proposed) -> ChannelHealth:
     """Ask a wallet's host, and return the figures. Raise Misbehaviour if its answer is invalid."""
     known, coins_sats = KnownWallet.of(entry), None
-    with suppress(StateError), stored_wallet(client.party.datadir, known) as stored:
-        coins_sats = free_coins_sats(stored)
     link = HostLink(connection, known.wallet, _ANSWER_S)
     try:
         status = link.demand()
     except (PeerError, NoQuorum, Refused):
         return without_host(known.wallet, None)
+    with suppress(StateError), stored_wallet(client.party.datadir, known) as stored:
+        coins_sats = free_coins_sats(stored, status.tip)
     return health_of(known.wallet, link.roster, status, coins_sats)
 
 
-def free_coins_sats(wallet: SyncedWallet) -> list[int] | None:
-    """Return the amounts of the confirmed coins that no payment reserves, or None before the first sync."""
-    if wallet.ledger.synced_s is None:
+def free_coins_sats(wallet: SyncedWallet, tip: int) -> list[int] | None:
+    """Return the amounts of the confirmed coins that no payment reserves, or None unless synced up to `tip`."""
+    if wallet.ledger.synced_s is None or not 0 < tip <= wallet.book.height:
         return None
     state = wallet.ledger.state()
     with wallet.book.reading():
