@@ -107,7 +107,7 @@ def _left_out(board: Board, edits: Edits) -> Iterator[WalletLeftOut]:
         )
         if is_channel_wallet(first):
             why = change_obstacle(board, first, edits) or (
-                "a successor is no computer, a member has an older release, or the proposer is no member of it"
+                "a successor, the threshold or a member's release does not allow it, or the proposer is no member"
             )
             do = f"for other members, {CLOSE_FIRST}; then empty it, and make another with `assent channel setup`"
         elif why := resharing_obstacle(first) or (

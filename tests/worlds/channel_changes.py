@@ -1,10 +1,12 @@
 """A cluster with a channel whose members change, by the owners' approvals and real resharing."""
 
 import dataclasses
+import os
 from copy import copy, deepcopy
 from functools import cache
 from unittest.mock import patch
 
+import pytest
 from worlds.channel_members import HOST
 from worlds.channels import Cluster
 from worlds.members import DAY_MS, MemberWorld
@@ -14,20 +16,28 @@ from worlds.policed import FRIENDS
 
 from cluster.channels.group import group_of
 from cluster.channels.handover import AskHandover
-from cluster.channels.orders import NOT_READY, AskExit, Orders, Refused
+from cluster.channels.orders import NOT_READY, AskExit, CatchUp, Done, Orders, Propose, Refused
 from cluster.channels.requests import CloseChannel, Request
 from cluster.judge.profiles import Texts
 from cluster.members.nodes import Exit
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.kinds import Kind
+from cluster.node.channels.secrets import ChannelSecrets
 from cluster.records.journal import note
 from curve import SecretScalar
 from frost.locks import unlock
 from lightning.book import Purpose
+from lightning.log.certificates import certificate_of
 from lightning.log.sessions import label_of
+from lightning.log.state import RECOVERY_RULES
+from lightning.log.steps import Entry, Handover, Upgrade
+from lightning.log.validator import apply
 from lightning.values import encode
 
 ANY_INVOICE = "      velocity: {window: 24h, sum: 200_000sat, per: kind}\n"
+MORE = pytest.mark.skipif(
+    os.environ.get("ASSENT_MEMBER_CHANGES") != "all", reason="set ASSENT_MEMBER_CHANGES=all"
+)
 
 
 class Changing(Cluster, NodeWorld):
@@ -129,6 +139,32 @@ class Changing(Cluster, NodeWorld):
         ids = {"wallet_id": self.wallet.wallet_id, "session_id": fresh()}
         step = self.tell(name, Kind.CHANNEL_ORDERS, ChannelPayload(encode(Orders((order,)))), sender, **ids)
         return next(body.replies[0] for header, body in self.replies(name, step.send) if body.replies)
+
+    def handover_entry(self, epoch=None):
+        """Return the entry with `members` on top of node0's state."""
+        membership = self.member("node0").membership
+        epoch = epoch or self.shares("node0", self.wallet).current.id
+        steps = (*map(Upgrade, range(membership.state.rules + 1, RECOVERY_RULES + 1)), Handover(epoch))
+        return Entry(membership.state.height + 1, membership.certificate, steps)
+
+    def withhold(self):
+        """Stop the host, get `members` certified, and return the order that would show that. Nobody is shown."""
+        self.stop(HOST)
+        self.settle(3_000)
+        entry, membership = self.handover_entry(), self.member("node0").membership
+        old, state = membership.group, apply(membership.group, membership.state, entry)
+        acks = [self.command(name, Propose(entry)).ack for name in self.node_names[: old.n]]
+        return CatchUp(state, certificate_of(old, entry, state, acks))
+
+    def show(self, certified, *names):
+        for name in names:
+            assert self.command(name, certified) == Done()
+        self.settle(3_000)
+
+    def hostile_opening(self, name, channel):
+        """Return a node's opening of the newest exit lock, of which it keeps no record."""
+        secrets, lock = ChannelSecrets.of(self.seats[name].vault), channel.ours[-1].signers.exit_lock
+        return secrets.opening(self.group, Purpose.EXIT, channel.proposal.book.id, lock)
 
     def exit_openings(self, *names):
         """Ask nodes for the exit lock, and return the openings by epoch and index."""
