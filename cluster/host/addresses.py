@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
-
-from cluster.channels.addresses import Addresses, SignedAddress, addresses_in, newer_addresses
+from cluster.channels.addresses import MAX_FELLOWS, Addresses, SignedAddress, addresses_in, newer_addresses
 from cluster.host.context import Context
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import Message
 from cluster.messages.kinds import Kind
+from lightning.group import Group
 from lightning.values import encode
 
 _PASS_ON_EVERY_MS = 1_000
@@ -27,10 +26,10 @@ class AddressRelay:
         """Return all statements, unless the reader's release does not know them."""
         return tuple(self._known.values()) if self._context.versions.reads_channel_recovery(reader) else ()
 
-    def take(self, message: Message, members: Collection[bytes]) -> None:
+    def take(self, message: Message, group: Group) -> None:
         """Keep what is new in a member's message, and send it to those who lack it. Raise BadMessage if malformed."""
         sender, shown, now_ms = message.header.sender, addresses_in(message), self._context.now_ms
-        if sender not in members:
+        if sender not in (members := self._members(group)):
             return
         newer = newer_addresses(self._wallet_id, members, self._known, shown)
         self._known = {key: signed for key, signed in (self._known | newer).items() if key in members}
@@ -41,6 +40,11 @@ class AddressRelay:
             for member in members:
                 if member != sender and self._context.can_reach(member, now_ms):
                     self._send(member)
+
+    def _members(self, group: Group) -> list[bytes]:
+        """Return the members of all epochs that are in the roster, since a newcomer must be known before its start."""
+        keys = dict.fromkeys(key for each in (group, *reversed(group.sharings)) for key in each.members)
+        return [key for key in keys if self._context.roster.role_of(key) == "node"][:MAX_FELLOWS]
 
     def _send(self, member: bytes) -> None:
         if shown := self.shown_to(member):

@@ -103,7 +103,7 @@ class Host:
             return
         self._context.enter(turn)
         if header.kind is Kind.CHANNEL_ADDRESSES:
-            wallet.addresses.take(message, wallet.parts.group.members)
+            wallet.addresses.take(message, wallet.parts.group)
             return
         due_ms, self._due_ms = self._due_ms, 0
         if header.kind is Kind.CHANNEL_REQUEST:

@@ -1,6 +1,6 @@
 """Forced closes and justice with open HTLCs, between stock lnd and a 3-of-4 cluster with the built-in policy.
 
-`ASSENT_LND_PAYMENTS=all` also has lnd close by force, and punishes an HTLC-timeout transaction.
+The host leads here, and they run only with `ASSENT_LND_PAYMENTS=all`. `test_bad_day_with_lnd.py` does without it.
 """
 
 import os
@@ -15,9 +15,13 @@ from worlds.lnd import Lnd
 
 from assent.demo.local_cluster import COORDINATOR
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd]
-
 IS_FULL = os.environ.get("ASSENT_LND_PAYMENTS") == "all"
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.lnd,
+    pytest.mark.skipif(not IS_FULL, reason="set ASSENT_LND_PAYMENTS=all"),
+]
 
 SATS, PUSH_SATS, FIRST_SATS = 500_000, 200_000, 31_000
 OUTGOING_SATS = SETTLED_SATS + UNSETTLED_SATS
@@ -73,7 +77,6 @@ def test_our_forced_close_claims_one_htlc_takes_one_back_and_learns_a_preimage(w
     check_results(contest, booked_sats + FIRST_SATS)
 
 
-@pytest.mark.skipif(not IS_FULL, reason="set ASSENT_LND_PAYMENTS=all")
 def test_a_forced_close_of_lnd_gives_us_one_htlc_one_back_and_a_preimage(world, lnd):
     channel, booked_sats = world.accept_from(lnd, SATS, PUSH_SATS), world.budgets_sats()[0]
     contest, main_sats = Contested(world, lnd, channel), PUSH_SATS - OUTGOING_SATS
@@ -94,9 +97,8 @@ def test_a_forced_close_of_lnd_gives_us_one_htlc_one_back_and_a_preimage(world, 
 def publish_revoked(contest, backup):
     """Back lnd up with the HTLCs open, end them, restore it and have it close. The host stays stopped."""
     world, lnd = contest.world, contest.lnd
-    database = lnd.root / "data" / "graph" / "regtest" / "channel.db"
     with contest.stuck(), lnd.frozen():
-        shutil.copy(database, backup)
+        shutil.copy(lnd.database, backup)
     world.returns_to(lnd, contest.channel)
     for invoice in (contest.settled, contest.unsettled):
         lnd.cancel(invoice)
@@ -105,13 +107,13 @@ def publish_revoked(contest, backup):
     # From our `channel_reestablish`, lnd would learn that its state is old, and refuse to publish it.
     world.cluster.stop(COORDINATOR)
     with lnd.stopped():
-        shutil.copy(backup, database)
+        shutil.copy(backup, lnd.database)
     expiry = contest.expiry(INCOMING_SATS)
     lnd.close_channel(contest.channel["funding_txid"], force=True)
     return contest.spend(contest.funding), expiry
 
 
-@pytest.mark.parametrize("awaits_timeout", [False, True] if IS_FULL else [False])
+@pytest.mark.parametrize("awaits_timeout", [False, True])
 def test_lnd_restored_from_an_old_database_loses_all_also_at_the_second_level(
     world, lnd, tmp_path, awaits_timeout
 ):

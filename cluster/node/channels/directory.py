@@ -41,7 +41,10 @@ class Directory:
     def fellows(self) -> tuple[bytes, ...]:
         """The identity keys of the other members, and of those that join or retire. All connections follow this."""
         wallet_id = self.membership.wallet_id
-        keys = (*(each.identity for each in self._fellows.of(wallet_id)), *self._fellows.guests_of(wallet_id))
+        keys = (
+            *(each.identity for each in self._fellows.of(wallet_id)),
+            *sorted(self._fellows.guests_of(wallet_id)),
+        )
         return tuple(key for key in dict.fromkeys(keys) if key != self._me)[: MAX_FELLOWS - 1]
 
     def signed(self) -> tuple[SignedAddress, ...]:
