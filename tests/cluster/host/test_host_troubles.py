@@ -166,7 +166,7 @@ def test_a_wallet_reshared_to_a_shape_without_a_quorum_does_not_stop_the_coordin
     cluster.restart(HOST)
     cluster.run(ms=6_000)
     cluster.snapshot(HOST)
-    assert not cluster.coordinator.host.is_named
+    assert not any(wallet.parts.log.leads for wallet in cluster.coordinator.host.wallets.values())
 
 
 def test_mainnet_is_refused(monkeypatch):
@@ -174,7 +174,7 @@ def test_mainnet_is_refused(monkeypatch):
     monkeypatch.setattr(host_module, "group_of", lambda wallet: replace(group_of(wallet), network="mainnet"))
     cluster.restart(HOST)
     assert cluster.request_open().refused.tag == cluster.upload(0).refused.tag == "channel-mainnet"
-    assert not cluster.coordinator.host.is_named
+    assert not any(wallet.parts.log.leads for wallet in cluster.coordinator.host.wallets.values())
 
 
 @pytest.mark.parametrize(
