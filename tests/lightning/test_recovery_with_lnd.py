@@ -8,8 +8,7 @@ from e2e.seed_phrases import seed_phrase
 from worlds.channel_cluster import WALLET, AnchoredCluster, channel_cluster
 from worlds.lnd import Lnd, confirm
 
-from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
-from cluster.storage.datadir import DataDir
+from assent.demo.local_cluster import CLIENT, COORDINATOR
 
 pytestmark = [pytest.mark.slow, pytest.mark.lnd]
 
@@ -63,8 +62,8 @@ def test_seed_phrases_and_the_backup_make_lnd_close_and_the_members_sweep(btcd, 
         world.deal(1)
         channel = world.open_to(lnd, SATS)
         world.pay(lnd.invoice(25_000)).need()
-        assert "copy the backup off this device again" in (cluster.root / "home.log").read_text()
-        shutil.copy(DataDir(cluster.datadir("home"), NETWORK).backup_file(WALLET), backup)
+        assert "`assent backup show --wallet channels" in (cluster.root / "home.log").read_text()
+        cluster.run("home", "backup", "show", "--wallet", WALLET, "--out", str(backup)).need()
         before_sats, survivors = world.balance_sats(), cluster.nodes[:2]
         cluster.stop(*cluster.running, kill=True)
 

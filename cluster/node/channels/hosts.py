@@ -157,7 +157,8 @@ class Hosts:
             text = (
                 "the channels have changed, so earlier copies of this wallet's backup cannot recover them all"
             )
-            self._tell(f"{text}; copy the backup off this device again", BACKUP_OUTDATED, turn)
+            command = f"assent backup show --wallet {self._membership.wallet.charter.name} --out FILE"
+            self._tell(f"{text}; make a new one here with `{command}`", BACKUP_OUTDATED, turn)
         record = ChannelNotesRecord(turn.now.wall_ms, encode(Kept(new, approved or self.approved)))
         turn.store(record, self._membership.wallet_id)
 
