@@ -39,6 +39,7 @@ from cluster.wallets.backup import (
     made_ms_in,
     write_backup,
 )
+from cluster.wallets.backup_channels import channels_in
 from cluster.wallets.wallet import Wallet
 
 __all__ = [
@@ -87,6 +88,20 @@ class CopyOutdated(Event, frozen=True):
         return (
             f"{self.file} restores the shares, but lacks a change of members (it has epoch {self.epoch}, and this "
             f"device {self.current_epoch}); make a new copy with `assent backup show`"
+        )
+
+
+class CopyLacksChannels(Event, frozen=True):
+    """An intact copy of a channel wallet's backup lacks a note that this member has."""
+
+    level = Level.WARNING
+    file: str
+
+    def describe(self) -> str:
+        """Return the advice to make the copy again."""
+        return (
+            f"{self.file} restores the shares, but cannot recover all present channels; make a new copy on this "
+            "node with `assent backup show`"
         )
 
 
@@ -220,8 +235,10 @@ def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCop
         name = _import_wallet(datadir, path, copy, wallet, progress)
         give_client(swaps, wallet, datadir)
     else:
-        original, _ = open_backup(export_backup(datadir, name).content)
+        original, _ = open_backup(content := export_backup(datadir, name).content)
         check_copy(path, copy, original)
+        if set(channels_in(content)[0]) - set(channels_in(read_user_file(path, max_bytes=MAX_FILE_BYTES))[0]):
+            progress(CopyLacksChannels(str(path)))
         report_epoch(path, copy, history_of(original), progress)
     if role == "node":
         stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage

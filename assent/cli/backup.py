@@ -17,6 +17,7 @@ from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
 from cluster.wallets.backup import Sharing, qr_parts, qr_png, qr_text
+from cluster.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["backup"]
 
@@ -55,7 +56,7 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
     """
     datadir = call.locate()
     exported = export_backup(datadir, wallet)
-    copy, _ = open_backup(exported.content)
+    copy, opened = open_backup(exported.content)
     parts = qr_parts(copy) if qr else ()
     files = [] if out is None else _write_files(out, exported.content, parts)
     call.output.talk(
@@ -63,6 +64,8 @@ def backup_show(call: Call, *, wallet: str, out: Path | None, qr: bool) -> None:
     )
     report_shares(exported.name, copy.sharing, call.output.report)
     _say_if_client(call, datadir)
+    if is_channel_wallet(opened.charter) and (qr or read_config(datadir).role != "node"):
+        call.output.talk("Only the backup file from a member recovers the coins in channels; keep that too.")
     if copy.sharing and parts:
         call.output.talk(
             "Keep the ASSENT1/LINKS codes too: without them, the others restore only the first shares."

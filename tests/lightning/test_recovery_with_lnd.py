@@ -8,7 +8,9 @@ from e2e.seed_phrases import seed_phrase
 from worlds.channel_cluster import WALLET, AnchoredCluster, channel_cluster
 from worlds.lnd import Lnd, confirm
 
-from assent.demo.local_cluster import CLIENT, COORDINATOR
+from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
+from cluster.storage.datadir import DataDir
+from cluster.wallets.backup_channels import channels_in
 
 pytestmark = [pytest.mark.slow, pytest.mark.lnd]
 
@@ -59,11 +61,17 @@ def test_a_new_host_ends_a_payment_is_paid_an_old_invoice_and_closes(btcd, tmp_p
 def test_seed_phrases_and_the_backup_make_lnd_close_and_the_members_sweep(btcd, tmp_path):
     with Lnd(tmp_path / "lnd", btcd) as lnd, channel_cluster(tmp_path / "c", btcd) as world:
         cluster, backup = world.cluster, tmp_path / "channels.json"
+        stored = DataDir(cluster.datadir("office"), NETWORK).backup_file(WALLET)
+        stored.parent.mkdir(mode=0o700, exist_ok=True)
+        shutil.copy(cluster.root / f"office.{WALLET}.json", stored)  # where `assent start` keeps one
         world.deal(1)
         channel = world.open_to(lnd, SATS)
         world.pay(lnd.invoice(25_000)).need()
         assert "`assent backup show --wallet channels" in (cluster.root / "home.log").read_text()
         cluster.run("home", "backup", "show", "--wallet", WALLET, "--out", str(backup)).need()
+        early = cluster.run("home", "backup", "check", str(cluster.root / f"home.{WALLET}.json"))
+        assert "cannot recover all present channels" in early.talk
+        assert channels_in(stored.read_bytes()) == channels_in(backup.read_bytes())
         before_sats, survivors = world.balance_sats(), cluster.nodes[:2]
         cluster.stop(*cluster.running, kill=True)
 

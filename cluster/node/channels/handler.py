@@ -188,6 +188,11 @@ class ChannelHandler:
             if last is None or report != replace(last, height=report.height) or due_ms <= now_ms:
                 sent = readable_report(report) if self._is_older(coordinator) else report
                 sent = replace(sent, back=None, hosting=b"") if self._lacks_recovery(coordinator) else sent
+                # An older host reads no appointment, and stops calling peers only if no member seems ready.
+                if self._lacks_recovery(coordinator) and self.members[wallet_id].hosts.is_deposed(
+                    coordinator
+                ):
+                    sent = replace(sent, trouble="this coordinator is no longer the host")
                 body = ChannelPayload(encode(Replies(report=sent)))
                 turn.send(Kind.CHANNEL_REPLIES, coordinator, body, wallet_id=wallet_id)
                 self._reported[coordinator, wallet_id] = report, now_ms + REPORT_EVERY_MS

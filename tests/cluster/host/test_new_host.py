@@ -214,3 +214,12 @@ def test_a_host_cannot_fill_a_members_disk_with_addresses():
     lock = keeps(cluster, "node0").identity
     orders = (KeepNotes(lock, ((cluster.channel_id, f"a:{port}"),)) for port in range(MAX_CHANGES_AN_HOUR))
     assert isinstance([cluster.order_of(HOST, "node0", order) for order in orders][-1], Refused)
+
+
+def test_an_old_host_of_release_11_is_told_in_a_way_that_it_reads():
+    cluster = noted(Hosts(books=0))
+    cluster.stop(HOST)
+    cluster.hand_to(OTHER)
+    cluster._senders.pop(HOST, None)
+    [(_, sent)] = cluster.replies("node0", cluster.greet("node0", HOST, (7).to_bytes(32)).send)
+    assert "no longer the host" in sent.report.trouble and not sent.report.hosting
