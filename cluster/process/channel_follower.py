@@ -101,18 +101,21 @@ class ChannelFollower(Follower):
                 self._channels.follow(self._member.claiming.chain_work(), proven.height, sync.hash_at)
                 if (first := self._channels.next_height(proven.height)) is None:
                     break
-                yield from self._read(
-                    sync, range(first, min(proven.height + 1, first + MAX_PROOFS)), proven.start
-                )
+                heights = range(first, min(proven.height + 1, first + MAX_PROOFS))
+                yield from self._read(sync, heights, proven.start, now_ms)
             self._has_more = self._channels.next_height(proven.height) is not None
+            self._failures += (
+                self._has_more
+            )  # sources take turns, or one could serve a long scan block by block
         yield from super()._at_goal(sync, proven, now_ms)
 
-    def _read(self, sync: BlockSync, heights: range, attested_from: int) -> Steps[None]:
+    def _read(self, sync: BlockSync, heights: range, attested_from: int, began_ms: int) -> Steps[None]:
         """Read some of these blocks. Those from before the oracles began have no attested filter, and come whole."""
         channels, filters = self._channels, list[bytes]()
         if heights[0] >= attested_from and not channels.awaits_funding(heights[0]):
             filters = yield from sync.filters(heights)
         for height, spend_filter in zip(heights, filters or [b""], strict=False):
+            self._check_turn(began_ms, height)
             block_hash = sync.hash_at(height)
             found: Sequence[ChainTx] = ()
             try:

@@ -222,8 +222,7 @@ class Follower:
             proven.addresses = max(addresses[0], proven.addresses[0]), max(addresses[1], proven.addresses[1])
             yield from sync.reorganise(proven, goal)
         while (proven := self._proven) is None or proven.height < goal:
-            if self._now_ms - now.monotonic_ms > _TURN_MS and len(self._sources()) > 1:
-                raise ChainFault(f"it has not brought this node to block {goal} yet")
+            self._check_turn(now.monotonic_ms, goal)
             try:
                 if proven is None:
                     raise Unattested(goal)
@@ -238,6 +237,10 @@ class Follower:
                 self._keep_stopped(self._earlier, start)
                 self._replace(ProvenCoins(start, start - 1, addresses))
         yield from self._at_goal(sync, proven, now.monotonic_ms)
+
+    def _check_turn(self, began_ms: int, goal: int) -> None:
+        if self._now_ms - began_ms > _TURN_MS and len(self._sources()) > 1:
+            raise ChainFault(f"it has not brought this node to block {goal} yet")
 
     def _has_more_to_read(self) -> bool:
         return self._earlier is not None

@@ -126,3 +126,18 @@ def test_without_fresh_attestations_it_states_no_fact_and_gives_no_verdict(world
     report = world.small.claiming.report(world.now)
     assert (report.tip, report.facts, world.small.judging.gate.on_chain) == (0, (), None)
     assert report.views
+
+
+@only_with_all_stories
+def test_a_host_that_serves_one_filter_at_a_time_does_not_keep_it_from_its_fellows(world):
+    world.accept()
+
+    def drip(source, query, answer):
+        is_for_channels = isinstance(answer, ProofsAnswer) and query.addresses == (0, 0)
+        return ProofsAnswer(answer.proofs[:1]) if source == HOST and is_for_channels else answer
+
+    world.serve = drip
+    world.served.clear()
+    world.mine(100)
+    world.sync()
+    assert sum(isinstance(query, ProofsQuery) for _, query in world.served) < 10
