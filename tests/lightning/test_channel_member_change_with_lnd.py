@@ -108,7 +108,7 @@ def test_the_newcomer_is_needed_for_a_payment_and_for_the_close(world, btcd, tmp
         cluster._passphrase_file(NEW).touch(0o600)
         cluster._passphrase_file(NEW).write_text(f"the passphrase of {NEW}\n")
         cluster.run(NEW, "run", "--background", passphrase=True).need()
-        for name in ("office", "cloud", "cellar"):
+        for name in ("office", "cloud"):
             approve(world, name, screen)
         world.until("the new members answer", lambda: awake(world) == {"home", "office", "cloud", NEW}, 1)
         world.until(

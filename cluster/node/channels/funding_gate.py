@@ -64,7 +64,7 @@ class FundingGate:
     def check(self, subject: Subject) -> Gated:
         """Return what the wallet's channels demand of a spend."""
         spend, channel = subject.spend, self._funded_by(subject.spend)
-        reasons = [*self._other_fundings(spend), *self._former_funding(spend)]
+        reasons = [*self._in_other_hands(), *self._other_fundings(spend), *self._former_funding(spend)]
         if channel is not None:
             reasons += [*self._exit_is_signed(channel), *self._is_approved(channel, subject)]
             reasons += self._shape(channel, spend)
@@ -195,6 +195,16 @@ class FundingGate:
         return next((each for each in ours if each.terms is not None and each.terms.txid == spend.txid), None)
 
     # Rules.
+
+    def _in_other_hands(self) -> Iterator[Reason]:
+        """Wait while other members have the log. This one would not know which coins their channels need.
+
+        A member that has lost its records must still be able to empty the wallet.
+        """
+        membership = self._membership
+        if membership.state.epoch != membership.group.epoch and not membership.continuity.is_lost:
+            text = "the wallet's channels are in the hands of other members than this one"
+            yield Reason(tags.EXIT_COIN, 0, text, Outcome.WAIT)
 
     def _exit_is_signed(self, channel: Channel) -> Iterator[Reason]:
         """Wait for a certified, pre-signed commitment. Without it, the peer could keep the coins locked for ever."""

@@ -4,18 +4,22 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_changes import MORE, Changing, dealt
 from worlds.channel_members import HOST, OTHER
+from worlds.spends import STRANGER
 
 from assent._client.channels.listing import channel_list, read_status
 from cluster.channels.handover import AskHandover, AskPastHtlcs, AskRetirements, ShowPastHtlcs
 from cluster.channels.orders import NOT_READY, AskLapsed, AskPayment, Done, Judged, Propose
 from cluster.channels.requests import Phase
 from cluster.members.nodes import Exit
+from cluster.messages.kinds import Request
 from cluster.node.dealing import Hold
+from cluster.requests.subject import describe
 from cluster.wallets.origin import as_in
 from lightning.log.steps import Entry, Handover, Resume
 from lightning.log.tags import Tag
 from lightning.values import encode
-from policy.judging.channel_tags import PAYMENT_LAPSED
+from policy.judging.channel_tags import EXIT_COIN, PAYMENT_LAPSED
+from taproot import Payment, build_psbt
 
 pytestmark = pytest.mark.slow
 
@@ -88,6 +92,15 @@ def test_an_old_member_hands_over_only_to_the_epoch_that_it_knows_as_final():
     assert cluster.command("node1", AskHandover(bytes(32))).tag == NOT_READY
     assert cluster.command("node1", Propose(cluster.handover_entry(b"x" * 32))).tag == NOT_READY
     assert cluster.command("node1", Propose(cluster.handover_entry())).ack
+
+
+def test_a_newcomer_that_knows_no_channel_signs_no_spend_of_the_exit_coins():
+    cluster = dealt()
+    coins, payments = cluster.coins(), [Payment(STRANGER, cluster.balance_sats() - 1_000)]
+    psbt = build_psbt(cluster.wallet.public, coins=coins, payments=payments, fee_sats=1_000, change=None)
+    subject = describe(cluster.wallet, Request(psbt, "", bytes(32)), cluster.key("client"))
+    assert not cluster.state_at("new").channels
+    assert [reason.tag for reason in cluster.member("new").judging.gate.check(subject).reasons] == [EXIT_COIN]
 
 
 def has_pending(cluster, kind):
