@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 
 from assent._client.channels.host_search import HostSearch, host_of, note_appointment
-from assent._client.channels.listing import ChannelInfo, ChannelList, channel_list, read_status
+from assent._client.channels.listing import ChannelInfo, ChannelList, channel_list, knows_members, read_status
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.wallets import require_complete
@@ -24,6 +24,7 @@ from cluster.process.device_connection import ClientConnection, now
 from cluster.roster.roster import CoordinatorEntry, Roster
 from cluster.wallets.channel_shape import NOT_ON_MAINNET
 from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.wallets.origin import as_in
 from cluster.wallets.wallet import Wallet
 from lightning.values import decode, encode
 
@@ -112,6 +113,11 @@ class HostLink:
         """The client's newest roster."""
         return self.connection.client.roster
 
+    @property
+    def newest(self) -> Wallet:
+        """The wallet with the members that it has in that roster."""
+        return as_in(self.roster, self.wallet)
+
     def host(self) -> CoordinatorEntry:
         """Return the coordinator that is asked. Raise PeerError if the host has left the roster."""
         return self.stand_in or self.search.host(self.connection, self.wallet)
@@ -125,7 +131,11 @@ class HostLink:
             PeerError: the host does not answer, or runs an older release.
             Misbehaviour: its answer is invalid.
         """
-        return read_status(self.wallet, self._call(request, request_id, life_ms))
+        payload = self._call(request, request_id, life_ms)
+        # The status may come before the links that prove a change of members.
+        if not knows_members(self.newest, payload):
+            self.connection.wait(lambda: knows_members(self.newest, payload), self.answer_s)
+        return read_status(self.newest, payload)
 
     def ask_about_host(
         self, asks: HostAsks, request_id: bytes = NO_ID, life_ms: int = MESSAGE_LIFE_MS
@@ -180,7 +190,7 @@ class HostLink:
 
     def listing(self, status: Status) -> ChannelList:
         """Describe a status of this wallet."""
-        return channel_list(self.wallet, self.roster, status)
+        return channel_list(self.newest, self.roster, status)
 
     def channel(self, status: Status, channel_id: bytes) -> ChannelInfo | None:
         """Describe one channel of a status, or return None if it has none with this id."""

@@ -51,7 +51,7 @@ def check_new_wallet(client: ClientSession, wallet: Wallet) -> None:
 
 
 def _standing(link: HostLink, status: Status) -> Standing:
-    return standing_by(group_of(link.wallet), status.addresses)
+    return standing_by(group_of(link.newest).of_epoch(status.state.epoch), status.addresses)
 
 
 def _may_improve(standing: Standing) -> bool:

@@ -148,6 +148,15 @@ def read_status(wallet: Wallet, payload: bytes) -> Status:
     return status
 
 
+def knows_members(wallet: Wallet, payload: bytes) -> bool:
+    """Return False if a host's reply is well formed, and names a share epoch that `wallet` has not reached."""
+    try:
+        group_of(wallet).of_epoch(decode(payload, Status).state.epoch)
+    except (ValueError, Refusal) as fault:
+        return not isinstance(fault, Refusal)
+    return True
+
+
 def dealing_key(wallet: Wallet) -> str:
     """Return the public text from which a dealer that does not know the wallet can deal a book."""
     return f"{wallet.charter.network}:{group_of(wallet).key.hex()}"

@@ -17,6 +17,7 @@ from cluster.errors import Misbehaviour, PeerError, one_line
 from cluster.machine.turn import Topic
 from cluster.messages.kinds import NO_ID, Kind
 from cluster.process.device_connection import CONNECT_S, ClientConnection, now
+from cluster.wallets.origin import as_in
 from cluster.wallets.wallet import Wallet
 from lightning.values import decode, encode
 
@@ -33,12 +34,18 @@ class NewsLine:
     """The connection to the host of one channel wallet. `latest` is its newest message."""
 
     def __init__(self, connection: ClientConnection, wallet: Wallet) -> None:
-        self.connection, self.wallet = connection, wallet
+        self.connection, self._wallet = connection, wallet
         self._search = HostSearch()
         self.host = self._search.host(connection, wallet)
         self.inbox = connection.client.host_news = HostNews(wallet.wallet_id, self.host.identity)
         self.latest: News | None = None
         self._heard_at, self._connected_at = 0.0, time.monotonic()
+
+    @property
+    def wallet(self) -> Wallet:
+        """The wallet with its newest members, who may change while the line is open."""
+        self._wallet = as_in(self.connection.client.roster, self._wallet)
+        return self._wallet
 
     @property
     def fresh(self) -> News | None:

@@ -66,7 +66,6 @@ class PaymentDriver:
     ) -> None:
         self._ledger, self._index = wallet.ledger, wallet.ledger.index
         self._line, self._authority, self._only, self._holds_back = line, authority, only, holds_back
-        self._group = group_of(line.wallet)
         self._verdicts = VerdictWatch(wallet, line, reports=bool(only))
         self._sent: set[tuple[bytes, bool]] = set()
         self._calls: dict[HostCall, list[Requested]] = {}
@@ -129,7 +128,7 @@ class PaymentDriver:
         accounts: dict[bytes, tuple[str, str, bytes]] = {}
         has_stored = False
         for news in arrived:
-            proofs = Proofs(self._group, news)
+            proofs = Proofs(group_of(self._line.wallet), news)
             for said in {said.id: said for said in news.payments if said.id in by_request}.values():
                 if said.id in records:  # the next result builds on this one
                     has_stored |= self._append(records)
