@@ -54,7 +54,6 @@ def test_the_client_and_a_member_show_a_channel_and_its_log_passes_the_audit(btc
         world.balance_sats()
         for name in (CLIENT, "cloud"):
             shown = text_of(world, name, "status", passphrase=name == CLIENT)
-            print(shown)
             assert "payments need 3 (0 to spare), and exits 2 (1 to spare)" in shown
             assert "exit coins: enough" in shown and "enough members listen" in shown
             assert 500 < metrics(world, name)[f"channel_book_locks {WALLET}"] < 511
@@ -63,11 +62,10 @@ def test_the_client_and_a_member_show_a_channel_and_its_log_passes_the_audit(btc
         world.until("the client misses the host", lambda: codes(world, CLIENT) == {"channel-host-away"}, 5)
         lacks = {"channel-host-away", "channel-updates-stopped"}
         world.until("a member misses both", lambda: codes(world, "home") == lacks, 10)
-        print(text_of(world, "home", "doctor"), text_of(world, CLIENT, "doctor"))
+        assert "if one more fails, exits stop" in text_of(world, "home", "doctor")
         assert metrics(world, "home")[f"channel_spare_members {WALLET} exits"] == 0
         cluster.stop(CLIENT, "home", "office")
-        with capsys.disabled():
-            print(capsys.readouterr().out)
+        capsys.readouterr()
         run(
             [
                 "audit",
