@@ -1,5 +1,8 @@
 """Takes records from a member of a channel wallet, and brings it back."""
 
+import os
+
+import pytest
 from worlds.channel_log import HEAD
 from worlds.channel_members import World
 
@@ -11,6 +14,8 @@ from lightning.log import sessions
 from lightning.log.certificates import certificate_of, sign_ack
 from lightning.log.state import RECOVERY_RULES
 from lightning.log.steps import Upgrade
+
+longer = pytest.mark.skipif(os.environ.get("ASSENT_STORIES") != "all", reason="set ASSENT_STORIES=all")
 
 
 def roll_back(nodes, name, disk):

@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_log import tag_of
 from worlds.channel_members import HOST, World
+from worlds.channel_returns import longer
 from worlds.channels import Cluster
 
 from cluster.channels import orders
@@ -63,6 +64,7 @@ def test_a_low_book_warns_and_then_closes_with_the_peer_once_its_htlcs_have_ende
     assert cluster.balance_sats() == before_sats + 300_000 - 616
 
 
+@longer
 def test_the_host_lowers_its_fee_until_the_members_policy_allows_it():
     cluster = Cluster().accept()
     before_sats = cluster.balance_sats()
@@ -96,6 +98,7 @@ def test_members_close_by_force_without_the_host_if_the_peer_has_not_closed_in_t
     assert cluster.member("node0").claiming.view(cluster.channel_id).ending is Ending.OURS
 
 
+@longer
 def test_a_nearly_empty_book_closes_by_force_at_once():
     cluster = Cluster().accept()
     cluster.is_peer_up = False
@@ -106,6 +109,7 @@ def test_a_nearly_empty_book_closes_by_force_at_once():
     assert cluster.finish().view.ending is Ending.OURS
 
 
+@longer
 def test_a_channel_whose_revocation_lacks_vouches_closes_by_force():
     cluster = Cluster().accept()
     member = cluster.member("node2").membership
@@ -127,6 +131,7 @@ def accept_without_preimage(cluster):
     cluster.wait(lambda: all(cluster.member(name).membership.state.accepted for name in cluster.node_names))
 
 
+@longer
 def test_a_channel_closes_by_force_when_a_preimage_can_no_longer_be_opened():
     cluster = Cluster().accept()
     accept_without_preimage(cluster)

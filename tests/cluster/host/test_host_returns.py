@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 from worlds.channel_members import HOST, made
-from worlds.channel_returns import roll_back
+from worlds.channel_returns import longer, roll_back
 from worlds.channels import Cluster
 
 from cluster.channels.payments import AskInvoices
@@ -68,6 +68,7 @@ def test_a_restored_member_comes_back_and_later_stands_in_for_payments_and_an_ex
     assert cluster.balance_sats() > before_sats + 340_000
 
 
+@longer
 def test_no_certificate_closes_a_channel_because_a_restored_member_answered_in_place_of_a_sleeper():
     cluster = Restoring(3, 4).accept()
     cluster.restore("node2")
@@ -110,6 +111,7 @@ def test_where_all_members_are_needed_the_channels_close_with_the_peer_and_new_o
     assert cluster.shown().trouble is None and not cluster.channel.must_close
 
 
+@longer
 def test_the_log_is_upgraded_only_for_a_return_and_only_when_no_member_is_older():
     cluster = Restoring(3, 4).accept()
     cluster.older = ("node0",)

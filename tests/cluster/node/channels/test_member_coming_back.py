@@ -13,6 +13,7 @@ from cluster.messages.kinds import Decision
 from cluster.node.channels.coming_back import BACK
 from cluster.node.channels.continuity import RECORDS_LOST
 from cluster.node.channels.older import TOO_OLD
+from cluster.node.channels.payment_failures import FailureCheck
 from cluster.node.owner_commands import ClockConfirmed, QuarantineEnded
 from cluster.records.log import Anchored
 from lightning.log import returning, validator
@@ -184,6 +185,8 @@ def test_a_member_never_says_that_a_payment_lapsed_which_it_may_have_approved():
     world.commit()
     assert world.members[0].refusal(orders.AskLapsed(order.request)) is None
     assert member.refusal(orders.AskLapsed(order.request)) == tags.PAYMENT_LAPSED
+    failures = FailureCheck(member.member.membership, member.node._judge, member.member.claiming)
+    assert failures._is_old(order.payment, world.nodes.now)  # so its HTLCs fail only with a view of the chain
     [last] = world.state.returns
     beyond = replace(order.payment, last_height=last.height + MAX_AHEAD)
     assert not returning.may_have_approved(world.group, world.state, 3, beyond)
