@@ -125,7 +125,7 @@ def test_a_frozen_view_is_not_fresh_once_two_fellows_have_been_ahead_for_ten_min
     assert (world.sight() is None) == has_rule == bool(list(world.small.chain.concerns()))
 
 
-def preimages_past_a_stripping_host(world):
+def preimages_past_a_stripping_source(world):
     """Let the peer take our HTLC on chain. Return its preimage, and what `node2` has read in that spend's witness."""
     invoice, preimage = world.peer_invoice(MSAT // 10)
     world.peer.network.is_holding = True
@@ -134,25 +134,27 @@ def preimages_past_a_stripping_host(world):
     world.blocks.offer(world.peer.commitment_tx())
     world.blocks.mine()
     world.blocks.offer(world.peer.success_tx(preimage))
-    stripped = []
+    stripping = set()
 
     def strip(source, query, answer):
-        if source != HOST or not isinstance(query, BlockQuery):
+        """Let the first source that is asked for a block strip all that it serves."""
+        if not isinstance(query, BlockQuery) or (stripping and source not in stripping):
             return answer
+        stripping.add(source)
         mined = world.blocks.real.transactions_at(query.height)
-        stripped.append([changed(tx, raw=blocks.without_witness(tx)) for tx in mined])
-        return BlockPiece(blocks.raw_block(answer.data[:80], stripped[-1]))
+        stripped = [changed(tx, raw=blocks.without_witness(tx)) for tx in mined]
+        return BlockPiece(blocks.raw_block(answer.data[:80], stripped))
 
     world.serve = strip
     world.mine()
     world.sync()
-    assert stripped
+    assert stripping
     return preimage, [item for taken in world.sight().traces[world.channel_id].taken for item in taken.items]
 
 
 def test_a_block_without_its_witnesses_is_refused_and_fetched_from_a_fellow(make):
     world = make()
-    preimage, read = preimages_past_a_stripping_host(world)
+    preimage, read = preimages_past_a_stripping_source(world)
     assert read == [preimage]
     # The script of the second level became known only after that block was read.
     traces = world.member("node0").claiming.look().sight.traces
@@ -177,4 +179,4 @@ def test_a_block_without_a_witness_commitment_is_refused_if_it_spends_from_a_com
 def test_if_witnesses_were_not_checked_the_preimage_would_be_hidden(make, monkeypatch):
     monkeypatch.setattr(blocks, "_check_witness_commitment", lambda parsed: None)
     monkeypatch.setattr(proven_channels, "_check_witnesses", lambda *_: None)
-    assert preimages_past_a_stripping_host(make())[1] == []
+    assert preimages_past_a_stripping_source(make())[1] == []
