@@ -14,6 +14,8 @@ from curve import Point, Scalar, SecretBytes, SecretScalar, schnorr_sign, schnor
 from frost.keys import KeyShare, derive_pubshare_at
 
 LOCK_SIZE = 129
+BODY_SIZE = 65
+"""The size of a lock without its proof. Secret, key and label determine those bytes."""
 
 
 def make_lock(secret: SecretScalar, key: Point, label: bytes, aux: bytes) -> bytes:
@@ -36,7 +38,7 @@ def lock_point(lock: bytes) -> Point:
 
 def check_lock(lock: bytes, label: bytes) -> None:
     """Raise ValueError unless the maker of the lock knew its secret, and made it for this label."""
-    if not schnorr_verify(lock_point(lock).xonly(), _proof_message(label, lock[:65]), lock[65:]):
+    if not schnorr_verify(lock_point(lock).xonly(), _proof_message(label, lock[:BODY_SIZE]), lock[BODY_SIZE:]):
         raise ValueError("the lock was not made for this label")
 
 
@@ -90,7 +92,7 @@ def _recover(lock: bytes, label: bytes, shared: SecretBytes) -> SecretScalar:
     pad = _pad(label, lock[:33], shared)
     negated = pad.negate()
     try:
-        secret = negated.add(Scalar.from_bytes(lock[33:65]))
+        secret = negated.add(Scalar.from_bytes(lock[33:BODY_SIZE]))
     finally:
         pad.wipe()
         negated.wipe()

@@ -88,7 +88,9 @@ class Notekeeper:
 
     def _send(self, key: NodeKey, members: list[int], addresses: dict[bytes, str]) -> Job[None]:
         wallet, take = self._wallet, self._succession.take_account
-        lock = self._succession.identity() or key.lock(wallet.group.key, wallet.context.turn.random())
+        lock = self._succession.identity()
+        if lock is None or lock[:33] == key.node_id:  # a member's copy may not open
+            lock = key.lock(wallet.group.key, wallet.context.turn.random())
         order = KeepNotes(lock, tuple(addresses.items())[:MAX_NOTES])
         answers = yield from wallet.rounds.ask(
             order, Hosting, need=len(members), members=members, is_valid=take

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterable
 from functools import partial
 
@@ -16,6 +17,7 @@ from cluster.host.rounds import Answers
 from cluster.host.troubles import Trouble
 from cluster.machine.step import Notice
 from cluster.messages.types import SignedMessage
+from frost.locks import BODY_SIZE
 from lightning.node_key import NodeKey, check_identity_lock, unlock_identity
 from lightning.values import LockBytes, Refusal, Value
 
@@ -109,10 +111,16 @@ class Succession:
         return [member for member, account in sorted(self.accounts.items()) if change in account.asked]
 
     def identity(self) -> bytes | None:
-        """Return a lock of the node key that more than f members hold, or None."""
-        locks = [account.kept.identity for account in self.accounts.values() if account.kept.identity]
+        """Return a lock with a node id that more than f members hold, or None. It may not open."""
+        locks = self._locks()
         ids = [lock[:33] for lock in locks]
         return next((lock for lock in locks if ids.count(lock[:33]) > self._wallet.group.f), None)
+
+    def _locks(self) -> list[bytes]:
+        """Return the members' locks, the most common first. Honest locks of one key differ only in their proof."""
+        locks = [account.kept.identity for account in self.accounts.values() if account.kept.identity]
+        bodies = Counter(lock[:BODY_SIZE] for lock in locks)
+        return sorted(locks, key=lambda lock: -bodies[lock[:BODY_SIZE]])
 
     def readers(self) -> list[int]:
         """Return the members that report, and whose release knows new hosts."""
@@ -216,9 +224,13 @@ class Succession:
 
     def _unlock(self, lock: bytes, members: list[int]) -> Job[NodeKey]:
         rounds, group = self._wallet.rounds, self._wallet.group
+        # An earlier host can give a member a lock with this point that does not open. Openings fit them all.
+        locks = {each[:BODY_SIZE]: each for each in self._locks() if each[:33] == lock[:33]}.values()
 
         def key_in(answers: Answers[Opening]) -> NodeKey | None:
-            return unlock_identity(group.t, group.key, lock, {i: it.point for i, it in answers.good.items()})
+            openings = {i: it.point for i, it in answers.good.items()}
+            keys = (unlock_identity(group.t, group.key, each, openings) for each in locks)
+            return next(filter(None, keys), None)
 
         rounds.tell(members, KeepNotes(lock))
         answers = yield from rounds.ask(

@@ -20,8 +20,11 @@ from cluster.channels.requests import Phase
 from cluster.host.troubles import Trouble
 from cluster.node.channels.hosts import HOST_ASKED, HOST_CHANGED, MAX_CHANGES_AN_HOUR, NOT_APPOINTED
 from cluster.node.channels.member import NOT_THE_HOST
+from curve import Point
+from frost.locks import make_lock
 from lightning.book import Purpose
 from lightning.log.steps import Entry
+from lightning.node_key import identity_label
 from lightning.preimages import hash_of
 from lightning.views import Ending
 
@@ -189,6 +192,20 @@ def test_the_later_of_two_changes_wins_also_in_a_freeze_and_a_replay_changes_not
     for name in cluster.node_names:
         assert cluster.order_of(OTHER, name, ShowHost(first)).kept.appointment.change > first.change
         assert cluster.order_of(OTHER, name, AskIdentity()).tag == NOT_THE_HOST
+
+
+def test_a_lock_that_does_not_open_from_the_old_host_and_one_member_stops_no_new_host():
+    cluster = noted(Hosts(books=0))
+    label = identity_label(cluster.group.key, NODE_ID)
+    false = make_lock(NODE_KEY.secret, Point.GENERATOR, label, fresh())
+    hostile = cluster.member("node0").hosts
+    hostile.kept, hostile._account = replace(hostile.kept, identity=false), None
+    cluster.stop(HOST)
+    cluster.stop("node2")
+    cluster.restart(OTHER)
+    cluster.run(lambda: 0 in cluster.hosted(OTHER).succession.accounts, ms=10_000)
+    cluster.hand_to(OTHER)
+    assert cluster.running_host(OTHER).node_key.node_id == NODE_ID
 
 
 def test_a_coordinator_with_another_node_id_refuses_a_second_wallet():
