@@ -26,6 +26,7 @@ from cluster.messages.statements import read_statement
 from cluster.messages.states import UNPROVEN
 from cluster.peers.answer_rate import ReplyLimiter
 from cluster.peers.heartbeats import BeatHandler
+from cluster.records.channels import ChannelsUnproven
 from cluster.records.clocks import BootRecord, RecoveredRecord
 from cluster.records.heads import LineageRecord, QuarantineRecord
 from cluster.records.journal import KeygenSecond
@@ -120,6 +121,7 @@ class HeadHandler:
         self._vouched = False
         self._last_status: tuple[bool, int, bool, bool] = (False, 0, False, False)
         self._keygens: set[bytes] = set()
+        self._keygens_since_doubt: set[bytes] | None = None
         self.deeds = 0
         self.lineage = 0
         self.quarantine: QuarantineRecord | None = None
@@ -144,6 +146,10 @@ class HeadHandler:
                 self._keygens.clear()
             case KeygenSecond(charter_digest=charter_digest):
                 self._keygens.add(charter_digest)
+                if self._keygens_since_doubt is not None:
+                    self._keygens_since_doubt.add(charter_digest)
+            case ChannelsUnproven():
+                self._keygens_since_doubt = set()
             case _:
                 pass
 
@@ -168,6 +174,9 @@ class HeadHandler:
         if head is None or lineage < self.lineage:
             # the anchor is absent or from an ended lineage
             self._anchored = replace(self._anchored, head=None)
+            # The anchor is soon rewritten, and would then prove a start to a channel wallet that comes later.
+            if fault != NO_ANCHOR.fault and self._keygens_since_doubt != set():
+                turn.store(ChannelsUnproven(turn.now.wall_ms))
         elif self.quarantine is None and (lineage > self.lineage or not self._contains(head)):
             self._start_quarantine(lineage, head.height, NO_ID, None, turn)
 
@@ -203,6 +212,10 @@ class HeadHandler:
     def remembers(self, charter_digest: bytes) -> bool:
         """Return False if this node was restored, or accepted a rollback, after it helped to make a wallet's key."""
         return not self._rebuilt and (self.lineage == 0 or charter_digest in self._keygens)
+
+    def may_have_held(self, charter_digest: bytes) -> bool:
+        """Return True if a wallet that this node gets now may be one that it has had, and lost with its records."""
+        return self._keygens_since_doubt is not None and charter_digest not in self._keygens_since_doubt
 
     @property
     def speaks(self) -> bool:

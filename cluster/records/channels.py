@@ -79,7 +79,10 @@ class ChannelItemRecord(ChannelRecord, frozen=True):
 
 
 class ChannelsUnproven(Body, frozen=True):
-    """A member of the wallet may have lost records, so it promises nothing about its channels until it is back."""
+    """A member of the wallet may have lost records, so it promises nothing about its channels until it is back.
+
+    Without a wallet, it notes a start that the anchor did not prove, for the wallets that the node gets later.
+    """
 
 
 class ChannelsBack(Body, frozen=True):

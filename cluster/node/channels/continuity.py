@@ -29,6 +29,8 @@ class Continuity:
         self._charter = charter
         self._charter_digest = charter_digest
         self._is_new = is_new
+        # Whoever has the public data can give a node the same share again, so a new record proves no new wallet.
+        self._may_have_held = heads.may_have_held(charter_digest)
         self._is_marked = False
         self._asking: tuple[int, bytes] | None = None
         self.back: ChannelsBack | None = None
@@ -48,7 +50,8 @@ class Continuity:
         """True if records may have been lost since this node helped to make the wallet's key, or last came back."""
         heads = self._heads
         has_come_back = self.back is not None and self.back.lineage == heads.lineage and heads.speaks
-        return self._is_marked or not (has_come_back or heads.remembers(self._charter_digest))
+        has_all = heads.remembers(self._charter_digest) and not self._may_have_held
+        return self._is_marked or not (has_come_back or has_all)
 
     @property
     def asking(self) -> tuple[int, bytes] | None:
