@@ -38,7 +38,8 @@ def lock_point(lock: bytes) -> Point:
 
 def check_lock(lock: bytes, label: bytes) -> None:
     """Raise ValueError unless the maker of the lock knew its secret, and made it for this label."""
-    if not schnorr_verify(lock_point(lock).xonly(), _proof_message(label, lock[:BODY_SIZE]), lock[BODY_SIZE:]):
+    body, proof = lock[:BODY_SIZE], lock[BODY_SIZE:]
+    if not schnorr_verify(lock_point(lock).xonly(), _proof_message(label, body), proof):
         raise ValueError("the lock was not made for this label")
 
 
