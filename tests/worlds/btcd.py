@@ -12,7 +12,7 @@ import ssl
 import subprocess
 import time
 import urllib.request
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Any, Self
 
@@ -44,6 +44,12 @@ def trusting(certificate: Path) -> ssl.SSLContext:
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.load_verify_locations(certificate)
     return context
+
+
+def _result(method: str, said: Any) -> Any:
+    if said.get("error"):
+        raise RuntimeError(f"{method}: {said['error']}")
+    return said["result"]
 
 
 class Btcd:
@@ -89,15 +95,25 @@ class Btcd:
         return f"127.0.0.1:{self.port}"
 
     def __call__(self, method: str, *params: object) -> Any:
-        body = json.dumps({"jsonrpc": "1.0", "id": 1, "method": method, "params": params}).encode()
+        return _result(method, self._post({"jsonrpc": "1.0", "id": 1, "method": method, "params": params}))
+
+    def each(self, method: str, firsts: Iterable[object]) -> list[Any]:
+        """Call a method once for each parameter, in one request. A TLS handshake costs more than most calls."""
+        calls = [{"jsonrpc": "2.0", "id": 1, "method": method, "params": [first]} for first in firsts]
+        return [_result(method, said) for said in self._post(calls)] if calls else []
+
+    def txids_after(self, height: int, tip: int) -> list[str]:
+        """Return the transactions of the blocks after `height` up to `tip`, without the coinbases."""
+        blocks = self.each("getblock", self.each("getblockhash", range(height + 1, tip + 1)))
+        return [txid for block in blocks for txid in block["tx"][1:]]
+
+    def _post(self, request: object) -> Any:
+        body = json.dumps(request).encode()
         scheme, context = ("https", trusting(self.certificate)) if self.certificate else ("http", None)
         ask = urllib.request.Request(f"{scheme}://127.0.0.1:{self.rpc_port}/", body)
         ask.add_header("Authorization", "Basic " + base64.b64encode(b"u:p").decode())
         with urllib.request.urlopen(ask, timeout=600, context=context) as answer:
-            said = json.load(answer)
-        if said.get("error"):
-            raise RuntimeError(f"{method}: {said['error']}")
-        return said["result"]
+            return json.load(answer)
 
     def mine(self, blocks: int) -> None:
         self("generate", blocks)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache
 from typing import NamedTuple
 
 from worlds.btcd import Btcd
@@ -25,6 +26,7 @@ def count_since(btcd: Btcd, wallet: PublicWallet, height: int, commitment: str) 
     paths = (WalletPath(branch, index) for branch in (0, 1) for index in range(ADDRESSES))
     scripts = {wallet.script(path).hex() for path in paths}
 
+    @cache
     def outputs(txid: str) -> list[tuple[int, bool]]:
         found = btcd("getrawtransaction", txid, 1)["vout"]
         return [(round(each["value"] * 1e8), each["scriptPubKey"]["hex"] in scripts) for each in found]
@@ -34,12 +36,11 @@ def count_since(btcd: Btcd, wallet: PublicWallet, height: int, commitment: str) 
 
     gained_sats = fees_sats = 0
     anchors = sum(sats == ANCHOR_SATS for sats, _ in outputs(commitment))
-    for block in range(height + 1, btcd("getblockcount") + 1):
-        for txid in btcd("getblock", btcd("getblockhash", block))["tx"][1:]:
-            spent, made = inputs(txid), outputs(txid)
-            if txid == commitment or any(is_ours for _, is_ours in spent + made):
-                gained_sats += sum(sats for sats, is_ours in made if is_ours)
-                gained_sats -= sum(sats for sats, is_ours in spent if is_ours)
-                fees_sats += sum(sats for sats, _ in spent) - sum(sats for sats, _ in made)
-                anchors -= spent.count((ANCHOR_SATS, False))
+    for txid in btcd.txids_after(height, btcd("getblockcount")):
+        spent, made = inputs(txid), outputs(txid)
+        if txid == commitment or any(is_ours for _, is_ours in spent + made):
+            gained_sats += sum(sats for sats, is_ours in made if is_ours)
+            gained_sats -= sum(sats for sats, is_ours in spent if is_ours)
+            fees_sats += sum(sats for sats, _ in spent) - sum(sats for sats, _ in made)
+            anchors -= spent.count((ANCHOR_SATS, False))
     return Count(gained_sats, fees_sats, anchors * ANCHOR_SATS)

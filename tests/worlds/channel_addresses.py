@@ -41,7 +41,7 @@ class Addressed(Cluster):
         return (
             own.endpoint
             and not own.trouble
-            and self.addresses(name).endpoints()[self.key(other)] == own.endpoint
+            and self.addresses(name).endpoints().get(self.key(other)) == own.endpoint
         )
 
     def _is_carried(self, envelope):

@@ -89,11 +89,8 @@ class Contested:
 
     def _spender(self, coin: Coin) -> str | None:
         tip = self.btcd("getblockcount")
-        for height in range(self._height + 1, tip + 1):
-            for txid in self.btcd("getblock", self.btcd("getblockhash", height))["tx"][1:]:
-                self._mined[txid] = [
-                    (vin["txid"], vin["vout"]) for vin in self.world.transaction(txid)["vin"]
-                ]
+        for txid in self.btcd.txids_after(self._height, tip):
+            self._mined[txid] = [(vin["txid"], vin["vout"]) for vin in self.world.transaction(txid)["vin"]]
         self._height = tip
         return next((txid for txid, coins in self._mined.items() if coin in coins), None)
 

@@ -3,6 +3,7 @@
 import pytest
 from msgspec.structs import replace
 from worlds.channel_addresses import Addressed
+from worlds.channel_changes import Changing
 from worlds.channel_members import HOST
 from worlds.channels import Cluster
 
@@ -161,6 +162,22 @@ def test_a_flood_of_statements_is_not_stored_and_hides_none_that_another_sender_
     assert stored(show(world, names[2], flood[-2], sender=names[1]))
     world.advance(STORE_EVERY_MS)
     assert stored(show(world, names[2], flood[-1]))
+
+
+class Replacing(Addressed, Changing):
+    pass
+
+
+def test_a_successor_and_the_member_that_it_replaces_are_both_reached_until_the_hand_over():
+    world = Replacing(3, 4)
+    world.open()
+    world.configure("node0", "node3", new=Listening(ELSEWHERE, True)).deal("node3")
+    assert world.run(lambda: world.reaches("node1", "new") and world.reaches("new", "node3"))
+    assert world.reaches("node1", "node3")
+    world.resume()
+    assert world.run(lambda: world.key("node3") not in world.addresses("node1").endpoints())
+    assert world.run(lambda: world.standing("node1").can_do_without_host)
+    assert world.key("new") in world.standing("node1").known
 
 
 def test_release_11_is_sent_no_addresses():
