@@ -1,5 +1,7 @@
 """Members learn where the others listen, and say truly whether their wallet can do without its host."""
 
+import os
+
 import pytest
 from msgspec.structs import replace
 from worlds.channel_addresses import Addressed
@@ -168,6 +170,7 @@ class Replacing(Addressed, Changing):
     pass
 
 
+@pytest.mark.skipif(os.environ.get("ASSENT_STORIES") != "all", reason="set ASSENT_STORIES=all")
 def test_a_successor_and_the_member_that_it_replaces_are_both_reached_until_the_hand_over():
     world = Replacing(3, 4)
     world.open()
