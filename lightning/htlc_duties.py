@@ -104,6 +104,17 @@ class HtlcOutputs:
         digest = second.digest(0, leaf, SINGLE_ANYONECANPAY)
         return clue.signature is not None and schnorr_verify(key, digest, clue.signature)
 
+    def signed_with(self, duty: Duty, signatures: Iterable[bytes | None]) -> Duty:
+        """Return a second level with those of the peer's signatures, one for each HTLC, that are valid.
+
+        Rival entries can give members different ones, and all signers must build the same witness.
+        """
+        sources = list(duty.sources)
+        for index, (clue, signature) in enumerate(zip(duty.clues, signatures, strict=False)):
+            if signature != clue.signature and self.fits(replace(clue, signature=signature)):
+                sources[index] = replace(sources[index], peer_signature=signature)
+        return replace(duty, source=sources[0], more=tuple(sources[1:]))
+
     def duties(self) -> list[Duty]:
         """Return a duty for each output that is worth taking, now or later, whether or not it is spent."""
         duties = [duty for _, clue in sorted(self.clues.items()) if (duty := self._first_level(clue))]

@@ -2,15 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
+
+from msgspec.structs import replace
 
 from cluster.channels.orders import NOT_READY
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.outlook import Outlook
 from lightning import claims, publishing
 from lightning.bolt3.tx import Outpoint, Tx
-from lightning.claim_fees import Held, Pricing
-from lightning.claims import ClaimTag, ClaimTx
+from lightning.claim_fees import Held
+from lightning.claims import ClaimTag, ClaimTx, Duty
 from lightning.duties import is_our_point
 from lightning.htlc_duties import Knowledge
 from lightning.preimages import hash_of
@@ -30,15 +32,14 @@ class ClaimView:
         held: Callable[[], Mapping[bytes, Sequence[Held]]],
         is_reserved: Callable[[Outpoint], bool],
         knowledge: Callable[[bytes, Mapping[bytes, Mapping[int, HtlcClue]]], Knowledge | None],
-        learn_preimage: Callable[[bytes], None],
     ) -> None:
         self._membership, self._held, self._is_reserved = membership, held, is_reserved
-        self._knowledge, self._learn_preimage = knowledge, learn_preimage
+        self._knowledge = knowledge
         self.sight: Sight | None = None
         self._points: dict[bytes, bytes] = {}
         """By channel, the per-commitment point of our mined commitment, as a claim has shown it."""
         self._clues: dict[bytes, dict[int, HtlcClue]] = {}
-        """By the txid of a mined commitment, the HTLC outputs that only claims have shown."""
+        """By the txid of a mined commitment, the HTLC outputs and preimages that claims have shown."""
         self._unstored: tuple[Held, ...] = ()
         self._outlook: Outlook | None = None
 
@@ -65,14 +66,15 @@ class ClaimView:
             for claim in self._unstored:
                 held[claim.channel] = publishing.keep(held.get(claim.channel, ()), claim)
             self._outlook = Outlook(
-                self._membership,
-                self.sight,
-                held,
-                self._points,
-                self._is_reserved,
-                lambda channel_id: self._knowledge(channel_id, self._clues),
+                self._membership, self.sight, held, self._points, self._is_reserved, self._knowledge_of
             )
         return self._outlook
+
+    def _knowledge_of(self, channel_id: bytes) -> Knowledge | None:
+        known = self._knowledge(channel_id, self._clues)
+        clues = (clue for each in self._clues.values() for clue in each.values())
+        shown = {clue.payment_hash: clue.preimage for clue in clues if clue.preimage}
+        return replace(known, preimages={**shown, **known.preimages}) if known and shown else known
 
     def _learn_point(self, claim: Claim) -> None:
         """Note a point that fits the mined commitment. A host can get one published that a single member knows."""
@@ -90,12 +92,18 @@ class ClaimView:
         for clue in claim.htlcs:
             known = outputs.clues.get(clue.vout)
             if known is None and outputs.fits(clue):
-                known, self._outlook = (
-                    self._clues.setdefault(outputs.txid, {}).setdefault(clue.vout, clue),
-                    None,
-                )
+                known = replace(clue, preimage=None)
+                self._keep_clue(outputs.txid, known)
             if known and clue.preimage and hash_of(clue.preimage) == known.payment_hash:
-                self._learn_preimage(clue.preimage)
+                self._keep_clue(outputs.txid, replace(known, preimage=clue.preimage))
+
+    def _keep_clue(self, txid: bytes, clue: HtlcClue) -> None:
+        if txid not in self._clues:  # a false chain can have another commitment in every answer
+            traces = self.sight.traces.values() if self.sight else ()
+            mined = {trace.closing.tx.txid() for trace in traces if trace.closing}
+            self._clues = {key: each for key, each in self._clues.items() if key in mined} | {txid: {}}
+        if self._clues[txid].get(clue.vout) != clue:
+            self._clues[txid][clue.vout], self._outlook = clue, None
 
     def approved(self, claim: Claim) -> ClaimTx:
         """Build a claim, or raise Refusal unless this view shows its duty and allows its fee and coins."""
@@ -108,7 +116,8 @@ class ClaimView:
         pricing.check(claim.fee_sats, len(claim.fee_coins))
         if not outlook.coins_kept_from(pricing.duty).isdisjoint(claim.fee_coins):
             raise Refusal(ClaimTag.INPUTS, "a fee coin is needed for a claim with a deadline")
-        return self._built(outlook, pricing, claim.fee_coins, claim.fee_sats)
+        duty = _signed_with(outlook, pricing.duty, (clue.signature for clue in claim.htlcs))
+        return self._built(outlook, duty, claim.fee_coins, claim.fee_sats)
 
     def signed_claim(self, channel_id: bytes, tx: Tx) -> Held | None:
         """Return the claim to hold, or None if it cannot replace the held one. Raise Refusal if it is no claim."""
@@ -118,8 +127,9 @@ class ClaimView:
         if pricing is None:
             raise Refusal(ClaimTag.DUTY, "this member does not see that output as ours to spend now")
         others = outpoints[len(pricing.duty.sources) :]
-        fee_sats = self._built(outlook, pricing, others, 0).output.sats - tx.outputs[-1].sats
-        built = self._built(outlook, pricing, others, fee_sats)
+        duty = _signed_with(outlook, pricing.duty, (b"".join(spend.witness[:1])[:64] for spend in tx.inputs))
+        fee_sats = self._built(outlook, duty, others, 0).output.sats - tx.outputs[-1].sats
+        built = self._built(outlook, duty, others, fee_sats)
         if not built.is_signed_as(self._membership.group, tx):
             raise Refusal(
                 ClaimTag.PUBLISHED, "the transaction is not the claim that this member builds, signed"
@@ -131,13 +141,13 @@ class ClaimView:
             channel_id, pricing.duty.kind, signed, outlook.sight.tip, pricing.steps, pricing.duty.vout
         )
 
-    def _built(self, outlook: Outlook, pricing: Pricing, coins: Sequence[Outpoint], fee_sats: int) -> ClaimTx:
+    def _built(self, outlook: Outlook, duty: Duty, coins: Sequence[Outpoint], fee_sats: int) -> ClaimTx:
         confirmed = {coin.outpoint: coin for coin in outlook.sight.coins}
         if not confirmed.keys() >= set(coins):
             raise Refusal(ClaimTag.INPUTS, "a fee coin is not a confirmed, unspent coin of the wallet")
-        script = outlook.sight.traces[pricing.duty.channel].watch.wallet_script
+        script = outlook.sight.traces[duty.channel].watch.wallet_script
         spent = [confirmed[outpoint] for outpoint in coins]
-        return claims.build(self._membership.group, pricing.duty, spent, fee_sats, script)
+        return claims.build(self._membership.group, duty, spent, fee_sats, script)
 
     def _outlook_of(self, channel_id: bytes) -> Outlook:
         if self._membership.channel(channel_id) is None:
@@ -146,3 +156,8 @@ class ClaimView:
         if outlook is None or not outlook.covers(channel_id):
             raise Refusal(NOT_READY, _NO_VIEW)
         return outlook
+
+
+def _signed_with(outlook: Outlook, duty: Duty, signatures: Iterable[bytes | None]) -> Duty:
+    outputs = outlook.htlcs(duty.channel)
+    return outputs.signed_with(duty, signatures) if outputs and duty.kind.is_second_level else duty

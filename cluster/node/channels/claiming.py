@@ -267,7 +267,9 @@ class Claiming:
             )
             view, new = self._by_any_view(lambda view: view.signed_claim(channel.id, tx))
             if view is not self._own:  # a claim on a false chain must not displace one on the real chain
-                view.note_signed(new)
+                for shown in self._shown.values():  # the first view that takes it may be a liar's
+                    with suppress(Refusal):
+                        shown.note_signed(shown.signed_claim(channel.id, tx))
                 return Done()
         if new is not None and publishing.keep(held, new) != held:
             self._store(Kept(new), turn)
@@ -283,10 +285,6 @@ class Claiming:
         """Store those of the items that are new preimages of HTLCs."""
         for preimage in self.preimages.new_among(items):
             self._store(Kept(preimage=preimage), turn)
-
-    def _learn_preimage(self, preimage: bytes) -> None:
-        if self.preimages.add(preimage, is_stored=False):
-            self._outdate()
 
     def _approved(self, claim: Claim) -> ClaimTx:
         return self._by_any_view(lambda view: view.approved(claim))[1]
@@ -308,9 +306,7 @@ class Claiming:
         return self._own.look()
 
     def _new_view(self) -> ClaimView:
-        return ClaimView(
-            self._membership, lambda: self._held, self._is_reserved, self._knowledge, self._learn_preimage
-        )
+        return ClaimView(self._membership, lambda: self._held, self._is_reserved, self._knowledge)
 
     def _outdate(self) -> None:
         for view in (self._own, *self._shown.values()):
@@ -352,7 +348,7 @@ class Claiming:
         if kept.confirmed_child is not None:
             self._children.add(kept.confirmed_child)
         if kept.preimage is not None:
-            self.preimages.add(kept.preimage, is_stored=True)
+            self.preimages.add(kept.preimage)
             self._outdate()
         if kept.held is not None:
             self._held[kept.held.channel] = publishing.keep(self._held.get(kept.held.channel, ()), kept.held)

@@ -17,14 +17,12 @@ class KnownPreimages:
     def __init__(self, membership: Membership) -> None:
         self._membership = membership
         self._stored: dict[bytes, bytes] = {}
-        self._shown: dict[bytes, bytes] = {}
-        """Those of HTLC outputs that only a claim has told of. Its sender keeps them."""
 
     def by_hash(self) -> dict[bytes, bytes]:
         """Return all that the member knows."""
         states = self._membership.state, self._membership.newest
         logged = {key: preimage for state in states for key, preimage in _in_log(state) if preimage}
-        return {**self._shown, **self._stored, **logged}
+        return {**self._stored, **logged}
 
     def is_stored(self, payment_hash: bytes) -> bool:
         """Return True if the member has stored this preimage from outside the log."""
@@ -50,12 +48,9 @@ class KnownPreimages:
         logged = _in_log(self._membership.state) if self._stored else ()
         return [self._stored[key] for key, preimage in logged if preimage is None and key in self._stored]
 
-    def add(self, preimage: bytes, *, is_stored: bool) -> bool:
-        """Take a preimage, and return True if it is new."""
-        known, key = self._stored if is_stored else self._shown, hash_of(preimage)
-        is_new = key not in known
-        known[key] = preimage
-        return is_new
+    def add(self, preimage: bytes) -> None:
+        """Take a stored preimage."""
+        self._stored[hash_of(preimage)] = preimage
 
     def needs(self, preimage: bytes) -> bool:
         """Return False, and forget the preimage, if no HTLC has its hash any more."""

@@ -7,12 +7,14 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from cluster.node.channels.membership import Membership
-from lightning.bolt3.tx import Outpoint
+from lightning.bolt3.commitment import is_marked
+from lightning.bolt3.tx import Outpoint, Tx
 from lightning.claim_fees import URGENT_BLOCKS, Held, Pricing
 from lightning.claims import Duty
-from lightning.duties import Standing
+from lightning.duties import Standing, our_commitment
 from lightning.htlc_deadlines import htlc_facts, overdue
 from lightning.htlc_duties import HtlcOutputs, Knowledge
+from lightning.log.state import Channel
 from lightning.log.steps import Fact, Verdict
 from lightning.sightings import Sight, watch_of
 from lightning.values import MAX_CHANNELS
@@ -56,7 +58,7 @@ class Outlook:
             trace = sight.traces.get(channel.id)
             # A rival entry may have given the channel another funding coin since the scan.
             if trace is not None and trace.watch == watch_of(membership.group, channel):
-                published = [item.tx for item in held.get(channel.id, ()) if item.kind is None]
+                published = _published(membership, channel, held.get(channel.id, ()))
                 knowledge = knowledge_of(channel.id) if published or trace.closing else None
                 self._standings[channel.id] = Standing(
                     membership.group, channel, sight, published, points.get(channel.id), knowledge
@@ -208,3 +210,15 @@ class Outlook:
                     f"{name}: no confirmed coin can pay for its forced close; fund the channel wallet"
                 )
         return tuple(warnings)
+
+
+def _published(membership: Membership, channel: Channel, held: Sequence[Held]) -> list[Tx]:
+    """Return the held spends of the funding coin. The commitment to pay for is the last, whichever came first.
+
+    All members must choose the same, so it is a certified one if possible: the others may know no other.
+    """
+    spends, certified = [item.tx for item in held if item.kind is None], membership.state.channel(channel.id)
+    commitments = sorted(filter(is_marked, spends), key=Tx.txid)
+    if certified is not None and len(commitments) > 1:
+        commitments.sort(key=lambda tx: our_commitment(certified, tx.txid()) is not None)
+    return [tx for tx in spends if not is_marked(tx)] + commitments
