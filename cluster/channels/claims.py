@@ -34,6 +34,12 @@ REPORT_LIFE_MS = 30_000
 MAX_ATTEMPTS = 4
 """The most attempts at a time for the claims of one member, so that a liar's claims cost little."""
 
+ATTEMPT_MS, ATTEMPTS_AT_ONCE = 500, 64
+"""How fast attempts begin for the claims of one member: in the long run, and after a pause.
+
+Signers limit a leader's orders. Without this, invented claims that fail at once would use up that allowance.
+"""
+
 _Output = tuple[bytes, ClaimKind, int | None]
 
 
@@ -87,6 +93,7 @@ class ClaimLeader:
         self._heard_ms: dict[int, int] = {}
         self._attempts: dict[_Output, _Attempt] = {}
         self._last_served: dict[_Output, int] = {}
+        self._paid_until_ms: dict[int, int] = {}
         self._faulty: set[int] = set()
         """The members that were silent or sent something invalid since they last signed. No liar can add another."""
 
@@ -97,7 +104,10 @@ class ClaimLeader:
             output = output_of(claim)
             wishes[output] = before.get(output) or _Wish(claim)
             wishes[output].claim = claim
-        self._wishes[member], self._heard_ms[member] = wishes, now_ms
+        # The claims keep their turns, or the first ones could take all of the member's attempts.
+        waiting = {output: wishes[output] for output in before if output in wishes}
+        fresh = {output: wish for output, wish in wishes.items() if output not in before}
+        self._wishes[member], self._heard_ms[member] = fresh | waiting, now_ms
 
     def receive(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> bool:
         """Take a member's replies. Return False if no attempt awaits this session."""
@@ -114,17 +124,20 @@ class ClaimLeader:
         batches = []
         for attempt in list(self._attempts.values()):
             batches += self._advance(attempt, now_ms, random)
-        if len(self._heard_ms) >= self._key.t:
-            for output in dict.fromkeys(output for wishes in self._wishes.values() for output in wishes):
-                if output not in self._attempts:
-                    batches += self._begin(output, now_ms, random)
+        while len(self._heard_ms) >= self._key.t and (found := self._next(now_ms)):
+            batches += self._begin(*found, now_ms, random)
         return batches
 
     def due_ms(self, now_ms: int) -> int | None:
         """Return when `tick` is next needed if nothing arrives, or None."""
-        pauses = (wish.not_before_ms for wishes in self._wishes.values() for wish in wishes.values())
+        pauses = (self._start_ms(i, wish) for i, wishes in self._wishes.items() for wish in wishes.values())
         waits = (attempt.until_ms for attempt in self._attempts.values())
         return min((*waits, *(at_ms for at_ms in pauses if at_ms > now_ms)), default=None)
+
+    def _start_ms(self, member: int, wish: _Wish) -> int:
+        """Return when the next attempt for a member's claim may begin."""
+        saved_ms = (ATTEMPTS_AT_ONCE - 1) * ATTEMPT_MS
+        return max(wish.not_before_ms, self._paid_until_ms.get(member, 0) - saved_ms)
 
     def _forget(self, now_ms: int) -> None:
         for member, heard_ms in list(self._heard_ms.items()):
@@ -133,18 +146,26 @@ class ClaimLeader:
         wanted = {output for wishes in self._wishes.values() for output in wishes}
         self._last_served = {key: member for key, member in self._last_served.items() if key in wanted}
 
-    def _begin(self, output: _Output, now_ms: int, random: Callable[[], bytes]) -> list[Batch]:
-        """Start an attempt for the next member in turn, since signers hold nonces for one claim of an output."""
+    def _next(self, now_ms: int) -> tuple[int, _Output] | None:
+        """Return a member and its longest waiting claim. Members take turns at an output, which has one nonce."""
         busy = Counter(attempt.member for attempt in self._attempts.values())
-        ready = [
-            member
+        ready = {
+            member: dict.fromkeys(
+                key for key, wish in wishes.items() if self._start_ms(member, wish) <= now_ms
+            )
             for member, wishes in self._wishes.items()
-            if output in wishes and wishes[output].not_before_ms <= now_ms and busy[member] < MAX_ATTEMPTS
-        ]
-        if not ready:
-            return []
-        last = self._last_served.get(output, -1)
-        member = self._last_served[output] = min(ready, key=lambda member: (member <= last, member))
+            if busy[member] < MAX_ATTEMPTS
+        }
+        for member, outputs in ready.items():
+            for output in (output for output in outputs if output not in self._attempts):
+                last = self._last_served.get(output, -1)
+                if member == min((i <= last, i) for i in ready if output in ready[i])[1]:
+                    return member, output
+        return None
+
+    def _begin(self, member: int, output: _Output, now_ms: int, random: Callable[[], bytes]) -> list[Batch]:
+        self._last_served[output] = member
+        self._paid_until_ms[member] = max(self._paid_until_ms.get(member, 0), now_ms) + ATTEMPT_MS
         # Moving the wish to the end gives the member's other claims their turn.
         wish = self._wishes[member][output] = self._wishes[member].pop(output)
         signers = self._choose(output, wish)

@@ -15,7 +15,36 @@ _COORDINATOR_SUFFIX = "-coordinator"
 def blinding_fault(
     rule: OracleRule, roster: Roster, charter: Charter, me: bytes, claimed: Mapping[bytes, bytes]
 ) -> str:
-    """Return a line if they are known to hold `need` of the keys, or "".
+    """Return a line if they are known to hold `need` of the keys, or ""."""
+    together, f = _holders(rule, roster, charter, me, claimed)
+    if len(together) < rule.need:
+        return ""
+    return (
+        f"the oracles of {' and '.join(together)} are enough to hide blocks from this member; the host's device and "
+        f"any {f} of the members must hold fewer than `need` keys, so add oracles to its policy and raise `need`"
+    )
+
+
+def silencing_fault(
+    rule: OracleRule, roster: Roster, charter: Charter, me: bytes, claimed: Mapping[bytes, bytes]
+) -> str:
+    """Return a line if fewer than `need` keys are left without theirs, or "".
+
+    They could then take a preimage's openings from the others, and keep this member from giving its own.
+    """
+    together, _ = _holders(rule, roster, charter, me, claimed)
+    if len(rule.oracles) - len(together) >= rule.need:
+        return ""
+    return (
+        f"without the oracles of {' and '.join(together)} this member opens no preimage, so a payment to the wallet "
+        "could be lost; add oracles to its policy until `need` others are left, or give it a chain backend"
+    )
+
+
+def _holders(
+    rule: OracleRule, roster: Roster, charter: Charter, me: bytes, claimed: Mapping[bytes, bytes]
+) -> tuple[list[str], int]:
+    """Return the names of the host's device and of up to f members that hold keys, and f.
 
     A key does not show who holds it. It counts as a device's if the profile calls it by that device's name, or if
     `claimed` has it under that member's identity.
@@ -31,10 +60,4 @@ def blinding_fault(
         for name in members | of_host
         if any(oracle.name == name or (name, oracle.key) in claims for oracle in rule.oracles)
     }
-    together = [*sorted(holders & of_host), *sorted(holders - of_host)[: spec.f]]
-    if len(together) < rule.need:
-        return ""
-    return (
-        f"the oracles of {' and '.join(together)} are enough to hide blocks from this member; the host's device and "
-        f"any {spec.f} of the members must hold fewer than `need` keys, so add oracles to its policy and raise `need`"
-    )
+    return [*sorted(holders & of_host), *sorted(holders - of_host)[: spec.f]], spec.f

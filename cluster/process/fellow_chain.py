@@ -87,7 +87,7 @@ class FellowChain:
 
     def _linked(self, fellow: bytes) -> None:
         for shared in self._shared():
-            shared.offer_again()
+            shared.offer_again(fellow)
 
     def _new(self, member: Member) -> SharedChain:
         ports = Ports(

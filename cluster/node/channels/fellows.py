@@ -66,7 +66,7 @@ class Fellows:
         self._readers: dict[object, _Reader] = {}
         self._linked: set[bytes] = set()
         self._heard: dict[bytes, tuple[int, bytes]] = {}
-        self._paid_until_ms: dict[tuple[bytes, str], float] = {}
+        self._paid_until_ms: dict[tuple[bytes, object], float] = {}
 
     def on(
         self,
@@ -76,7 +76,7 @@ class Fellows:
         per_s: int = 5,
         from_guests: bool = False,
     ) -> None:
-        """Pass items of a tagged type to `handle`, at most `per_s` a second of each sender. It may raise BadMessage."""
+        """Pass items of a tagged type to `handle`, at most `per_s` a second of each fellow. It may raise BadMessage."""
         self._readers[kind.__struct_config__.tag] = _Reader(kind, handle, per_s, from_guests)
 
     # Connections.
@@ -138,10 +138,10 @@ class Fellows:
             tag = _parsed(raw, _Tagged).type
             reader = self._readers.get(tag)
             is_read = reader is not None and (is_member or reader.from_guests)
-            if reader and is_read and self._charge(sender.identity, tag, 1 / reader.per_s, now_ms):
+            if reader and is_read and self._charge(sender.identity, (sender, tag), 1 / reader.per_s, now_ms):
                 reader.handle(sender, _parsed(raw, reader.kind), turn)
 
-    def _charge(self, sender: bytes, what: str, cost_s: float, now_ms: int) -> bool:
+    def _charge(self, sender: bytes, what: object, cost_s: float, now_ms: int) -> bool:
         paid_until_ms = max(self._paid_until_ms.get((sender, what), now_ms), now_ms) + 1_000 * cost_s
         if paid_until_ms - now_ms > 1_000 * BURST_S:
             self.dropped[sender] += 1

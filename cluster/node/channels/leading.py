@@ -73,11 +73,16 @@ class Leader:
         self._exits = {
             key: self._exits.get(key) or _Exit(turn.random()) for key in sorted(exiting) if key in late
         }
-        for channel_id, exit_ in self._exits.items():
-            # Any t include an honest member that has the newest entry, so sleepers alone are asked for nothing.
-            is_agreed = sum(channel_id in summary.exits for summary in summaries) >= self._membership.group.t
-            if is_agreed and now_ms >= exit_.ask_at_ms:
-                self._ask_exit(channel_id, exit_, turn)
+        # Any t include an honest member that has the newest entry, so sleepers alone are asked for nothing.
+        agreed = (
+            key
+            for key in self._exits
+            if sum(key in each.exits for each in summaries) >= self._membership.group.t
+        )
+        if due := [key for key in agreed if now_ms >= self._exits[key].ask_at_ms]:
+            self._catch_up(turn)
+            for channel_id in due:
+                self._ask_exit(channel_id, self._exits[channel_id], turn)
 
     def tick(self, turn: Turn) -> None:
         """Advance the claims."""
@@ -100,17 +105,18 @@ class Leader:
                 exit_.openings[index] = answer.reply
                 self._complete(channel_id, exit_, turn)
 
-    def _ask_exit(self, channel_id: bytes, exit_: _Exit, turn: Turn) -> None:
-        membership, exit_.ask_at_ms = self._membership, turn.now.monotonic_ms + ASK_AGAIN_MS
-        order = AskExit(channel_id, entry=latest_take(channel_id, self._entries()))
+    def _catch_up(self, turn: Turn) -> None:
+        """Send the certified state, or a host that keeps the log moving could keep a member on an older lock."""
+        membership = self._membership
         for index, (summary, _) in self._heard.items():
-            # A host that keeps the log moving must not keep a member on an older lock.
-            if (
-                index != membership.index
-                and summary.height < membership.state.height
-                and membership.certificate
-            ):
+            is_behind = index != membership.index and summary.height < membership.state.height
+            if is_behind and membership.certificate:
                 self._send(index, CatchUp(membership.state, membership.certificate), turn)
+
+    def _ask_exit(self, channel_id: bytes, exit_: _Exit, turn: Turn) -> None:
+        exit_.ask_at_ms = turn.now.monotonic_ms + ASK_AGAIN_MS
+        order = AskExit(channel_id, entry=latest_take(channel_id, self._entries()))
+        for index in self._heard:
             self._order(index, exit_.session, order, turn)
 
     def _entries(self) -> Iterator[Entry]:

@@ -30,7 +30,7 @@ from cluster.node.channels.outlook import AT_RISK
 from cluster.node.channels.shown_chain import ShownHeaders
 from cluster.node.channels.shown_views import COORDINATOR, ShownViews
 from cluster.oracles.freshness import Lag
-from cluster.oracles.independence import blinding_fault
+from cluster.oracles.independence import blinding_fault, silencing_fault
 from lightning.sightings import Trace
 from taproot import OutPoint
 
@@ -70,6 +70,7 @@ class SharedChain:
         """The last offer of each fellow. It is only a claim."""
         self._heard_ms: dict[bytes, int] = {}
         self._offered_tip = self._offer_at_ms = 0
+        self._owed: set[bytes] = set()
         self._told: tuple[str, ...] = ()
         self._unanswered = Counter[bytes]()
         self._views, self._lag = ShownViews(membership.group, claiming, self.send, ports.open_headers), Lag()
@@ -88,7 +89,10 @@ class SharedChain:
         self._check_lag(tip, [offer.tip for offer in offers.values()], now_ms)
         if tip != self._offered_tip or now_ms >= self._offer_at_ms:
             self._offered_tip, self._offer_at_ms = tip, now_ms + OFFER_EVERY_MS
-            for fellow in fellows:
+            self._owed.update(fellows)
+        if self._owed:
+            owed, self._owed = self._owed, set()
+            for fellow in (key for key in fellows if key in owed):
                 self.send(fellow, replace(self._ports.offer, tip=tip), b"", turn)
             self._tell_owner(turn)
         if self.follower is not None and self._claiming.fresh_sight(turn.now) is None:
@@ -102,9 +106,12 @@ class SharedChain:
         self._lag.see(tip, tips + proven, group.f, now_ms)
         self._claiming.is_behind = self._lag.fault(now_ms) is not None
 
-    def offer_again(self) -> None:
-        """Make the offer due, since a fellow may have just started."""
-        self._offer_at_ms = 0
+    def offer_again(self, fellow: bytes) -> None:
+        """Make the offer due for a fellow that may have just started.
+
+        If all got it, that one could use up this member's allowance at the others, by claiming to start again.
+        """
+        self._owed.add(fellow)
 
     def close(self) -> None:
         """Forget what others have shown."""
@@ -137,7 +144,7 @@ class SharedChain:
         body, session_id, ports = message.body, message.session, self._ports
         if isinstance(body, ChainOffer):
             if fellow not in self._heard_ms:  # it may have just started
-                self.offer_again()
+                self.offer_again(fellow)
             self.offers[fellow], self._heard_ms[fellow] = body, turn.now.monotonic_ms
         elif isinstance(body, AttestationsQuery):
             if (answer := ports.attest(replace(body, asker=fellow), turn.now)) is not None:
@@ -209,7 +216,8 @@ class SharedChain:
         if rule is not None and self.follower is not None:
             claimed = {key: offer.oracle for key, offer in self.offers.items() if offer.oracle}
             me = group.members[membership.index]
-            if fault := blinding_fault(rule, roster, membership.wallet.charter, me, claimed):
+            known = rule, roster, membership.wallet.charter, me, claimed
+            if fault := blinding_fault(*known) or silencing_fault(*known):
                 yield fault
         if self._claiming.is_behind:
             yield "other members have been 3 or more blocks ahead for 10 minutes; check this node's view of the chain"

@@ -7,7 +7,7 @@ from worlds.policed import FRIENDS, PolicedWorld
 
 from cluster.judge.chain_report import ChainReport
 from cluster.judge.channel_policy import _chain_text, channel_policy_lines
-from cluster.oracles.independence import blinding_fault
+from cluster.oracles.independence import blinding_fault, silencing_fault
 from cluster.settings.files import profile_of_text
 
 SMALL = "node2"
@@ -65,6 +65,16 @@ def test_a_key_under_another_name_counts_once_a_member_claims_it():
     known = rule, world.roster, channel_charter(world), world.node(SMALL).me
     assert not blinding_fault(*known, {})
     assert "node1" in blinding_fault(*known, {world.node("node1").me: oracle_key("far")})
+
+
+def test_a_member_is_warned_if_the_host_s_device_and_a_fellow_can_silence_its_oracles():
+    world = PolicedWorld(FRIENDS)
+    known = world.roster, channel_charter(world), world.node(SMALL).me, {}
+    few, enough = (
+        profile_of_text(profile(("node0", "coord", "a", *more), 3)).oracles for more in ("b", "bc")
+    )
+    assert not blinding_fault(few, *known) and "coord and node0" in silencing_fault(few, *known)
+    assert not silencing_fault(enough, *known)
 
 
 def test_unnamed_oracles_and_those_that_sign_each_block_are_kept_too():

@@ -13,6 +13,8 @@ from worlds.oracle_members import ORACLES, SMALL, OracleCluster, in_block
 from chain import blocks
 from cluster.channels.payments import PayInvoices
 from cluster.messages.blocks import BlockPiece, BlockQuery
+from cluster.messages.channels import ChannelPayload
+from cluster.messages.kinds import Kind
 from cluster.node.channels.claiming import ChainWork, Claiming
 from cluster.node.oracles import proven_channels
 from cluster.oracles import freshness
@@ -20,6 +22,7 @@ from lightning.bolt3.tx import Input, Output, Tx
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.preimages import hash_of
 from lightning.sightings import Sight, watch_of
+from lightning.values import encode
 from policy.profile.oracles import OracleRule
 
 pytestmark = pytest.mark.slow
@@ -123,6 +126,17 @@ def test_a_frozen_view_is_not_fresh_once_two_fellows_have_been_ahead_for_ten_min
         world.advance(5 * 60_000 - 6_000)
     world.run(ms=6_000)
     assert (world.sight() is None) == has_rule == bool(list(world.small.chain.concerns()))
+
+
+def test_a_fellow_that_keeps_starting_again_makes_a_member_send_nothing_to_the_others(make):
+    world = make(by_oracles=False)
+    world.stop("node1")
+    world.run(ms=1_000)
+    body, sent = ChannelPayload(encode([])), []
+    for _ in range(30):
+        world._senders.pop("node1", None)
+        sent += world.tell("node0", Kind.CHANNEL_FELLOW, body, "node1", wallet_id=world.wallet.wallet_id).send
+    assert sum(each.addressee == world.seats[SMALL].identity.public for each in sent) <= 1
 
 
 def preimages_past_a_stripping_source(world):

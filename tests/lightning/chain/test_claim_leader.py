@@ -1,8 +1,12 @@
 """A coordinator gets every honest claim signed, whatever one member does."""
 
+from collections import Counter
+from itertools import count
+
 import pytest
 from msgspec.structs import replace
 from worlds.channel_chain import PEER_SCRIPT, Parties, Watchers
+from worlds.nested import fresh
 
 from cluster.channels.claims import MAX_ATTEMPTS, REPLY_WAIT_MS, REPORT_LIFE_MS, ClaimLeader
 from cluster.channels.orders import AskClaimNonces, ClaimParts, Done, Nonces, Publish, Refused
@@ -86,6 +90,22 @@ def test_a_liars_claims_starve_nobody(world, fee_sats):
     world.mine(empty=1)
     world.lead(6, says=says, answers=answers)
     assert world.broadcast(1)[0].fee_sats() == honest.fee_sats
+
+
+def test_invented_claims_cost_few_orders_and_take_no_turn_of_an_honest_member(parties):
+    leader, sessions, asked = ClaimLeader(parties.key), count(), Counter()
+    honest = [Claim(bytes([n]) * 32, ClaimKind.JUSTICE, bytes(32), 500) for n in range(96)]
+    for now_ms in range(0, 120_000, 1_000):
+        invented = [Claim(fresh(), ClaimKind.JUSTICE, bytes(32), 0) for _ in range(90)]
+        leader.report(0, [*(replace(claim, fee_sats=0) for claim in honest[:6]), *invented], now_ms)
+        for member in range(1, parties.key.n):
+            leader.report(member, honest * (member == 1), now_ms)
+        while batches := leader.tick(now_ms, sessions.__next__):
+            for batch in batches:
+                leader.receive(batch.member, batch.session_id, [Refused("no", "no")])
+            asked.update({batch.session_id: batch.orders[0].claim for batch in batches}.values())
+    assert sum(asked[claim] for claim in asked if not claim.fee_sats) <= 64 + 2 * 120
+    assert min(asked[claim] for claim in honest) >= 2
 
 
 def test_slow_signers_get_more_time_and_a_member_that_is_gone_is_not_asked(parties):
