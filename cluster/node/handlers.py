@@ -55,6 +55,9 @@ if TYPE_CHECKING:
     from cluster.node.channels.handler import ChannelHandler
     from cluster.node.oracles.handler import OracleHandler
 
+_NEVER_EXPIRE = Kind.BEATS, Kind.CHANNEL_FELLOW
+"""Heartbeats prove their freshness by their echoes. Nobody relays a fellow's message, and duties count in blocks."""
+
 
 class _Handler(Protocol):
     def receive(self, message: Message, turn: Turn) -> None: ...
@@ -93,8 +96,7 @@ class Handlers:
         self._rescuers = frozenset(rescuers) - frozenset(coordinators)
         self._coordinators = (*coordinators, *sorted(self._rescuers))
         self._message_signer = MessageSigner(identity, roster.cluster_id, boot_id)
-        # Heartbeats prove their freshness by their echoes, so their expiry is not checked.
-        self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, late=(Kind.BEATS,))
+        self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, late=_NEVER_EXPIRE)
         self._vault, self._judge = vault, judge
         self.keygen = KeygenHandler(roster, self.me, boot_id, vault, judge)
         self.beats = BeatHandler(roster, self.me, judge, self.keygen.wallets)
