@@ -12,7 +12,11 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup_channels import channels_in
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.lnd,
+    pytest.mark.skipif(os.environ.get("ASSENT_LND_RECOVERY") != "all", reason="set ASSENT_LND_RECOVERY=all"),
+]
 
 SATS, SPARE = 1_000_000, "spare"
 
@@ -23,7 +27,6 @@ class WithSpare(AnchoredCluster):
         super().create()
 
 
-@pytest.mark.skipif(os.environ.get("ASSENT_LND_RECOVERY") != "all", reason="set ASSENT_LND_RECOVERY=all")
 def test_a_new_host_ends_a_payment_is_paid_an_old_invoice_and_closes(btcd, tmp_path):
     with Lnd(tmp_path / "lnd", btcd) as lnd, channel_cluster(tmp_path / "c", btcd, kind=WithSpare) as world:
         cluster, preimage = world.cluster, os.urandom(32)

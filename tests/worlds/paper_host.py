@@ -46,12 +46,12 @@ class PaperHost:
         roster = pocket.home.world.roster
         self.host, self.addressee = roster.coordinators[0], None
         client = SimpleNamespace(roster=roster, call_host=self._call, send_closes=self._unreachable)
+        client.book = SimpleNamespace(hosts={})
         line = SimpleNamespace(client=client, send=lambda step: None, wait=lambda until, timeout_s: until())
         patch.setattr(ClientSession, "line", lambda session: nullcontext(line))
         patch.setattr("assent._client.channels.host_link.is_channel_wallet", lambda charter: True)
-        patch.setattr("assent._client.channels.host_link.host_of", lambda *_: self.host)
         spec = ChannelSpec("", 1, self.host.identity[:8])
-        patch.setattr("assent._client.channels.closing.channel_spec", lambda charter: spec)
+        patch.setattr("assent._client.channels.host_search.channel_spec", lambda charter: spec)
         for module in (
             "_client.channels.listing",
             "_client.channels.opening",
@@ -85,6 +85,8 @@ class PaperHost:
         raise PeerError("no coordinator", code="coordinator-unreachable")
 
     def _call(self, call, *_):
+        if call.is_recovery:  # no coordinator knows of another host
+            return
         [host] = call.coordinators
         self.addressee = host
         if self.is_older:

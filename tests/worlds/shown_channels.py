@@ -69,7 +69,7 @@ class ScriptedHost:
         patch.setattr("assent._client.channels.news_line.run_call", self._answer)
         self.refusal = None
 
-    def _answer(self, _connection, call, _timeout_s) -> None:
+    def _answer(self, _connection, call, *_) -> None:
         self.calls += 1
         if self.status is not None:
             answer = self._news(call.payload) if call.kind is Kind.CHANNEL_PAYMENTS else self.status

@@ -162,7 +162,7 @@ def test_a_close_is_tried_again_ever_more_slowly_after_the_peers_error():
 
 def test_a_wallet_reshared_to_a_shape_without_a_quorum_does_not_stop_the_coordinator(monkeypatch):
     cluster, group_of = Cluster().accept(), host_module.group_of
-    monkeypatch.setattr(host_module, "group_of", lambda wallet: replace(group_of(wallet), t=3))
+    monkeypatch.setattr(host_module, "group_of", lambda *known: replace(group_of(*known), t=3))
     cluster.restart(HOST)
     cluster.run(ms=6_000)
     cluster.snapshot(HOST)
@@ -171,7 +171,7 @@ def test_a_wallet_reshared_to_a_shape_without_a_quorum_does_not_stop_the_coordin
 
 def test_mainnet_is_refused(monkeypatch):
     cluster, group_of = Cluster(), host_module.group_of
-    monkeypatch.setattr(host_module, "group_of", lambda wallet: replace(group_of(wallet), network="mainnet"))
+    monkeypatch.setattr(host_module, "group_of", lambda *known: replace(group_of(*known), network="mainnet"))
     cluster.restart(HOST)
     assert cluster.request_open().refused.tag == cluster.upload(0).refused.tag == "channel-mainnet"
     assert not any(wallet.parts.log.leads for wallet in cluster.coordinator.host.wallets.values())

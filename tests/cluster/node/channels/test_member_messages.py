@@ -10,7 +10,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_members import HOST, OTHER, Nodes, World
 
-from cluster.channels import orders
+from cluster.channels import handover, hosts, orders
 from cluster.channels.orders import MAX_ORDERS, NOT_READY, Orders, Place, Refused
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.kinds import NO_ID, Kind
@@ -32,6 +32,7 @@ def every_order(world):
     return (
         orders.AskLog(),
         orders.CatchUp(world.state, world.certificate),
+        hosts.ShowHost(),
         orders.AskExit(channel.id, world.close_request(force=True), world.entry()),
         orders.AskClaimNonces(claim, (0, 1)),
         orders.SignClaim(claim, close.nonces),
@@ -52,6 +53,12 @@ def every_order(world):
         orders.AskPayment(world.close_request(force=False)),
         orders.AskLapsed(world.close_request(force=False)),
         orders.ShowEnded(CertifiedEntry(world.entries[-1], world.certificate)),
+        hosts.KeepNotes(bytes(129)),
+        hosts.AskIdentity(),
+        handover.AskHandover(bytes(32)),
+        handover.AskRetirements(),
+        handover.AskPastHtlcs(channel.id, 0),
+        handover.ShowPastHtlcs(handover.PastPage(channel.id, 0, 1, (), 0)),
     )
 
 
@@ -60,7 +67,7 @@ def tags(replies):
 
 
 def is_only_for_the_host(replies):
-    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 8 + [True] * 14
+    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 9 + [True] * 20
 
 
 def test_another_coordinator_can_only_get_the_coins_back():
@@ -68,7 +75,7 @@ def test_another_coordinator_can_only_get_the_coins_back():
     asked = every_order(world)
     assert {type(order) for order in asked} == set(orders.Order.__args__)
     replies = world.members[0].batch(*asked, sender=OTHER)
-    assert is_only_for_the_host(replies) and tags(replies[:3]) == [None] * 3
+    assert is_only_for_the_host(replies) and tags(replies[:4]) == [None] * 4
     assert NOT_THE_HOST not in tags(world.members[0].batch(*asked))
 
 
@@ -97,7 +104,7 @@ def test_every_order_is_refused_on_mainnet():
 
 def test_orders_about_an_unknown_channel_or_wallet_are_refused():
     world = World().open()
-    member, payload = world.members[0], encode(Orders(every_order(world)[2:]))
+    member, payload = world.members[0], encode(Orders(every_order(world)[3:]))
     records = len(member.seat.disk)
     replies = member.send(payload.replace(world.channel.id, b"x" * 32))
     assert tags(replies).count(None) == 2  # `Certified` and `ShowPreimage` name no channel

@@ -155,7 +155,7 @@ def test_a_coordinator_of_release_10_is_sent_nothing_that_it_cannot_read(monkeyp
     claims = tuple(
         Claim(channel_id, kind, bytes(32), 1) for kind in (ClaimKind.JUSTICE, ClaimKind.HTLC_JUSTICE)
     )
-    readable = replace(member.report(), facts=facts[:1], claims=claims[:1])
+    readable = replace(member.report(), facts=facts[:1], claims=claims[:1], hosting=b"")
     full = replace(
         readable,
         facts=facts,
@@ -163,6 +163,7 @@ def test_a_coordinator_of_release_10_is_sent_nothing_that_it_cannot_read(monkeyp
         preimages=(bytes(32),),
         unsettled=(bytes(32),),
         channels_covered=1,
+        hosting=b"mark",
     )
     monkeypatch.setattr(member.member, "report", lambda _: full)
     sent = world.nodes.greet(member.name, OTHER, (6).to_bytes(32)).send
