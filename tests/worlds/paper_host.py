@@ -56,6 +56,7 @@ class PaperHost:
             "_client.channels.listing",
             "_client.channels.opening",
             "_client.channels.books",
+            "_client.channels.host_reliance",
             "cli.channel.books",
         ):
             patch.setattr(f"assent.{module}.group_of", lambda wallet: self.log.group)
