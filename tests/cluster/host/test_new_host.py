@@ -17,15 +17,20 @@ from cluster.channels.hosts import Appointment, AskIdentity, KeepNotes, ShowHost
 from cluster.channels.orders import AskPreimage, Opening, Propose, Refused
 from cluster.channels.payments import AskInvoices, OldInvoice, RestoreInvoices
 from cluster.channels.requests import Phase
+from cluster.host.records import Proposed, Stored
 from cluster.host.troubles import Trouble
 from cluster.node.channels.hosts import HOST_ASKED, HOST_CHANGED, MAX_CHANGES_AN_HOUR, NOT_APPOINTED
 from cluster.node.channels.member import NOT_THE_HOST
+from cluster.records.channels import ChannelHostRecord
+from cluster.records.journal import note
 from curve import Point
 from frost.locks import make_lock
 from lightning.book import Purpose
-from lightning.log.steps import Entry
+from lightning.log.state import PAYMENT_RULES
+from lightning.log.steps import Entry, Upgrade
 from lightning.node_key import identity_label
 from lightning.preimages import hash_of
+from lightning.values import encode
 from lightning.views import Ending
 
 pytestmark = pytest.mark.slow
@@ -240,3 +245,24 @@ def test_an_old_host_of_release_11_is_told_in_a_way_that_it_reads():
     cluster._senders.pop(HOST, None)
     [(_, sent)] = cluster.replies("node0", cluster.greet("node0", HOST, (7).to_bytes(32)).send)
     assert "no longer the host" in sent.report.trouble and not sent.report.hosting
+
+
+def test_a_host_that_is_named_again_gives_up_its_unsent_entry_for_the_one_that_a_member_holds():
+    cluster = noted(Hosts().accept())
+    records = cluster.hosted().parts.records
+    held = Entry(records.state.height + 1, records.certificate)
+    unsent = Proposed(replace(held, steps=(Upgrade(PAYMENT_RULES),)))
+    cluster.hand_to(OTHER)
+    cluster.wait(
+        lambda: cluster.running_host(HOST).node_key is None and cluster.hosted().parts.log.is_working
+    )
+    cluster.stop(HOST)
+    cluster.seats[HOST].disk.append(
+        note(ChannelHostRecord(0, encode(Stored(unsent))), cluster.wallet.wallet_id)
+    )
+    assert not isinstance(cluster.order_of(OTHER, "node2", Propose(held)), Refused)
+    cluster.stop(OTHER)
+    cluster.restart(HOST)
+    cluster.hand_to(HOST)
+    cluster.wait(lambda: cluster.hosted().parts.log.is_working)
+    assert (cluster.status().state.height, cluster.status().state.rules) == (held.height, 1)
