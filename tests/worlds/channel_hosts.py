@@ -12,7 +12,7 @@ from worlds.nested import fresh
 from assent._device.recover.coordinator import coordinator_records
 from cluster.admin.channel_requests import ApproveHost
 from cluster.admin.node_facts import backup_file_of
-from cluster.channels.host_requests import AskHost, HostAnswer, NameHost
+from cluster.channels.host_requests import AskHost, NameHost
 from cluster.channels.hosts import HostChange
 from cluster.channels.orders import Orders
 from cluster.channels.requests import Request
@@ -26,11 +26,10 @@ from cluster.node.channels.backups import notes_record, restored_notes
 from cluster.node.recovering import recovery_records
 from cluster.records.journal import note
 from cluster.records.log import Anchored
-from cluster.transport.links import Arrived
 from cluster.wallets.backup_channels import channels_in
 from curve import SecretScalar, tagged_hash
 from lightning.node_key import NodeKey
-from lightning.values import decode, encode
+from lightning.values import encode
 from lightning.wire import messages as wire
 
 OWN_KEYS = {HOST: NODE_KEY, OTHER: NodeKey(SecretScalar.from_bytes(tagged_hash("test/node key", b"spare")))}
@@ -124,21 +123,6 @@ class Hosts(Hosted):
     def _ask(self, kind, asks, request_id, to):
         return super()._ask(kind, asks, request_id, self.host if to == HOST else to)
 
-    def deliver(self, envelope):
-        if self.is_built and envelope.kind is Kind.CHANNEL_STATUS:
-            message = self._open(envelope)
-            if _is_answer(message.body.payload):
-                self._statuses[message.header.session_id] = decode(message.body.payload, HostAnswer)
-                self.to_client(envelope)
-                return
-        super().deliver(envelope)
-
-    def to_client(self, envelope):
-        for inbox in self.inboxes:
-            inbox.append(
-                Arrived(self.seats[envelope.sender].identity.public, envelope.letter, envelope.signature)
-            )
-
     def about_host(self, asks=None, to=None):
         return Hosted._ask(self, Kind.CHANNEL_REQUEST, Request(asks or AskHost()), None, to or self.host)
 
@@ -203,11 +187,3 @@ class Hosts(Hosted):
         self.stop(name)
         seat.disk, seat.anchor, seat.previous = records, Anchored(), None
         self.restart(name)
-
-
-def _is_answer(payload):
-    try:
-        decode(payload, HostAnswer)
-    except ValueError:
-        return False
-    return True

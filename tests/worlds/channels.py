@@ -14,6 +14,7 @@ from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
 from cluster.channels.group import group_of
+from cluster.channels.host_requests import HostAnswer
 from cluster.channels.orders import NOT_READY, Orders, Refused, Replies
 from cluster.channels.payments import MAX_BATCH, AddInvoices, NewInvoice, News, PayInvoices, PaymentRequest
 from cluster.channels.requests import (
@@ -65,6 +66,13 @@ def book_file(key, _serial):
     dealer = TestIdentity("client")
     data = deal("regtest", key, 9, dealer.public, dealer.sign, fresh(), None)
     return data, Book.read(data, "regtest", key)
+
+
+def _status_in(payload):
+    try:
+        return decode(payload, Status)
+    except ValueError:
+        return decode(payload, HostAnswer)
 
 
 class Shelf(dict):
@@ -305,7 +313,7 @@ class Cluster(Nodes):
             return
         if self.is_built and envelope.kind is Kind.CHANNEL_STATUS:
             message = self._open(envelope)
-            self._statuses[message.header.session_id] = decode(message.body.payload, Status)
+            self._statuses[message.header.session_id] = _status_in(message.body.payload)
             return
         if self.is_built and envelope.kind is Kind.CHANNEL_NEWS:
             self._take_news(self._open(envelope))

@@ -115,7 +115,7 @@ class NewWordsNeeded(Event, frozen=True):
 
 
 class ChannelsForgotten(Event, frozen=True):
-    """A member of a channel wallet was restored from backups, which hold nothing about channels."""
+    """A member of a channel wallet was restored from backups, which hold no state of its channels."""
 
     level = Level.WARNING
     wallet: str
