@@ -37,7 +37,7 @@ def silencing_fault(
         return ""
     return (
         f"without the oracles of {' and '.join(together)} this member opens no preimage, so a payment to the wallet "
-        "could be lost; add oracles to its policy until `need` others are left, or give it a chain backend"
+        "could be lost; give it a chain backend, or `need` oracles that reach it without them and the host"
     )
 
 

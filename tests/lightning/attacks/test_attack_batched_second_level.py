@@ -8,7 +8,7 @@ from worlds.channel_htlcs import HtlcWatchers, htlc
 from assent.demo.regtest import RegtestChain
 from cluster.channels.orders import AskClaimNonces
 from cluster.node.channels.claim_view import ClaimView
-from cluster.process import channel_scan
+from lightning import sightings
 from lightning.claims import ClaimTag
 from lightning.log.state import Stage
 from lightning.log.steps import FactKind
@@ -64,12 +64,12 @@ def test_if_signers_read_no_clues_an_htlc_that_one_member_knows_would_stay(
 def test_if_a_second_level_had_to_be_output_0_the_peer_would_keep_a_batch(
     world, monkeypatch, reads_batches, count
 ):
-    def first_output_only(trace, height, mined, advance=channel_scan.advance):
+    def first_output_only(trace, height, mined, advance=sightings.advance):
         return advance(trace, height, replace(mined, outputs=mined.outputs[:1]))
 
     revoked = world.revoke(*HTLCS)
     if not reads_batches:
-        monkeypatch.setattr(channel_scan, "advance", first_output_only)
+        monkeypatch.setattr("cluster.node.channels.mined.advance", first_output_only)
     world.mine(world.peer_second_level(revoked, [out for out in revoked.htlcs if out.htlc.is_ours]))
     assert world.kinds().count(ClaimKind.SECOND_JUSTICE) == count
 
