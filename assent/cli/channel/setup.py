@@ -86,9 +86,9 @@ def setup(
         if wallet is None:
             print_proposal(call.output, proposal, roster, {})
             wallet = make_channel_wallet(client, proposal, timeout_s, _PROPOSAL_LIFE_S)
+            check_new_wallet(client, wallet)
         else:
             call.output.talk(f"wallet {name} already exists")
-        check_new_wallet(client, wallet)
     _print_wallet(call.output, wallet, roster, digest(proposal.encoded))
 
 
