@@ -9,7 +9,6 @@ from cluster.admin.resharing_advice import for_distrusted, too_few_dealers
 from cluster.admin.resharing_replies import NewcomerShown, NodeChange, Risk, WalletLeftOut
 from cluster.errors import Refused
 from cluster.members.board import Board
-from cluster.members.channel_changes import CLOSE_FIRST, change_obstacle
 from cluster.members.effective import current_charter
 from cluster.members.holders import LIMIT, key_holders, targets_of
 from cluster.members.nodes import Exit
@@ -106,6 +105,8 @@ def _left_out(board: Board, edits: Edits) -> Iterator[WalletLeftOut]:
             board, [member.identity for member in charter.members], (*edits.lost, *edits.stolen)
         )
         if is_channel_wallet(first):
+            from cluster.members.channel_changes import CLOSE_FIRST, change_obstacle
+
             why = change_obstacle(board, first, edits) or (
                 "a successor, the threshold or a member's release does not allow it, or the proposer is no member"
             )

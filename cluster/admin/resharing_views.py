@@ -12,11 +12,11 @@ from cluster.admin import resharing_advice as advice
 from cluster.admin.resharing_replies import DeclineShown, LieShown, ResharingShown, ResharingStage
 from cluster.members.attempt import Attempt
 from cluster.members.board import Board
-from cluster.members.channel_changes import is_handed_over
 from cluster.members.dealing_statements import Declined
 from cluster.members.holders import holder_names, holders_between
 from cluster.members.nodes import Exit
 from cluster.members.share_chain import ShareChain
+from cluster.wallets.channel_wallet import is_channel_wallet
 
 if TYPE_CHECKING:
     from cluster.node.dealing import Duty
@@ -60,8 +60,7 @@ def _counting(chain: ShareChain, board: Board, own: OwnPart, older: Collection[b
     is_done, hold = epoch is chain.final, ""
     if board.me in awaited and own.book is not None and not own.book.may_acknowledge(chain):
         hold = "forgot" if own.book.has_forgotten else "outnumbered"
-    first = board.charters.get(chain.origin.wallet_id)
-    is_passing = is_done and first is not None and not is_handed_over(board, first)
+    is_passing = is_done and _awaits_handover(board, chain.origin.wallet_id)
     steps = (
         *([advice.for_handover(chain.origin.name)] if is_passing else ()),
         *advice.for_hold(hold, chain.origin.name, board.roster.name_of(board.me)),
@@ -169,3 +168,12 @@ def _for_receivers(shown: ResharingShown, attempt: Attempt, board: Board) -> Ite
         yield from advice.for_hold("outnumbered", shown.holders.wallet, "the nodes")
     if newcomers:
         yield advice.for_absent(newcomers, shown.holders)
+
+
+def _awaits_handover(board: Board, wallet_id: bytes) -> bool:
+    first = board.charters.get(wallet_id)
+    if first is None or not is_channel_wallet(first):
+        return False
+    from cluster.members.channel_changes import is_handed_over
+
+    return not is_handed_over(board, first)

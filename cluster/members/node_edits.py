@@ -7,7 +7,6 @@ from collections.abc import Collection, Iterable, Mapping
 from msgspec.structs import replace
 
 from cluster.members.board import Board
-from cluster.members.channel_changes import without_unsafe
 from cluster.members.nodes import Exit
 from cluster.members.statements import (
     MAX_RESHARED,
@@ -22,6 +21,7 @@ from cluster.members.statements import (
 from cluster.members.targets import MAX_NUMBER_STEP, highest_number
 from cluster.messages.codec import encode
 from cluster.messages.members import MAX_STATEMENT_BYTES
+from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.origin import Origin
 
 _FIRST_HOUR = 472_000
@@ -63,7 +63,10 @@ def node_edits(
         wallets=tuple(Resharing(origin, t) for origin in concerned)[:MAX_RESHARED],
         number=next_number(board, wall_ms),
     )
-    edits = without_unsafe(board, edits)
+    if any(map(is_channel_wallet, board.charters.values())):
+        from cluster.members.channel_changes import without_unsafe
+
+        edits = without_unsafe(board, edits)
     while edits.wallets and len(encode(proposal_of(MAX_SERIAL, edits))) > MAX_STATEMENT_BYTES:
         edits = replace(edits, wallets=edits.wallets[:-1])
     return edits

@@ -43,6 +43,7 @@ NOT_HERE = {
     "cluster.transport",
     "cluster.gateway",
     "cluster.admin.channel_facts",
+    "cluster.admin.channel_hosts",
     "cluster.node.channels",
     "zmq",
     "click",

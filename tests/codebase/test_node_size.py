@@ -25,7 +25,7 @@ from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = pytest.mark.slow
 
-MAX_LINES = 56_400
+MAX_LINES = 56_800
 LISTED = Path(__file__).with_name("node_modules.txt")
 BUILT_IN = Path(__file__).parents[2] / "configs"
 NODE = "home"
@@ -35,6 +35,7 @@ OPTIONAL = (
     "cluster.channels",
     "cluster.evidence",
     "cluster.host",
+    "cluster.members.channel_changes",
     "cluster.node.channels",
     "cluster.node.coin_oracle",
     "cluster.node.oracles",
