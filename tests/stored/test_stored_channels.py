@@ -4,7 +4,7 @@ from hashlib import sha256
 
 import pytest
 from stored.archives import RELEASE
-from stored.channels.record import PUSH_MSAT, RECEIVED_MSAT, SENT_MSAT
+from stored.channels.record import LISTENERS, PUSH_MSAT, RECEIVED_MSAT, RETURNED, SENT_MSAT
 from stored.stored_channels import Reopened
 from worlds.channel_members import HOST, OTHER
 
@@ -82,3 +82,21 @@ def test_ended_payments_keep_their_receipts_and_open_ones_end(release):
     assert cluster.peer.balances.theirs_msat == PUSH_MSAT - sum(SENT_MSAT) + sum(RECEIVED_MSAT)
     books = (cluster.node(name)._judge.book_of(cluster.wallet.wallet_id) for name in cluster.node_names)
     assert {book.usage(EVER_MS, WALLET).count for book in books} == {2}
+
+
+@pytest.mark.parametrize("release", RELEASES[2:])
+def test_members_keep_their_addresses_and_notes_and_a_restored_one_stays_back(release):
+    cluster = Reopened(release)
+    keys = {name: cluster.seats[name].identity.public for name in cluster.node_names}
+    assert [each.identity for each in cluster.status().state.returns] == [keys[RETURNED]]
+    cluster.stop(HOST)
+    for name in cluster.node_names:
+        cluster.restart(name)
+        endpoints = cluster.node(name).channels.addresses.endpoints()
+        assert {key: endpoint for key, endpoint in endpoints.items() if endpoint} == {
+            keys[other]: f"tcp://{other}.example:7715" for other in LISTENERS if other != name
+        }
+        kept = cluster.member(name).hosts.kept
+        assert [note.channel for note in kept.notes] == [cluster.channel_id]
+        assert kept.identity.startswith(cluster.node_id)
+        assert not cluster.member(name).membership.continuity.is_lost

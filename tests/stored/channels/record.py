@@ -11,6 +11,7 @@ from worlds import nested
 from worlds.channels import Cluster
 
 from cluster.machine.step import Now
+from cluster.node.owner_commands import Answer
 from cluster.records.log import Anchored, Record
 from curve import SecretScalar, tagged_hash
 from lightning.log.certificates import state_hash
@@ -20,6 +21,8 @@ from lightning.wire import messages as wire
 
 PUSH_MSAT, SENT_MSAT, RECEIVED_MSAT = 300_000_000, (4_000_123, 3_000_001), (5_000_007, 6_000_000)
 """The amounts each way are those of the ended payment and of the open one."""
+
+LISTENERS, RETURNED = ("node0", "node2"), "node2"
 
 
 class Peer(Struct):
@@ -73,7 +76,32 @@ def fix_keys(peer):
         peer.network = type(peer.network)(type(peer.network.first)(peer_secret("node")))
 
 
-def make_payments(cluster):
+def with_listeners_and_a_return():
+    """Return a cluster without channels, whose members know each other's addresses, and of which one was restored."""
+    from worlds.channel_addresses import Addressed
+    from worlds.channel_returns import roll_back
+
+    cluster = Addressed().configure(*LISTENERS)
+    disk = list(cluster.seats[RETURNED].disk)
+    cluster.wait(lambda: cluster.standing(RETURNED).can_do_without_host)
+    roll_back(cluster, RETURNED, disk)
+    cluster.wait(lambda: cluster.member(RETURNED).membership.is_ready)
+    cluster.wait(lambda: all(cluster.standing(name).can_do_without_host for name in cluster.node_names))
+    return cluster
+
+
+def send(cluster, order, is_asked):
+    """Send an order. A restored member's budgets are used up, so if it `is_asked` its owner approves."""
+    from cluster.channels.payments import PayInvoices, Progress
+
+    payment_id, request = order
+    cluster.ask_news(PayInvoices((request,)))
+    if is_asked:
+        cluster.wait(lambda: cluster.payments[payment_id].progress is Progress.UNDECIDED)
+        cluster.answer(RETURNED, Answer(payment_id, True))
+
+
+def make_payments(cluster, is_asked):
     """End a payment each way. Then leave one held by its payee, and an invoice with half of its amount."""
     sent, invoices = [], [cluster.invoice(msat) for msat in RECEIVED_MSAT]
     orders = []
@@ -81,13 +109,12 @@ def make_payments(cluster):
         orders.append(cluster.order(invoice))
         payment_id, request = orders[-1]
         sent.append(Sent(payment_id, (request.letter, request.signature), invoice, preimage))
+    send(cluster, orders[0], is_asked)
     assert cluster.settle_orders(orders[0])[0].preimage
     assert isinstance(cluster.be_paid(invoices[0])[0], bytes)
 
-    from cluster.channels.payments import PayInvoices
-
     cluster.peer.network.is_holding = True
-    cluster.ask_news(PayInvoices((orders[1][1],)))
+    send(cluster, orders[1], is_asked)
     cluster.wait(lambda: cluster.peer.network.held)
     cluster.peer.pay(invoices[1].invoice, cluster.blocks.tip + 147, RECEIVED_MSAT[1] // 2)
     return sent, [news.invoice for news in invoices]
@@ -111,10 +138,10 @@ def peer_of(peer):
 
 def record(release):
     nested._drawn = count(10**12)  # so that no test draws an id or a preimage of the sample
-    cluster = Cluster()
+    cluster = with_listeners_and_a_return() if release > 11 else Cluster()
     fix_keys(cluster.peer)
     cluster.accept(push_msat=PUSH_MSAT).exchange()
-    sent, invoices = make_payments(cluster) if release > 10 else ([], [])
+    sent, invoices = make_payments(cluster, release > 11) if release > 10 else ([], [])
     cluster.run(ms=5_000)
     state = cluster.status().state
     return Sample(
