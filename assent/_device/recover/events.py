@@ -121,10 +121,10 @@ class ChannelsForgotten(Event, frozen=True):
     wallet: str
 
     def describe(self) -> str:
-        """Return what this node can no longer do, and what to do about it."""
+        """Return what this node cannot do yet, and what to do about it."""
         return (
-            f"This node can no longer help to open, update or close the channels of wallet {self.wallet}.\n"
-            "Keep the other members on, and close each channel now with `assent channel close ID --force`."
+            f"This node takes no part in the channels of wallet {self.wallet} until the others have let it back.\n"
+            "Keep them on; `assent pages restore-a-channel-member` has the steps."
         )
 
 
