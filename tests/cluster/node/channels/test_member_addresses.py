@@ -1,6 +1,7 @@
 """Members learn where the others listen, and say truly whether their wallet can do without its host."""
 
 import os
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
@@ -85,7 +86,8 @@ def test_a_member_counts_only_if_it_listens_and_broadcasts_and_the_lack_is_told_
     assert "`assent channel listen HOST` on 1 more" in text
 
     events = []
-    warn_if_host_needed(world, world.status(), events.append)
+    link = SimpleNamespace(newest=world.wallet, roster=world.roster)
+    warn_if_host_needed(link, world.status(), events.append)
     assert events == [HostNeeded(text)]
 
 
