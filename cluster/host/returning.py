@@ -6,7 +6,7 @@ from functools import partial
 
 from cluster.host.hosted import WalletParts
 from cluster.host.jobs import Action, Job, Worker
-from cluster.host.upgrading import upgrades
+from cluster.host.upgrading import check_upgradable, upgrades
 from lightning.log import returning
 from lightning.log.state import RECOVERY_RULES
 from lightning.log.steps import Back
@@ -30,6 +30,8 @@ class Returns:
         asking = wallet.members.returning()
         if not asking or not (wallet.log.leads and wallet.log.is_current and wallet.members.can_certify()):
             return None
+        if wallet.records.state.retiring is not None:  # `resume` comes first
+            return None
         for member, step in asking.items():
             at_ms, pause_ms = self._paused.get(member, (0, 0))
             if wallet.context.now_ms >= at_ms + pause_ms and self._is_next(step):
@@ -49,6 +51,8 @@ class Returns:
         # An entry in flight may bring an upgrade itself.
         while wallet.records.coming_rules != wallet.records.state.rules:
             yield
+        # With fewer, members would refuse the entry, and it cannot be replaced.
+        check_upgradable(wallet, RECOVERY_RULES, wallet.group.t + wallet.group.f)
         yield from wallet.log.commit(*upgrades(wallet, wallet.records.state, RECOVERY_RULES), step)
         _, pause_ms = self._paused.get(member, (0, 0))
         self._paused[member] = wallet.context.now_ms, min(max(2 * pause_ms, FIRST_PAUSE_MS), LONGEST_PAUSE_MS)

@@ -14,8 +14,8 @@ _NEEDED_BY = {
 }
 
 
-def check_upgradable(wallet: WalletParts, rules: int = PAYMENT_RULES) -> None:
-    """Raise Refusal unless the log has these rules, or w members know them and none is known to be older."""
+def check_upgradable(wallet: WalletParts, rules: int = PAYMENT_RULES, need: int = 0) -> None:
+    """Raise Refusal unless the log has these rules, or `need` or w members know them and none is known to be older."""
     if wallet.records.coming_rules >= rules:
         return
     versions, members, group = wallet.context.versions, wallet.members, wallet.group
@@ -26,8 +26,8 @@ def check_upgradable(wallet: WalletParts, rules: int = PAYMENT_RULES) -> None:
     if older := [members.name(i) for i in known if not knows_rules(group.members[i])]:
         reason = f"{_NEEDED_BY[rules]} a newer release of Assent; upgrade {', '.join(older)}"
         raise Refusal(Trouble.OLD_MEMBER, reason)
-    if len(known) < group.w:
-        raise members.too_few(group.w, known)
+    if len(known) < (need := need or group.w):
+        raise members.too_few(need, known)
 
 
 def upgrades(wallet: WalletParts, state: State, rules: int) -> tuple[Upgrade, ...]:

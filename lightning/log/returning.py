@@ -2,6 +2,7 @@
 
 The step holds randomness from after the loss. So whatever the member has forgotten rests on states beneath that entry:
 it concerns the channels that exist then, and of each at most the current commitment and the next.
+It vouches for neither. It may open their exit locks, since its state is no older than its return.
 """
 
 from __future__ import annotations
@@ -77,19 +78,6 @@ def is_in_doubt(group: Group, state: State, member: int, channel: Channel) -> bo
 def sure_members(group: Group, state: State, channel: Channel) -> list[int]:
     """Return the members whom no return keeps from vouching for the channel's newest commitment."""
     return [member for member in range(group.n) if not is_in_doubt(group, state, member, channel)]
-
-
-def check_may_open(group: Group, state: State, member: int, channel: Channel) -> None:
-    """Raise Refusal if a member that has come back must leave the channel's newest exit lock to the others.
-
-    If fewer than t others are left, the channel could otherwise be neither updated nor closed. The opening is safe,
-    since the member's state is no older than its return, and it does not vouch for that commitment.
-    """
-    if is_in_doubt(group, state, member, channel) and len(sure_members(group, state, channel)) >= group.t:
-        reason = (
-            "this member was restored, and helps to close the channel by force only after two more updates"
-        )
-        raise Refusal(Tag.EXIT_CURRENT, f"{reason}; start the other members")
 
 
 # Verdicts.

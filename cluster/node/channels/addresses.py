@@ -99,6 +99,10 @@ class AddressHandler:
         """Judge by the stored statements whether a wallet can do without its host."""
         return self._directories[wallet_id].standing()
 
+    def maybe_older(self, wallet_id: bytes) -> tuple[bytes, ...]:
+        """Return the members that have stated no address, as every node of this release does once its process runs."""
+        return () if self.own is None else self.standing(wallet_id).silent
+
     def links(self, wallet_id: bytes) -> tuple[Link, ...]:
         """Return the link to each other member of a wallet."""
         endpoints = self.endpoints()

@@ -61,8 +61,8 @@ class ChannelChanges:
         return ""
 
     def _maybe_older(self, wallet_id: bytes) -> str:
-        """Name the members that have stated no address, as every node of this release does once its process runs."""
-        silent = () if self._addresses.own is None else self._addresses.standing(wallet_id).silent
+        """Name the members that may have an older release, unless they are lost or stolen."""
+        silent = self._addresses.maybe_older(wallet_id)
         departed = self._board.history.current.nodes.departed
         needed = (key for key in silent if key not in departed or departed[key].exit is Exit.RETIRED)
         return ", ".join(map(self._board.roster.name_of, needed))

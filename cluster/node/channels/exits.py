@@ -12,7 +12,7 @@ from cluster.node.channels.own_closes import OwnCloses
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.records.channel_payloads import ExitApproved
 from lightning.book import Purpose
-from lightning.log import promises, returning
+from lightning.log import promises
 from lightning.log.validator import known_channel
 from lightning.values import Refusal
 
@@ -67,7 +67,6 @@ class Exits:
         if not self.is_wanted(order.channel):
             raise Refusal(NOT_APPROVED, "neither a client nor this node's owner has asked to close by force")
         opened = promises.exit_to_open(group, membership.promises, order.channel, order.entry)
-        returning.check_may_open(group, membership.state, membership.index, opened.channel)
         book_id, lock = opened.channel.proposal.book.id, opened.commitment.signers.exit_lock
         point = self._secrets.opening(group, Purpose.EXIT, book_id, lock)
         if opened not in membership.promises.opened:

@@ -81,8 +81,9 @@ class ChannelHandler:
         continuity = Continuity(self._heads, charter, digest(codec.encode(charter)), is_new=is_new)
         membership = Membership(self._roster, self._identity, self._wallets, wallet_id, continuity)
         self.addresses.join(membership)
+        maybe_older = partial(self.addresses.maybe_older, wallet_id)
         self.members[wallet_id] = Member(
-            membership, self._secrets, self._judge, self._chain, self._records, self._signing
+            membership, self._secrets, self._judge, self._chain, self._records, self._signing, maybe_older
         )
         self.exchanges[wallet_id] = Exchange(self.members[wallet_id], self.fellows)
 

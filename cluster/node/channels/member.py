@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Collection, Iterator
 from typing import TYPE_CHECKING
 
 from cluster.channels import hosts, orders
@@ -20,6 +20,7 @@ from cluster.node.channels.following import Follower
 from cluster.node.channels.hosts import Hosts
 from cluster.node.channels.judging import Judging
 from cluster.node.channels.membership import Membership
+from cluster.node.channels.older import check_upgrade
 from cluster.node.channels.outlook import AT_RISK
 from cluster.node.channels.own_closes import OwnCloses
 from cluster.node.channels.payment_failures import FailureCheck
@@ -81,9 +82,10 @@ class Member:
         chain: ChainHandler,
         records: RecordLog,
         signing: SigningHandler,
+        maybe_older: Callable[[], Collection[bytes]],
     ) -> None:
         self.membership = membership
-        self._judge = judge
+        self._judge, self._maybe_older = judge, maybe_older
         self.signer = ChannelSigner(membership, secrets)
         self.claiming = Claiming(
             membership, secrets, self._is_reserved, lambda: bool(chain.fault), records.find
@@ -109,6 +111,7 @@ class Member:
         """By channel, the client's request on which this member has approved an exit in this run."""
 
     def _check_entry(self, entry: Entry, now: Now) -> None:
+        check_upgrade(self.membership.group, entry, self._maybe_older)
         self.retiring.check(entry)
         self._failures.check(entry, now)
 

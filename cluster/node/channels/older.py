@@ -1,15 +1,16 @@
-"""Keeps out of a member's messages to a coordinator of release 10 or 11 what that cannot read."""
+"""Keeps from a coordinator of release 10 or 11 what it cannot read, and from the log what older members cannot."""
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 
 from msgspec.structs import replace
 
-from cluster.channels.orders import Log, Order, Reply, Report
+from cluster.channels.orders import NOT_READY, Log, Order, Reply, Report
+from lightning.group import Group
 from lightning.log.returning import is_new_to_release_11
 from lightning.log.state import PAYMENT_RULES, RECOVERY_RULES
-from lightning.log.steps import Upgrade
+from lightning.log.steps import Back, Entry, Handover, Upgrade
 from lightning.values import Refusal
 from lightning.views import ClaimKind
 
@@ -45,3 +46,16 @@ def obey_readably(obey: Callable[[Order], Reply], order: Order) -> Reply:
         if reply.state.rules >= PAYMENT_RULES or any(isinstance(step, Upgrade) for step in steps):
             raise Refusal(TOO_OLD, "this wallet makes payments through channels; update this coordinator")
     return reply
+
+
+def check_upgrade(group: Group, entry: Entry, maybe_older: Callable[[], Collection[bytes]]) -> None:
+    """Raise Refusal if the new rules could leave fewer than t honest members that follow the log.
+
+    Otherwise a hostile member could help to cut off one of release 11, and then refuse exits and justice. Members
+    deal new shares only after a check of their own, so `members` needs none.
+    """
+    if Upgrade(RECOVERY_RULES) not in entry.steps or any(isinstance(step, Handover) for step in entry.steps):
+        return
+    returning = {group.members[step.verdict.member] for step in entry.steps if isinstance(step, Back)}
+    if group.n - len(set(maybe_older()) - returning) < group.t + group.f:
+        raise Refusal(NOT_READY, "other members may have an older release of Assent; upgrade and start them")

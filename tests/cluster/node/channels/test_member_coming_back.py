@@ -4,12 +4,15 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_gate import GateWorld
 from worlds.channel_log import tag_of
-from worlds.channel_members import OTHER, World
+from worlds.channel_members import HOST, OTHER, World
 from worlds.channel_returns import bring_back, lose, with_upgrades
 from worlds.paying_members import DAY_MS, Payers
 
 from cluster.channels import orders
-from cluster.messages.kinds import Decision
+from cluster.channels.addresses import Address, Addresses, sign_address
+from cluster.messages.channels import ChannelPayload
+from cluster.messages.kinds import Decision, Kind
+from cluster.node.channels.addresses import Listening
 from cluster.node.channels.coming_back import BACK
 from cluster.node.channels.continuity import RECORDS_LOST
 from cluster.node.channels.older import TOO_OLD
@@ -21,7 +24,7 @@ from lightning.log.certificates import certificate_of
 from lightning.log.state import MAX_AHEAD, MAX_ENTRIES_AHEAD
 from lightning.log.steps import Entry, Open, Rename, Upgrade
 from lightning.log.tags import Tag
-from lightning.values import Refusal
+from lightning.values import Refusal, encode
 from policy.judging import channel_tags as tags
 
 pytestmark = pytest.mark.slow
@@ -39,14 +42,13 @@ def restored(t=3, n=4):
     return world, member, disk
 
 
-def test_a_member_vouches_and_opens_again_only_from_the_second_commitment_after_its_return():
+def test_a_member_vouches_again_only_from_the_second_commitment_after_its_return():
     world, member, _ = restored()
     bring_back(world, member)
     assert member.report().back is None and member.seat.told[-1].code == BACK
     world.nodes.snapshot(member.name)
     member.restart()
     for _ in range(2):
-        assert tag_of(member.open_exit, world.channel) == Tag.EXIT_CURRENT
         world.commit(world.take())
         assert world.certificate.acks[-1].listed == (world.channel.id,)
     ours = world.channel.ours[-1]
@@ -136,13 +138,39 @@ def test_where_all_must_acknowledge_a_lost_member_goes_last_vouches_for_nothing_
     assert member.member.membership.promises.nonces == () and member.report().back
 
 
-def test_restored_members_open_the_current_lock_if_too_few_others_could():
-    world, member, _ = restored()
+@pytest.mark.parametrize(("t", "n"), [(2, 3), (3, 4)])
+def test_a_member_that_is_back_helps_to_exit_while_a_hostile_one_is_silent(t, n):
+    world, member, _ = restored(t, n)
     bring_back(world, member)
-    lose(world.members[2], world.members[2].seat.disk[:-1])
-    bring_back(world, world.members[2])
     ours = world.channel.ours[-1]
-    assert world.exit_tx(ours, world.exit_openings(ours, (1, 2, 3)))
+    assert world.exit_tx(ours, world.exit_openings(ours, range(1, n)))
+
+
+def state_addresses(world, *indexes):
+    """Start these members' connections to their fellows, and show each the statements of all of them."""
+    members, wallet_id = [world.members[i] for i in indexes], world.group.wallet_id
+    signed = tuple(sign_address(wallet_id, Address(it.seat.identity.public, 1), it.sign) for it in members)
+    for member in members:
+        member.node.channels.addresses.own = Listening()
+        body = ChannelPayload(encode(Addresses(signed)))
+        world.nodes.tell(member.name, Kind.CHANNEL_ADDRESSES, body, HOST, wallet_id=wallet_id)
+
+
+def test_a_hostile_member_and_host_cannot_cut_off_a_member_of_release_11_that_an_exit_needs():
+    world = World(3, 4).open()
+    state_addresses(world, 0, 1, 2)
+    back = returning.ask_back(world.group, world.state, 0, 0, bytes(32), world.members[0].sign)
+    for steps in (with_upgrades(world, back), (Upgrade(2), Upgrade(3))):
+        assert world.members[1].refusal(orders.Propose(world.entry(*steps))) == orders.NOT_READY
+    state_addresses(world, 1, 3)
+    world.members[1].acknowledge(world.entry(*with_upgrades(world, back)))
+
+
+def test_the_step_of_a_restored_member_shows_that_its_release_is_new_enough():
+    world, member, _ = restored()
+    state_addresses(world, 0, 1, 2)
+    bring_back(world, member)
+    assert member.member.membership.is_ready
 
 
 def test_a_coordinator_of_release_11_is_sent_nothing_that_it_cannot_read():
