@@ -26,7 +26,7 @@ from cluster.host.troubles import Trouble
 from cluster.host.upgrading import check_upgradable, upgrades
 from lightning.group import Group
 from lightning.log import handover
-from lightning.log.state import RECOVERY_RULES, Channel
+from lightning.log.state import RECOVERY_RULES, Channel, Stage
 from lightning.log.steps import Handover, NamedSigners, Resume, Retirement
 from lightning.values import Refusal
 
@@ -80,12 +80,25 @@ class HandoverLeader:
                 return
         self._fill_usual(entry)
 
+    def _check_books(self) -> None:
+        """Raise Refusal while an open channel lacks its book, as at a new host. `resume` would close it for good."""
+        wallet = self._wallet
+        for channel in wallet.records.state.channels:
+            view = wallet.members.view(channel.id)
+            if (
+                channel.stage is Stage.FUNDED
+                and not channel.must_close
+                and not (view and view.closing_height)
+            ):
+                wallet.book(channel.proposal.book.id)
+
     # With the old members.
 
     def _agree(self) -> Job[None]:
         wallet = self._wallet
         assert self._successor is not None  # `_choose` has checked
         check_upgradable(wallet, RECOVERY_RULES)
+        self._check_books()
         yield from wallet.rounds.ask_quorum(AskHandover(self._successor.epoch), Done, wallet.group.w)
         self._is_agreed = True
         wallet.log.wake()
@@ -95,6 +108,7 @@ class HandoverLeader:
     def _collect(self) -> Job[None]:
         wallet, state = self._wallet, self._wallet.records.state
         assert state.retiring is not None  # `_choose` has checked
+        self._check_books()
         if self._old is None:
             old = wallet.group.of_epoch(state.retiring)
             members = Members(old, wallet.context, wallet.records)
@@ -149,8 +163,8 @@ class HandoverLeader:
             )
             if page.start != start or page.end <= start:
                 raise Refusal(Trouble.MEMBER_FAULT, "an old member's page of HTLC outputs is not the next")
-            awake = wallet.members.awake()
-            answers = yield from wallet.rounds.ask(ShowPastHtlcs(page), Done, need=len(awake), members=awake)
+            there = [*wallet.members.awake(), *wallet.members.returning()]
+            answers = yield from wallet.rounds.ask(ShowPastHtlcs(page), Done, need=len(there), members=there)
             if len(answers.good) < wallet.group.w:
                 raise wallet.rounds.failure(answers, wallet.group.w)
             start = page.end
@@ -161,6 +175,6 @@ class HandoverLeader:
         for channel in channels:
             book, lock = channel.proposal.book, channel.next_signers.exit_lock.number + 1
             if not channel.must_close and not lock >> book.bits:
-                with suppress(Refusal):  # without its book the channel takes no update anyway
+                with suppress(Refusal):  # `_check_books` has found that of each open channel
                     signers.append((channel.id, wallet.name_signers(book.id, lock)))
         return Resume(tuple(self._retirements.values()), tuple(signers))

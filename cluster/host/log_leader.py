@@ -185,7 +185,8 @@ class LogLeader:
         if records.pending is not None:
             return self._certify
         self._is_current = True
-        if self._members.going_last() is not None and not any(_has_back(wish.steps) for wish in self._queued):
+        leads_back = records.state.retiring is not None or any(_has_back(wish.steps) for wish in self._queued)
+        if self._members.going_last() is not None and not leads_back:
             return None
         return self._propose if self._queued or self._is_woken or self._is_empty_entry_due() else None
 

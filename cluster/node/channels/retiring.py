@@ -51,7 +51,8 @@ class Retiring:
                 self._membership.check_ready()
                 self._check_final(order.epoch)
             case AskRetirements():
-                self._check_can_retire()
+                if not self._retires_lost():
+                    self._check_can_retire()
                 return Retirements(self.retirements())
             case AskPastHtlcs():
                 return self._page(order)
@@ -88,6 +89,10 @@ class Retiring:
         membership, old = self._membership, self.old_group()
         if (index := self._old_index()) is not None and membership.continuity.fault() is None:
             self._retirements[index] = promises.retire(old, membership.promises, index, membership.sign)
+        elif index is not None and self._retires_lost():
+            state, sign = membership.state, membership.sign
+            listed = [channel.id for channel in state.channels]
+            self._retirements[index] = handover.sign_retirement(old, state, index, listed, sign)
         return tuple(self._retirements.values())
 
     def take_retirements(self, retirements: Iterable[Retirement]) -> None:
@@ -100,6 +105,11 @@ class Retiring:
     def _old_index(self) -> int | None:
         me, old = self._membership.group.members[self._membership.index], self.old_group()
         return old.members.index(me) if me in old.members else None
+
+    def _retires_lost(self) -> bool:
+        """Return True if this member has lost records, and `resume` cannot do without it. It vouches for nothing."""
+        old = self.old_group()
+        return old.w == old.n and self._membership.continuity.asking is not None
 
     def _check_can_retire(self) -> None:
         """Raise Refusal at an old member that may have forgotten an opening, and so cannot vouch."""
@@ -149,7 +159,7 @@ class Retiring:
 
         The w members who acknowledge `resume` then know them all, as w old members did.
         """
-        old, own = self.old_group(), self._old_index()
+        old, own = self.old_group(), None if self._membership.continuity.is_lost else self._old_index()
         counts = {channel.id: self._revoked_count(channel.id) for channel in self._membership.state.channels}
         complete = [
             member

@@ -8,7 +8,9 @@ from worlds.channel_log import tag_of
 from worlds.channel_members import HOST, World
 from worlds.channel_returns import longer
 from worlds.channels import Cluster
+from worlds.controlled import call
 
+from cluster.admin.requests import FreezeWallet
 from cluster.channels import orders
 from cluster.channels.requests import Phase
 from cluster.judge.profiles import Texts
@@ -170,3 +172,12 @@ def test_members_sign_an_offer_without_a_request_only_with_a_reason_and_at_a_cap
     most_sats = closing_duty.max_close_fee_sats(world.channel)
     assert most_sats == 1_540 and tag_of(world.close, we_pay=True, fee_sats=most_sats + 1) == Tag.MUTUAL_FEE
     assert world.close(we_pay=True, fee_sats=most_sats)
+
+
+def test_a_freeze_stops_an_offer_without_a_request():
+    world = World().open()
+    world.commit(Upgrade(2), *(Rename(world.channel.id, world.named(lock)) for lock in range(2, 257)))
+    for member in world.members:
+        call(world.nodes, member.name, FreezeWallet("channels", 0))
+    assert tag_of(world.close, we_pay=True) == tags.FROZEN
+    assert not any(member.member.membership.promises.closing for member in world.members)
