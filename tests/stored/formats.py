@@ -5,6 +5,7 @@ The lines name no module and no class, so moving or renaming code changes none.
 
 import ast
 import re
+from functools import partial
 from importlib import import_module
 from pathlib import Path
 
@@ -76,20 +77,24 @@ def _strict_structs(sources):
                         yield value
 
 
-def _shape(kind):
+def _shape(kind, within=()):
+    """A struct that contains itself is described by how many structs further out it began."""
+    shape = partial(_shape, within=(*within, kind.cls) if isinstance(kind, inspect.StructType) else within)
     match kind:
+        case inspect.StructType() if kind.cls in within:
+            return f"recursive {len(within) - within.index(kind.cls)}"
         case inspect.StructType():
             tag = [] if kind.tag is None else [f"tag {kind.tag}"]
-            fields = (f"{f.encode_name}{'' if f.required else '?'} {_shape(f.type)}" for f in kind.fields)
+            fields = (f"{f.encode_name}{'' if f.required else '?'} {shape(f.type)}" for f in kind.fields)
             return ("[{}]" if kind.array_like else "{{{}}}").format(", ".join([*tag, *fields]))
         case inspect.VarTupleType() | inspect.ListType():
-            return f"({_shape(kind.item_type)}, ...)"
+            return f"({shape(kind.item_type)}, ...)"
         case inspect.TupleType():
-            return f"({', '.join(map(_shape, kind.item_types))})"
+            return f"({', '.join(map(shape, kind.item_types))})"
         case inspect.DictType():
-            return f"{{{_shape(kind.key_type)}: {_shape(kind.value_type)}}}"
+            return f"{{{shape(kind.key_type)}: {shape(kind.value_type)}}}"
         case inspect.UnionType():
-            return " | ".join(map(_shape, kind.types))
+            return " | ".join(map(shape, kind.types))
         case inspect.EnumType():
             return "/".join(str(member.value) for member in kind.cls)
         case _:

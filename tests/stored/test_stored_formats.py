@@ -101,3 +101,11 @@ def test_a_shape_has_nested_fields_in_their_order():
         labels: dict[str, str | None]
 
     assert shape_of(Outer) == "{coins ([txid bytes, vout? int], ...), labels {str: str | none}}"
+
+
+class Tree(Struct):
+    children: tuple["Tree", ...]
+
+
+def test_a_struct_may_contain_itself():
+    assert shape_of(Tree) == "{children (recursive 1, ...)}"
