@@ -134,6 +134,7 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
         lambda: node.use_addresses("vault", 1, 2, sign),
         lambda: node.thaw("", sign),
         lambda: node.approve_exit("", bytes(32), sign),
+        lambda: node.approve_host("", "spare", sign),
         lambda: node.confirm_clock(sign),
         lambda: node.confirm_date(1, sign),
         lambda: node.end_quarantine(sign),
