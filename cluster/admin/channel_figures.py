@@ -9,12 +9,14 @@ from heapq import nlargest
 from msgspec.structs import replace
 
 from cluster.admin.channel_replies import ChannelBook, ChannelDeadline, LateDuty, MemberHeard
+from lightning.group import Group
 from lightning.htlc_deadlines import overdue
 from lightning.log.closing_duty import book_warning, locks_left
+from lightning.log.returning import sure_members
 from lightning.log.state import Channel, Stage, State
 from policy.judging.exit_coins import FEE_COINS, exit_cost_sats, htlcs_cost_sats
 
-__all__ = ["books_of", "exit_height", "late_duty", "missing_sats", "nearest", "spare"]
+__all__ = ["books_of", "exit_height", "late_duty", "missing_sats", "nearest", "spare", "spare_for_updates"]
 
 UNSIGNED_BLOCKS, UNCONFIRMED_BLOCKS = 2, 12
 """How many blocks may pass a duty over before it is late: while nothing is signed, and after that."""
@@ -64,3 +66,11 @@ def missing_sats(state: State, exits: Sequence[Channel], coins_sats: Iterable[in
 def spare(members: Iterable[MemberHeard], need: int) -> int:
     """Return how many more members may fail before fewer than `need` take part. One that is unknown counts."""
     return sum(member.is_awake is not False and not member.trouble for member in members) - need
+
+
+def spare_for_updates(
+    members: Sequence[MemberHeard], group: Group, state: State, channels: Iterable[Channel]
+) -> int:
+    """Return how many more members may fail before a channel takes no update. One just back cannot vouch."""
+    sure = ([members[i] for i in sure_members(group, state, channel)] for channel in channels)
+    return min(spare(each, group.w) for each in (members, *sure))

@@ -25,10 +25,12 @@ _KEEP_ON = (
 )
 
 
-def with_findings(health: ChannelHealth) -> ChannelHealth:
+def with_findings(health: ChannelHealth, *, lacks_policy: bool = False) -> ChannelHealth:
     """Return the figures with their findings, the most severe first. Without money in channels, all are only `info`."""
     checks = _host, _own_part, _view, _deadlines, _late_duties, _members, _links, _exit_coins, _books
     found = [finding for check in checks for finding in check(health)]
+    if lacks_policy:
+        found.append(_no_policy(health.wallet))
     if not health.channels:
         found = [replace(finding, severity=INFO) for finding in found]
     return replace(
@@ -39,6 +41,15 @@ def with_findings(health: ChannelHealth) -> ChannelHealth:
 def blocks(count: int) -> str:
     """Return a number of blocks with its unit."""
     return f"{count:_} block{'' if count == 1 else 's'}"
+
+
+def _no_policy(wallet: str) -> ChannelFinding:
+    text = "this node has no policy for channels in this wallet, so the others cannot count on its approvals"
+    do = (
+        f"save what `assent policy show --wallet {wallet}` prints on another member, "
+        f"and run `assent policy set FILE --wallet {wallet}` here"
+    )
+    return ChannelFinding("channel-member-unfit", WARNING, text, do)
 
 
 def _host(health: ChannelHealth) -> Iterator[ChannelFinding]:

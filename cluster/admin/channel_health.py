@@ -2,9 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 
-from cluster.admin.channel_figures import books_of, exit_height, late_duty, missing_sats, nearest, spare
+from cluster.admin.channel_figures import (
+    books_of,
+    exit_height,
+    late_duty,
+    missing_sats,
+    nearest,
+    spare,
+    spare_for_updates,
+)
 from cluster.admin.channel_findings import with_findings
 from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
 from cluster.channels.orders import NOT_READY
@@ -16,7 +24,6 @@ from cluster.node.channels.member import Member
 from cluster.node.channels.outlook import Outlook
 from cluster.node.node import Node
 from cluster.peers.heartbeats import HIDDEN_AFTER_MS
-from lightning.log.returning import is_in_doubt
 from lightning.log.state import Channel
 from lightning.views import ClaimKind
 from policy.judging.exit_coins import exit_rate
@@ -52,20 +59,20 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
     )
     members, coins = hearing.members(), gate.on_chain
     free = None if coins is None else gate.free_coins_sats(coins)
-    fee_rate = exit_rate(judge.profiles.profile_for(membership.wallet_id))
+    profile = judge.profiles.profile_for(membership.wallet_id)
     health = ChannelHealth(
         membership.wallet.charter.name,
         group.t,
         group.w,
         0 if _has_left(member) else len(live),
         members=members,
-        spare_for_updates=min(spare(_sure(member, members, it), group.w) for it in (None, *unspent)),
+        spare_for_updates=spare_for_updates(members, group, membership.state, unspent),
         spare_for_exits=spare(members, group.t),
         deadlines=nearest(deadline for each in watched for deadline in each.deadlines()),
         late=tuple(late for each in watched for late in each.late()),
         exit_coins_missing_sats=None
         if free is None
-        else missing_sats(membership.state, unspent, free, fee_rate),
+        else missing_sats(membership.state, unspent, free, exit_rate(profile)),
         books=books_of(unspent),
         has_host=hearing.unless_starting(hearing.has_host()),
         needs_host=addresses.standing(membership.wallet_id).advice(node.roster.name_of),
@@ -76,20 +83,13 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
         is_handing_over=membership.state.retiring is not None,
         warnings=member.warnings,
     )
-    return with_findings(health)
+    lacks_policy = not (_has_left(member) or (profile and profile.channel_rules))
+    return with_findings(health, lacks_policy=lacks_policy)
 
 
 def _has_left(member: Member) -> bool:
     state = member.membership.state
     return state.retiring is None and state.epoch != member.membership.group.epoch
-
-
-def _sure(member: Member, members: Sequence[MemberHeard], channel: Channel | None) -> Sequence[MemberHeard]:
-    """Return the members that can vouch for a channel's next update. One that has just come back cannot."""
-    group, state = member.membership.group, member.membership.state
-    return [
-        it for i, it in enumerate(members) if channel is None or not is_in_doubt(group, state, i, channel)
-    ]
 
 
 class _Hearing:

@@ -7,6 +7,7 @@ from cluster.admin.channel_requests import ApproveHost
 from cluster.errors import StateError, UsageError, one_line
 from cluster.machine.step import Now, Step
 from cluster.node.node import Node
+from cluster.roster.roster import Roster
 
 __all__ = ["approve_host"]
 
@@ -17,6 +18,7 @@ def approve_host(node: Node, request: ApproveHost, now: Now, entropy: bytes) -> 
         one_line(request.host[:40]),
         () if node.channels is None else node.channels.members.values(),
     )
+    _require_coordinator(node.roster, request.host)
     found = [
         (member, change)
         for member in members
@@ -38,3 +40,12 @@ def approve_host(node: Node, request: ApproveHost, now: Now, entropy: bytes) -> 
     step = node.visited(lambda turn: member.hosts.approve(change, turn), now, entropy)
     charter = member.membership.wallet.charter
     return HostApproved(charter.name, request.host, charter.t), step
+
+
+def _require_coordinator(roster: Roster, name: str) -> None:
+    names = [entry.name for entry in roster.coordinators]
+    if name not in names:
+        raise UsageError(
+            f"{one_line(name[:40])} is not a coordinator of the roster ({', '.join(names)}); name one of those",
+            code="unknown-coordinator",
+        )

@@ -12,7 +12,15 @@ from assent._client.channels.host_link import HostLink
 from assent._client.payments.coins import Use, classify
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, stored_wallet
-from cluster.admin.channel_figures import books_of, exit_height, late_duty, missing_sats, nearest, spare
+from cluster.admin.channel_figures import (
+    books_of,
+    exit_height,
+    late_duty,
+    missing_sats,
+    nearest,
+    spare,
+    spare_for_updates,
+)
 from cluster.admin.channel_findings import with_findings
 from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
 from cluster.channels.addresses import newer_addresses, standing
@@ -89,7 +97,7 @@ def health_of(
         group.w,
         len(exits) + sum(view.closing_height > 0 < view.waiting_sats for _, view in seen),
         members=members,
-        spare_for_updates=spare(members, group.w),
+        spare_for_updates=spare_for_updates(members, group, state, exits),
         spare_for_exits=spare(members, group.t),
         deadlines=nearest(each for pair in timed for each in _deadlines(status, *pair)),
         late=tuple(each for pair in timed for each in _late(status, *pair)),

@@ -272,6 +272,19 @@ def test_a_restored_member_says_what_it_waits_for_and_its_fellows_do_not_count_i
     cluster.wait(lambda: cluster.member("node0").membership.is_ready)
     assert "member-returning" not in found(health(cluster))
     assert health(cluster).spare_for_updates == 0, "it vouches again only after two more commitments"
+    assert at_client(cluster).spare_for_updates == 0
+
+
+@pytest.mark.slow
+def test_a_member_without_the_wallets_policy_is_told_how_to_get_it(monkeypatch):
+    cluster = Cluster(3, 4).accept()
+    assert "member-unfit" not in found(health(cluster))
+    for profile in (None, SimpleNamespace(channel_rules=())):
+        monkeypatch.setattr(
+            type(judge_of(cluster, "node0").profiles), "profile_for", lambda *_, it=profile: it
+        )
+        [unfit] = (finding for finding in health(cluster).findings if finding.code == "channel-member-unfit")
+        assert f"`assent policy set FILE --wallet {cluster.wallet.charter.name}`" in str(unfit)
 
 
 AWAY = channel_findings.with_findings(ChannelHealth("ln", 2, 3, 1, has_host=False))

@@ -130,6 +130,7 @@ def test_nobody_gets_an_opening_without_t_owners():
 
     assert code_of(lambda: cluster.approve(OTHER, "node0")) == "command-not-applicable"
     cluster.ask_owners(OTHER)
+    assert code_of(lambda: cluster.approve(OTHER[:-1], "node0")) == "unknown-coordinator"
     assert code_of(lambda: call(cluster, "node0", ApproveHost("", OTHER))) == "challenge-expired"
     cluster.approve(OTHER, "node0")
     cluster.run(ms=5_000)
