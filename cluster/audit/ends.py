@@ -2,7 +2,8 @@
 
 A coordinator acknowledges a request by sending its first `Status`, and a node by storing the request. It is a
 violation if the request is still open although the machine was running a minute after the request expired. A
-request that is open but not yet expired only gets a note in the report.
+request that is open but not yet expired only gets a note in the report. A payment through channels is never
+signed, so its request ends when the member books it.
 """
 
 from __future__ import annotations
@@ -17,6 +18,7 @@ from cluster.audit.run import Run
 from cluster.messages.codec import BadMessage, Message, header_of
 from cluster.messages.kinds import NO_ID, Decision, Final, Kind, Status
 from cluster.messages.states import StatusState
+from cluster.records.channel_payments import PaymentBooked
 from cluster.records.held import WalletHeld
 from cluster.records.journal import (
     CharterRecord,
@@ -74,7 +76,7 @@ def _ends(run: Run, chain: RecordLog, result: Result) -> None:
                 waiting.add(request_id)
             case SignedRecord(request_id=request_id) | FinalRecord(request_id=request_id):
                 owed.pop(request_id, None)
-            case ClosedRecord(request_id=request_id):
+            case ClosedRecord(request_id=request_id) | PaymentBooked(request_id=request_id):
                 owed.pop(request_id, None)
             case _:
                 pass

@@ -104,6 +104,12 @@ def test_a_cluster_that_paid_was_paid_and_exited_is_proven():
     assert report.results[3].checked >= 3
 
 
+def test_a_booked_payment_is_no_open_request_and_so_is_never_overdue():
+    ends = audit_of(busy()).results[0]
+    assert ends.rule == "N1" and ends.checked >= 3
+    assert not ends.findings and not ends.notes
+
+
 @pytest.mark.parametrize("file", sorted(SAMPLES.glob("release-*")), ids=lambda file: file.name)
 def test_what_earlier_releases_stored_is_proven(file):
     report = audit_of(Reopened(int(file.name.split(".")[0].removeprefix("release-"))))
