@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from dataclasses import dataclass
 from types import TracebackType
 from typing import Protocol, Self
@@ -65,6 +65,16 @@ class Connecting(Machine, Protocol):
 
     def clocks_apart(self, now: Now) -> ClockSkew:
         """Return the measured difference between this device's clock and the clocks of its peers."""
+
+
+def _unreachable(entries: Collection[CoordinatorEntry]) -> PeerError:
+    """Return the error for no connection. It names every coordinator, since the first may be lost for good."""
+    places = " and ".join(f"coordinator {entry.name} at {entry.endpoint}" for entry in entries)
+    which = "it" if len(entries) == 1 else "one"
+    return PeerError(
+        f"{places} cannot be reached; is {which} running, and is the address right?",
+        code="coordinator-unreachable",
+    )
 
 
 class _Connection:
@@ -136,7 +146,6 @@ class _Connection:
         """
         started = time.monotonic()
         connected = False
-        unreachable = "cannot be reached; is it running, and is the address right?"
 
         def enough() -> bool:
             nonlocal connected
@@ -150,13 +159,13 @@ class _Connection:
                 )
             waited_s = time.monotonic() - started
             if not connected and waited_s > CONNECT_S:
-                raise PeerError(f"{self.where} {unreachable}", code="coordinator-unreachable")
+                raise _unreachable(self._entries.values())
             return until() or waited_s > timeout_s
 
         if self._driver.run(until=enough):
             raise KeyboardInterrupt
         if not connected:
-            raise PeerError(f"{self.where} {unreachable}", code="coordinator-unreachable")
+            raise _unreachable(self._entries.values())
         if time.monotonic() - started > LOCK_HOLD_S:
             self._release_lock()  # the command may prompt the user next
         return until()
