@@ -47,7 +47,7 @@ class Unhosted(Cluster):
         [htlc] = live_htlcs(self.channel)
         return order, htlc
 
-    def take_over(self, is_wanted, cause=lambda: None):
+    def take_over(self, is_wanted):
         """Stop the host before any member gets an order that `is_wanted`, and return that order."""
         found = []
 
@@ -58,7 +58,6 @@ class Unhosted(Cluster):
             return [] if found else [envelope]
 
         before, self.hook = self.hook, hook
-        cause()
         self.wait(lambda: found)
         records, self.hook = self.hosted().parts.records, before
         self.newest = CatchUp(records.state, records.certificate)
