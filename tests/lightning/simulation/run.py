@@ -158,8 +158,9 @@ class Run:
         self.reorgs = 0 if self.htlcs() else self.reorgs - 1
         self.note("reorganisations", f"{depth} deep")
         waiting, chain.mempool, last = list(chain.mempool.values()), {}, chain.tip + 1
+        # Nodes return a close to their mempools, so the adversary can replace it but not make it vanish.
         for tx in (*chain.undo(depth), *waiting):
-            if tx.txid() in self.members.claims or (tx.txid() not in self.thief.kinds and self._is_close(tx)):
+            if tx.txid() in self.members.claims or self._is_close(tx):
                 chain.offer(tx)
         self.members.advance(BLOCK_MS)
         self._meet_at = min(self._meet_at, last - 1 + self._gap())
