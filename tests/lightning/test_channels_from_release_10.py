@@ -1,14 +1,11 @@
 """A channel that release 10 opened with stock lnd stays in use while its machines are upgraded one at a time."""
 
 import os
-import subprocess
-from collections.abc import Callable, Sequence
-from dataclasses import dataclass, field
 
 import pytest
-from e2e.warm import Warm
-from worlds.channel_cluster import DEPTH, WALLET, AnchoredCluster, _configure, channel_cluster
+from worlds.channel_cluster import DEPTH, WALLET, _configure, channel_cluster
 from worlds.lnd import PATIENCE_S, Lnd
+from worlds.mixed_channels import mixed
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 
@@ -27,31 +24,6 @@ DESK = "desk"
 """A second client, which runs this release from the start and so can ask for a payment at every stage."""
 
 SATS, PUSH_SATS, SENT_SATS, RECEIVED_SATS = 1_000_000, 300_000, 2_000, 7_000
-
-
-def popen(command, **streams):
-    return (subprocess.Popen if command[0] == RELEASE_10 else Warm)(command, **streams)
-
-
-@dataclass
-class MixedCluster(AnchoredCluster):
-    """A cluster in which every party runs release 10 until it is `upgraded`."""
-
-    clients: Sequence[str] = (DESK,)
-    upgraded: set[str] = field(default_factory=lambda: {DESK})
-    popen: Callable = popen
-
-    def program(self, name):
-        return super().program(name) if name in self.upgraded else [RELEASE_10]
-
-    def upgrade(self, name):
-        self.upgraded.add(name)
-        if name in self.running:
-            self.stop(name)
-            self.start(name)
-
-    def types(self, name, *words):
-        return self.run(name, *words, passphrase=True, timeout_s=PATIENCE_S)
 
 
 def pay(world, name, invoice, wait_s):
@@ -95,7 +67,7 @@ def lnd(btcd, tmp_path):
 
 @pytest.fixture
 def world(btcd, tmp_path):
-    with channel_cluster(tmp_path / "c", btcd, kind=MixedCluster) as running:
+    with channel_cluster(tmp_path / "c", btcd, kind=mixed(RELEASE_10, clients=(DESK,))) as running:
         running.deal(1)
         _configure(running.cluster, DESK, chain=btcd.where)
         running.cluster.types(DESK, "wallet", "take", "--yes").need()
