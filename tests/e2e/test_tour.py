@@ -12,7 +12,8 @@ from e2e.tour import REPOSITORY, Block, Ran, Tour, blocks, json_of
 from cluster.wallets.backup import read_backup
 from taproot import read_spend
 
-pytestmark = pytest.mark.slow
+# Each block of the page has its own timeout. On a busy machine all of them take longer than a test may.
+pytestmark = [pytest.mark.slow, pytest.mark.patient]
 
 PAGE = REPOSITORY / "docs" / "manual-setup.md"
 
