@@ -42,8 +42,8 @@ class Spent:
 class WalletOnChain:
     """A wallet's balance, its UTXOs that no confirmed transaction has spent, and its latest spends.
 
-    `outputs` has the script and amount of each UTXO, but only at an oracle or for a channel wallet. `spent` has the
-    coins that recent blocks spent, or is None if the source cannot tell them from coins that are in no block yet.
+    `outputs` has the script and amount of each UTXO, but from a backend only at an oracle or for a channel wallet.
+    `spent` has the coins that recent blocks spent, or is None if the source cannot tell them from unconfirmed ones.
     """
 
     balance_sats: int = 0

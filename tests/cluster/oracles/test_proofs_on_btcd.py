@@ -48,7 +48,7 @@ def test_the_view_is_that_of_an_own_backend_through_a_reorganisation(tmp_path, m
         }
         watch = chain_watch.ChainWatch(
             own,
-            Config("node", "own", "regtest", chain=backends),
+            Config("node", "own", "regtest", chain=backends, oracle=True),  # so it reports outputs too
             lambda: {wallet.wallet_id: (wallet, 0)},
             lambda: reports[-1].height if reports else None,
         )
