@@ -26,7 +26,7 @@ HERE = Path(__file__).parent
 WAITING = {"chain", "e2e", "lightning", "losses", "money", "phone", "stored"}
 LONGEST = {
     "test_crashes", "test_phone_in_hand", "test_simulator", "test_tour", "test_losses",
-    "test_channel_quorums_with_lnd", "test_payments_with_lnd", "test_bad_day_with_lnd",
+    "test_payments_with_lnd", "test_bad_day_with_lnd",
 }  # fmt: skip
 
 EVERYWHERE = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)

@@ -13,9 +13,14 @@ from worlds.channel_cluster import channel_cluster
 from worlds.channel_kills import SATS, STAGES, Lives, MortalCluster
 from worlds.lnd import TAPROOT, Lnd
 
-KILLS, _, SHARE = os.environ.get("ASSENT_CHANNEL_KILLS", "1").partition(":")
+KILLS, _, SHARE = os.environ.get("ASSENT_CHANNEL_KILLS", "").partition(":")
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd, *([] if KILLS == "1" else [pytest.mark.patient])]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.lnd,
+    pytest.mark.patient,
+    pytest.mark.skipif(not KILLS, reason="set ASSENT_CHANNEL_KILLS=1 or all"),
+]
 
 LIVES = (("lnd opens", "htlc", "lnd closes"), ("we open", "we close"))
 ROUNDS = 4

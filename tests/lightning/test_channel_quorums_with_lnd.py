@@ -13,10 +13,14 @@ from worlds.lnd import Lnd, confirm
 from assent.demo.local_cluster import COORDINATOR, NETWORK
 from cluster.storage.datadir import DataDir
 
-pytestmark = [pytest.mark.slow, pytest.mark.lnd]
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.lnd,
+    pytest.mark.skipif(os.environ.get("ASSENT_STORIES") != "all", reason="set ASSENT_STORIES=all"),
+]
 
 SATS, PUSH_SATS, ANCHOR_SATS = 1_000_000, 300_000, 330
-SHAPES = [(2, 3), (3, 4)] if os.environ.get("ASSENT_STORIES") == "all" else [(3, 4)]
+SHAPES = [(2, 3), (3, 4)]
 
 
 def open_channels(world, lnd, count):

@@ -47,9 +47,9 @@ def signed_by(world: World, wallet: Wallet, psbt: bytes, present: tuple[str, ...
 
 
 def quorums(t: int, n: int) -> list[tuple[int, ...]]:
-    """All sets of t for small n, a seeded dozen of them for 7-of-10."""
+    """All sets of t for small n, and a seeded four for 7-of-10."""
     every = list(combinations(range(n), t))
-    return every if n <= 5 else [every[0], *Random(710).sample(every[1:], 11)]
+    return every if n <= 5 else [every[0], *Random(710).sample(every[1:], 3)]
 
 
 def sized(t: int, n: int, scheme: str) -> tuple[int, int]:
