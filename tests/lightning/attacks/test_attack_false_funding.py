@@ -6,7 +6,7 @@ The peer wants the members to state that the channel is funded, and then to acce
 import pytest
 from worlds.channel_chain import PEER_SCRIPT, SATS, Parties, Watchers
 
-from cluster.process import channel_scan
+from cluster.node.channels import mined
 from lightning import duties
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.log.certificates import check_verdicts
@@ -79,9 +79,9 @@ def test_a_like_coin_does_not_stand_in_for_a_missing_one(world):
 
 
 def test_without_the_check_of_the_txid_a_missing_coin_is_stated(world, monkeypatch):
-    named, real = funding(world).txid(), channel_scan.Mined
-    monkeypatch.setattr(channel_scan, "watched_txids", lambda trace: {lookalike(world).txid()})
-    monkeypatch.setattr(channel_scan, "Mined", lambda txid, *rest: real(named, *rest))
+    named, real = funding(world).txid(), mined.Mined
+    monkeypatch.setattr(mined, "watched_txids", lambda trace: {lookalike(world).txid()})
+    monkeypatch.setattr(mined, "Mined", lambda txid, *rest: real(named, *rest))
     assert is_stated(world, funding(world), [lookalike(world)])
 
 

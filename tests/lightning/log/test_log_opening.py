@@ -45,7 +45,10 @@ def test_an_entry_follows_the_certified_one():
         (Entry(3, None), Tag.LOG_CERTIFICATE),
     ):
         assert tag_of(validator.apply, world.group, world.state, entry) == tag
-    assert tag_of(validator.apply, world.group, State(rules=3), Entry(1, None)) == Tag.LOG_ORDER
+    assert (
+        tag_of(validator.apply, world.group, State(rules=validator.RULES + 1), Entry(1, None))
+        == Tag.LOG_ORDER
+    )
 
 
 @pytest.mark.parametrize(
