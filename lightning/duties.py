@@ -97,8 +97,8 @@ class Standing:
             return [FactKind.FUNDED] if is_new else []
         return [] if self._trace.has_gap else self._facts_without_coin()
 
-    def view(self) -> ChannelView:
-        """Return the summary for the member's report."""
+    def view(self, *, is_lost: bool = False) -> ChannelView:
+        """Return the summary for the member's report. One that `is_lost` also counts what it cannot place."""
         funding = self._trace.funding
         funding_height = funding.height if funding is not None and is_agreed_coin(self._trace) else 0
         is_wrong_coin = funding is not None and not is_agreed_coin(self._trace)
@@ -109,17 +109,31 @@ class Standing:
         waiting = self._waiting() if self._closing else reading.duties
         returned_sats = self._paid_directly(tx) if self._closing else 0
         returned_sats += self._swept_sats()
+        waiting_sats = sum(duty.secured_sats for duty in waiting) + (self._unplaced_sats() if is_lost else 0)
         return ChannelView(
             self._channel.id,
             funding_height,
             reading.ending,
             tx.txid(),
             self._closing.height if self._closing else 0,
-            sum(duty.secured_sats for duty in waiting) + (0 if self._closing else self._paid_directly(tx)),
+            waiting_sats + (0 if self._closing else self._paid_directly(tx)),
             max((duty.first_height for duty in waiting), default=0) if self._closing else 0,
             min(returned_sats, self._terms.sats),
             is_wrong_coin,
         )
+
+    def _unplaced_sats(self) -> int:
+        """Return what is unspent of a mined commitment that is ours, or may be because it pays neither side at once."""
+        if self._closing is None or self._reading is None or self._reading.is_known:
+            return 0
+        tx, sides = self._closing.tx, (self._terms.ours, self._terms.theirs)
+        to_us, to_peer = (tx.find(scripts.to_remote_of(side.keys.payment).script) for side in sides)
+        if to_us is not None:
+            return 0
+        unspent = (
+            out for vout, out in enumerate(tx.outputs) if vout != to_peer and not self._trace.taker(vout)
+        )
+        return sum(output.sats for output in unspent if output.sats > ANCHOR_SATS)
 
     def _expected(self) -> Tx | None:
         """Return the published spend to show. A commitment comes first, since it needs nobody's consent."""

@@ -39,6 +39,11 @@ class ChannelView(Value, frozen=True):
     is_wrong_coin: bool = False
     """True if the funding transaction is in a block, but its coin is not the agreed one (`policy-channel-funded`)."""
 
+    @property
+    def is_unplaced(self) -> bool:
+        """True if a mined commitment has `waiting_sats` that the member cannot sweep without a per-commitment point."""
+        return bool(self.closing_txid and self.closing_height and self.waiting_sats and not self.sweep_height)
+
 
 class ClaimKind(StrEnum):
     """The output that a claim spends."""

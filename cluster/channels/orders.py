@@ -46,6 +46,9 @@ from lightning.views import MAX_FEE_COINS, ChannelView, Claim
 
 MAX_ORDERS = 4 * MAX_CHANNELS
 
+MAX_ALIKE = 8
+"""The most orders of one kind about one channel in a message. It bounds the work that a short message causes."""
+
 PubNonces = Annotated[tuple[Bytes66, ...], Meta(min_length=1, max_length=1 + 2 * MAX_HTLCS)]
 """One signer's nonces. For a commitment: the funding nonce, then one for each HTLC output."""
 

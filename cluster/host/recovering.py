@@ -14,6 +14,7 @@ from cluster.channels.hosts import MAX_NOTES
 from cluster.host.hosted import WalletParts
 from cluster.host.notekeeping import Notekeeper
 from cluster.host.peers import Talk
+from cluster.host.point_search import PointSearch
 from cluster.host.requests import check_address, check_host
 from cluster.host.succession import Succession
 from cluster.host.troubles import Trouble, shown
@@ -42,6 +43,7 @@ class Recovery:
         self._told: set[bytes] = set()
         self.peers: dict[bytes, str] = {}
         """The peers that have yet to close, with their addresses."""
+        self.search = PointSearch(wallet, self._lost_channels)
 
     def answer(self, asks: HostAsks, message: Message) -> HostAnswer:
         """Carry out a client's request, and return this coordinator's account."""
@@ -106,6 +108,9 @@ class Recovery:
         group = self._wallet.group
         return sum(account.is_lost for account in self._succession.accounts.values()) > group.n - group.t
 
+    def _lost_channels(self) -> list[bytes]:
+        return [note.channel for note in self._notes.noted()] if self._is_lost() else []
+
     def _check_lost(self) -> None:
         # A peer that hears of a loss may publish a revoked state, so an exit is better as long as there is one.
         group, accounts = self._wallet.group, self._succession.accounts
@@ -147,4 +152,6 @@ class Recovery:
                 advice = f"set one with `assent channel address {note.channel.hex()[:12]} HOST:PORT`"
                 trouble = shown(Refusal(Trouble.PEER_UNREACHABLE, f"{reason}; {advice}"))
         view = wallet.members.view(note.channel)
+        if (unfound := self.search.trouble(view)) is not None:
+            trouble = shown(unfound)
         return NotedChannel(note, tuple(keepers), note.channel in self._asked, view, trouble)

@@ -221,6 +221,7 @@ class HostedWallet:
             yield from workers.all
         yield self.handover.worker
         yield self._returns.worker
+        yield self._recovery.search.worker
         yield self.parts.log.worker
         yield self._relay.worker
 

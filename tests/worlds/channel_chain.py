@@ -213,7 +213,7 @@ class Watcher:
             public=parties.group.members[index],
             sign=lambda message: parties.identities[index].sign(message).signature,
         )
-        self.continuity = SimpleNamespace(fault=lambda: None, apply=lambda entry: None)
+        self.continuity = SimpleNamespace(fault=lambda: None, apply=lambda entry: None, is_lost=False)
         wallet_id = parties.group.wallet_id
         with mock.patch.object(membership, "group_of", return_value=parties.group):
             self.membership = membership.Membership(

@@ -131,7 +131,7 @@ def _deadlines(status: Status, channel: Channel, view: ChannelView) -> Iterator[
 
 
 def _late(status: Status, channel: Channel, view: ChannelView) -> Iterator[LateDuty]:
-    if view.closing_height and view.waiting_sats:
+    if view.sweep_height and view.waiting_sats:
         yield from late_duty(channel, "sweep", status.tip + 1 - view.sweep_height, is_signed=True)
     elif not view.closing_height and (height := exit_height(status.state, channel)) is not None:
         yield from late_duty(channel, "exit", status.tip - height, is_signed=view.ending is Ending.OURS)

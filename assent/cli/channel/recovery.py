@@ -114,7 +114,7 @@ def recover(call: Call, *, wallet: str, wait: str, yes: bool) -> None:
     )
     confirm(call, "Go ahead?", "no peer was asked", skip=yes)
     with linked(call, known) as (client, link):
-        recovered = recover_channels(link, wait_s, client.progress)
+        recovered = recover_channels(link, client.party.datadir, wait_s, client.progress)
     lines = [channel.line() for channel in recovered.channels]
     lines = lines or [
         "the members have no note of a channel; if there was one, recover them from a newer backup"

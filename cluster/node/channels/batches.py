@@ -9,7 +9,7 @@ from typing import Annotated
 import msgspec
 
 from cluster.channels import handover, hosts, orders
-from cluster.channels.orders import MAX_ORDERS, NONCES_GONE, Order, Refused, Replies, Reply
+from cluster.channels.orders import MAX_ALIKE, MAX_ORDERS, NONCES_GONE, Order, Refused, Replies, Reply
 from cluster.messages.codec import BadMessage
 from cluster.messages.kinds import KINDS, Kind
 from cluster.node.vault import NoncesGone
@@ -18,9 +18,6 @@ from lightning.values import Refusal, Value, decode, encode
 INVALID = "channel-order-invalid"
 TOO_MANY = "channel-orders-too-many"
 NOT_A_MEMBER = "channel-wallet-unknown"
-
-MAX_ALIKE = 8
-"""The most orders of one kind about one channel in a message. It bounds the work that a short message causes."""
 
 _PER_PAYMENT = orders.AskPayment | orders.AskLapsed | orders.AskPreimage | orders.ShowPreimage
 """The orders that come in batches. Each causes little work, and only `MAX_ORDERS` bounds them."""

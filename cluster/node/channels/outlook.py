@@ -71,7 +71,8 @@ class Outlook:
 
     def view(self, channel_id: bytes) -> ChannelView | None:
         """Return the summary of a channel, or None if the chain is not scanned for it."""
-        return self._standings[channel_id].view() if self.covers(channel_id) else None
+        standing = self._standings.get(channel_id)
+        return None if standing is None else standing.view(is_lost=self._membership.continuity.is_lost)
 
     def pricings(self, channel_id: bytes) -> Sequence[Pricing]:
         """Return the channel's duties with their fees."""
@@ -133,7 +134,7 @@ class Outlook:
 
     @cached_property
     def _views(self) -> tuple[ChannelView, ...]:
-        return tuple(standing.view() for standing in self._standings.values())[:MAX_CHANNELS]
+        return tuple(filter(None, map(self.view, self._standings)))[:MAX_CHANNELS]
 
     @cached_property
     def _facts(self) -> tuple[tuple[Fact, Verdict], ...]:

@@ -1,0 +1,75 @@
+"""After a total loss, `assent channel recover` sweeps our own commitment with its book, or says what is left."""
+
+import pytest
+from worlds import channel_client
+from worlds.channel_client import Purse, lay_down
+from worlds.channel_hosts import Hosts
+from worlds.channel_members import HOST, OTHER
+from worlds.channel_returns import longer
+from worlds.homely import PASS
+
+from assent._client.channels.book_copies import BookCopies
+from cluster.errors import StateError
+
+pytestmark = pytest.mark.slow
+
+
+def close_and_lose_all(cluster):
+    """Mine our commitment, lose every disk, and return its txid and our delayed amount."""
+    cluster.run(ms=6_000)
+    backup = cluster.backup()
+    cluster.close(force=True)
+    cluster.wait(lambda: cluster.blocks.mempool)
+    cluster.mine()
+    view = cluster.member("node0").claiming.view(cluster.channel_id)
+    for name in (*cluster.node_names, HOST, OTHER):
+        cluster.stop(name)
+    for name in (*cluster.node_names, HOST):
+        cluster.recover(name, backup)
+    cluster.wait(lambda: cluster.running_host(HOST))
+    cluster.run(ms=6_000)
+    return view
+
+
+def swept_sats(cluster, view):
+    before_sats = cluster.balance_sats()
+    cluster.mine(view.sweep_height - cluster.blocks.tip)
+    cluster.wait(lambda: cluster.blocks.mempool)
+    cluster.mine()
+    cluster.run(ms=1_000)
+    return cluster.balance_sats() - before_sats
+
+
+def test_the_command_fails_without_the_book_and_sweeps_with_the_clients_copy(tmp_path, monkeypatch, capsys):
+    monkeypatch.setattr(channel_client, "Hosted", Hosts)
+    monkeypatch.setattr(channel_client._Link, "connected", lambda link: True)
+    purse = Purse(lay_down(tmp_path, monkeypatch), tmp_path, monkeypatch, capsys)
+    cluster, words = purse.cluster, ("channel", "recover", "--yes", "--wait", "0s", *PASS)
+    for _ in range(5):  # beyond the points of one message
+        cluster.exchange()
+    view = close_and_lose_all(cluster)
+    error = purse(*words, fails=StateError.exit_code)["error"]
+    assert error["code"] == "channel-coins-left"
+    assert f"300_000sat of ours is in transaction {view.closing_txid[::-1].hex()}" in error["text"]
+
+    data, book = cluster.book_file(0)
+    BookCopies(purse.datadir, cluster.wallet.wallet_id).keep(book.header.id, data)
+    [lost] = purse(*words)["channels"]
+    assert (lost["stage"], lost["sweep_height"]) == ("closed", view.sweep_height)
+    for name in cluster.node_names:
+        cluster.restart(name)
+    gained_sats = swept_sats(cluster, view)
+    [lost] = purse(*words)["channels"]
+    assert lost["stage"] == "done" and 298_000 < lost["returned_sats"] == gained_sats
+
+
+@longer
+def test_a_commitment_without_an_output_of_the_peer_is_found_among_other_books():
+    cluster = Hosts().open()
+    view = close_and_lose_all(cluster)
+    cluster.upload(1)
+    cluster.wait(lambda: cluster.about_host().channels[0].trouble)
+    [noted] = cluster.about_host().channels
+    assert (noted.trouble.tag, noted.view.waiting_sats) == ("channel-no-book", view.waiting_sats)
+    cluster.upload(0)
+    assert swept_sats(cluster, view) > view.waiting_sats - 2_000
