@@ -33,6 +33,9 @@ from lightning.values import Refusal
 REPEAT_MS = 10_000
 """How long the host waits for `resume` before it passes on all pages again. A member that restarts needs them."""
 
+SLEEPER_MS = 60_000
+"""How long the host waits for an old member whose vouch would keep a channel open."""
+
 
 class HandoverLeader:
     """Leads one wallet's change of members. `successor` is the group that is to take the log, if there is one."""
@@ -45,6 +48,7 @@ class HandoverLeader:
         self._retirements: dict[int, Retirement] = {}
         self._is_shown = False
         self._repeat_at_ms = 0
+        self._sleeper_until_ms: int | None = None
         self._fill_usual, wallet.log.fill = wallet.log.fill, self._fill
 
     def take_replies(self, sender: bytes, session_id: bytes, replies: Sequence[Reply]) -> bool:
@@ -115,13 +119,7 @@ class HandoverLeader:
             self._old = old, Rounds(old, wallet.context, members, wallet.records)
         old, rounds = self._old
         authors = yield from self._retire(old, rounds)
-        complete = 0
-        for author in authors:
-            with suppress(Refusal):
-                for channel in state.channels:
-                    yield from self._pass_on(rounds, author, channel)
-                complete += 1
-        if complete < old.t:
+        if (yield from self._pass_on_all(old, rounds, authors)) < old.t:
             raise Refusal(
                 Trouble.MEMBERS_ASLEEP, f"the change of members needs {old.t} of the old ones; start them"
             )
@@ -141,18 +139,53 @@ class HandoverLeader:
                 return False
             return True
 
-        def is_vouched() -> bool:
-            return all(handover.is_vouched(old, [*held.values()], each.id) for each in state.channels)
-
         answers: Answers[Retirements] = yield from rounds.ask(
             AskRetirements(), Retirements, need=old.n, is_valid=is_valid
         )
-        is_early = not self._wallet.context.is_settled and len(held) < old.n and not is_vouched()
-        if len(held) < old.w or is_early:
+        if len(held) < old.w:
             raise Refusal(
                 Trouble.MEMBERS_ASLEEP, f"the change of members needs {old.w} of the old ones; start them"
             )
+        self._wait_for_vouches(old)
         return sorted(answers.good)
+
+    def _wait_for_vouches(self, old: Group) -> None:
+        """Raise Refusal for a while if a channel would close that the silent old members could keep open."""
+        now_ms, held = self._wallet.context.now_ms, self._retirements.values()
+        channels = (each for each in self._wallet.records.state.channels if not each.must_close)
+        listings = (sum(channel.id in retirement.listed for retirement in held) for channel in channels)
+        if any(len(held) - listed < old.w <= old.n - listed for listed in listings):
+            self._sleeper_until_ms = self._sleeper_until_ms or now_ms + SLEEPER_MS
+            if now_ms < self._sleeper_until_ms:
+                raise Refusal(Trouble.MEMBERS_ASLEEP, "start all old members now, or a channel must close")
+
+    def _pass_on_all(self, old: Group, rounds: Rounds, authors: Sequence[int]) -> Job[int]:
+        """Pass on the old members' pages side by side, and return how many have given all.
+
+        Once t have, the rest get a moment more. So a member that sends small pages slowly delays nothing for long.
+        """
+        context, complete = self._wallet.context, set[int]()
+        jobs = {author: self._pages_of(rounds, author) for author in authors}
+        until_ms = context.now_ms + REPEAT_MS
+        while True:
+            for author, job in list(jobs.items()):
+                try:
+                    next(job)
+                except (StopIteration, Refusal) as end:
+                    del jobs[author]
+                    complete.update((author,) if isinstance(end, StopIteration) else ())
+            is_late = context.now_ms >= until_ms
+            if not jobs or (is_late and len(complete) >= old.t):
+                return len(complete)
+            if is_late:  # one that has failed or slept may be there now
+                others = set(range(old.n)) - complete - jobs.keys()
+                jobs |= {author: self._pages_of(rounds, author) for author in others}
+                until_ms = context.now_ms + REPEAT_MS
+            yield
+
+    def _pages_of(self, rounds: Rounds, author: int) -> Job[None]:
+        for channel in self._wallet.records.state.channels:
+            yield from self._pass_on(rounds, author, channel)
 
     def _pass_on(self, old_rounds: Rounds, author: int, channel: Channel) -> Job[None]:
         """Show the new members all HTLC outputs of revoked commitments that one old member knows."""
