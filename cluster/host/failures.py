@@ -6,12 +6,16 @@ the members then found that the peer has swept the failed HTLC.
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import partial
+
 from cluster.host.hosted import Hosted
 from cluster.host.jobs import Action
 from cluster.host.peers import Talk
 from cluster.host.troubles import Trouble
 from lightning.log.queries import failing_payments
-from lightning.log.state import State
+from lightning.log.returning import may_have_approved
+from lightning.log.state import Payment, State
 from lightning.values import Refusal
 
 RECENT_MS = 5 * 3_600_000
@@ -39,10 +43,25 @@ class FailureGate:
         """Return an action that only says why, if the peer's revocation must wait."""
         hosted, wallet = self._hosted, self._hosted.wallet
         payments = failing_payments(wallet.records.state, hosted.channel) if talk.revoked else ()
-        since_ms = wallet.context.turn.now.wall_ms - RECENT_MS
-        if all(self._entered_ms.get(payment.id, 0) > since_ms for payment in payments):
+        strict = self._needing_view(payments)
+        lacking = sorted(strict.intersection(self._lacking())) if strict else []
+        if not lacking:
             return None
-        return self._wait if len(self._lacking()) > wallet.group.n - wallet.group.w else None
+        able = set(wallet.members.awake()).difference(lacking)
+        return partial(self._wait, lacking) if len(able) < wallet.group.w else None
+
+    def _needing_view(self, payments: Sequence[Payment]) -> set[int]:
+        """Return the members that may take a payment for old (`cluster/node/channels/payment_failures.py`)."""
+        wallet = self._hosted.wallet
+        group, state, since_ms = (
+            wallet.group,
+            wallet.records.state,
+            wallet.context.turn.now.wall_ms - RECENT_MS,
+        )
+        # After a change of members that is each one without a verdict, and the state does not say who gave one.
+        if any(state.epoch or self._entered_ms.get(payment.id, 0) <= since_ms for payment in payments):
+            return set(range(group.n))
+        return {i for i in range(group.n) if any(may_have_approved(group, state, i, it) for it in payments)}
 
     def _lacking(self) -> list[int]:
         """Return the members without a fresh view in which the funding coin is unspent."""
@@ -55,8 +74,8 @@ class FailureGate:
         }
         return [member for member in range(wallet.group.n) if member not in seeing]
 
-    def _wait(self) -> None:
+    def _wait(self, lacking: Sequence[int]) -> None:
         wallet = self._hosted.wallet
-        names = ", ".join(map(wallet.members.name, self._lacking()))
-        reason = f"an old payment fails only when {wallet.group.w} members see its channel on the chain"
+        names = ", ".join(map(wallet.members.name, lacking))
+        reason = f"this payment fails only when {wallet.group.w} members see its channel on the chain"
         raise Refusal(Trouble.MEMBERS_ASLEEP, f"{reason}; check the chain backend of {names}")

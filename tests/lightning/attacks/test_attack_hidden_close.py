@@ -6,11 +6,13 @@ that still has the HTLC, and the host keeps that close out of the log.
 
 import pytest
 from msgspec.structs import replace
-from worlds.channel_members import HOST
+from worlds.channel_changes import Changing
+from worlds.channel_members import HOST, made
+from worlds.channel_returns import longer, roll_back
 from worlds.channels import Cluster
 from worlds.nested import fresh
 
-from cluster.channels.orders import NOT_READY, Refused, Report, ShowPreimage
+from cluster.channels.orders import NOT_READY, AskPayment, Refused, Report, ShowPreimage
 from cluster.channels.payments import PayInvoices
 from cluster.host import failures
 from cluster.host.preimage_relay import PreimageRelay
@@ -88,7 +90,7 @@ class Hiding(Cluster):
 
     def lose_views(self):
         self._look = lambda name: self._work.update({name: self.member(name).claiming.chain_work()})
-        for name in self.node_names:
+        for name in self._running_nodes():
             self.member(name).claiming._confirmed = None
 
 
@@ -234,3 +236,42 @@ def test_a_failure_whose_certificate_only_the_client_gets_is_still_defended(monk
     claiming.show_preimage(ShowPreimage(fresh()), None)
     assert claiming.view(world.channel_id).ending is Ending.THEIRS
     assert world.run(world.is_punished, ms=25_000) == has_relay
+
+
+@longer
+def test_an_honest_host_keeps_the_log_going_while_a_restored_member_lacks_the_view_for_a_failure():
+    world = Hiding(3, 4)
+    world.tamper, records = None, world.hosted().parts.records
+    roll_back(world, "node3", made(3, 4)[0]["node3"][0])
+    world.wait(lambda: world.member("node3").membership.is_ready and records.pending is None)
+    world.stop("node0")
+    assert_only_the_channel_waits(world, "node3")
+
+
+@longer
+def test_an_honest_host_keeps_the_log_going_while_a_failure_waits_for_views_after_a_change_of_members():
+    class Changed(Hiding, Changing):
+        pass
+
+    def ask_without(member, order, reply):
+        return None if member == 2 and isinstance(order, AskPayment) else reply
+
+    def prepare(world):
+        world.replace("node3")
+        world.tamper = ask_without
+
+    world = Changed(3, 4, prepare=prepare)
+    world.tamper = None
+    world.stop("node0")
+    assert_only_the_channel_waits(world, "node2")
+
+
+def assert_only_the_channel_waits(world, name):
+    world.lose_views()
+    world.run(ms=16_000)
+    world.revoke()
+    world.run(ms=3_000)
+    assert world.hosted().parts.records.pending is None and name in world.shown().trouble.reason
+    del world._look
+    world.mine()
+    assert world.run(lambda: not world.hosted().parts.records.state.payments, ms=40_000)
