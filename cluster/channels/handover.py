@@ -37,7 +37,7 @@ class Retirements(Value, frozen=True, tag="retirements"):
 
 
 class AskPastHtlcs(Value, frozen=True, tag="ask-past-htlcs"):
-    """Asks an old member for the HTLC outputs of the peer's commitments from `start` on. Answered by `PastPage`."""
+    """Asks a member for the HTLC outputs of the peer's commitments from `start` on. Answered by `PastPage`."""
 
     channel: Bytes32
     start: U63
@@ -61,7 +61,7 @@ class PastPage(Value, frozen=True, tag="past-page"):
 
 
 class ShowPastHtlcs(Value, frozen=True, tag="show-past-htlcs"):
-    """An old member's next page, for a new member to store. Answered by `Done`."""
+    """An old member's next page, for a new member to store, or a fellow's for a restored one. Answered by `Done`."""
 
     page: PastPage
 

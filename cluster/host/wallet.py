@@ -41,6 +41,7 @@ from cluster.host.preimage_relay import PreimageRelay
 from cluster.host.preimages import Opener, Preimages
 from cluster.host.records import HostRecords, Note
 from cluster.host.recovering import Recovery
+from cluster.host.reminding import Reminders
 from cluster.host.returning import Returns
 from cluster.host.rounds import Rounds
 from cluster.host.shelves import Shelves
@@ -90,7 +91,7 @@ class HostedWallet:
         self._channels: dict[bytes, ChannelWorkers] = {}
         self._awake: set[int] = set()
         self._tidied_height = -1
-        self._returns = Returns(self.parts)
+        self._returns, self._reminders = Returns(self.parts), Reminders(self.parts)
         self.addresses = AddressRelay(group.wallet_id, context)
         self.payer = Payer(self.parts)
         self.money = Money(self.parts, self.payer)
@@ -220,8 +221,7 @@ class HostedWallet:
         for workers in self._channels.values():
             yield from workers.all
         yield self.handover.worker
-        yield self._returns.worker
-        yield self._recovery.search.worker
+        yield from (self._returns.worker, self._reminders.worker, self._recovery.search.worker)
         yield self.parts.log.worker
         yield self._relay.worker
 

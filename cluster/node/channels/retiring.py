@@ -21,6 +21,7 @@ from cluster.channels.orders import BEHIND, NOT_READY, Done
 from cluster.machine.turn import Turn
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.past_htlcs import PastHtlcs
+from cluster.node.channels.relearning import Relearning
 from lightning.group import Group
 from lightning.log import handover, promises
 from lightning.log.certificates import check_statement
@@ -39,6 +40,7 @@ class Retiring:
     def __init__(self, membership: Membership, past: PastHtlcs) -> None:
         self._membership, self._past = membership, past
         self._successor = successor_of(membership.wallet, membership.roster)
+        self._relearning = Relearning(membership, past)
         self._epoch = b""
         self._retirements: dict[int, Retirement] = {}
         self._shown: dict[tuple[int, bytes], int] = {}
@@ -57,7 +59,8 @@ class Retiring:
             case AskPastHtlcs():
                 return self._page(order)
             case ShowPastHtlcs():
-                self._take_page(order.page, turn)
+                if not self._relearning.take(order.page, turn):
+                    self._take_page(order.page, turn)
         return Done()
 
     def check(self, entry: Entry) -> None:
@@ -119,10 +122,7 @@ class Retiring:
     # The peers' old HTLC outputs.
 
     def _page(self, order: AskPastHtlcs) -> PastPage:
-        membership, index = self._membership, self._old_index()
-        if index is None:
-            raise Refusal(Tag.LOG_STEP, "this member is new, and knows no earlier commitment")
-        self._check_can_retire()
+        membership, (group, index) = self._membership, self._author()
         last = min(self._revoked_count(order.channel), order.start + PAGE_COMMITMENTS)
         outputs, size, end = [], 0, order.start
         while end < last and size < _PAGE_OUTPUTS:
@@ -130,9 +130,18 @@ class Retiring:
                 outputs.append((end, tuple(past)))
             size, end = size + len(past), end + 1
         page = PastPage(order.channel, order.start, end, tuple(outputs), index)
-        return replace(
-            page, signature=membership.sign(page.message(self.old_group(), membership.state.epoch))
-        )
+        return replace(page, signature=membership.sign(page.message(group, membership.state.epoch)))
+
+    def _author(self) -> tuple[Group, int]:
+        """Return the group and index under which this member signs pages: for a restored member, or for new ones."""
+        membership = self._membership
+        if membership.state.retiring is None and membership.state.returns:
+            membership.check_ready()
+            return membership.group, membership.index
+        if (index := self._old_index()) is None:
+            raise Refusal(Tag.LOG_STEP, "this member is new, and knows no earlier commitment")
+        self._check_can_retire()
+        return self.old_group(), index
 
     def _take_page(self, page: PastPage, turn: Turn) -> None:
         old, key = self.old_group(), (page.member, page.channel)

@@ -6,6 +6,7 @@ from worlds.channel_members import HOST, made
 from worlds.channel_returns import longer, roll_back
 from worlds.channels import Cluster
 
+from cluster.channels.handover import PastPage
 from cluster.channels.payments import AskInvoices
 from cluster.channels.requests import Phase
 from cluster.host.troubles import Trouble
@@ -136,3 +137,25 @@ def test_the_log_is_upgraded_only_for_a_return_and_only_when_no_member_is_older(
     status = cluster.status()
     assert status.refused.tag == Trouble.OLD_CLIENT and not status.state.returns
     assert cluster.ask_news(AskInvoices((bytes(32),))).refused is None
+
+
+def test_a_restored_member_gets_the_old_htlc_outputs_but_not_those_that_one_member_makes_up():
+    cluster = Restoring(3, 4).accept()
+    cluster.be_paid(cluster.invoice(20_000_000))
+    cluster.exchange()
+    revoked = range(cluster.channel.theirs[0].number)
+
+    def past(name):
+        return [cluster.member(name).claiming.past.of(cluster.channel_id, number) for number in revoked]
+
+    def lie(member, order, reply):
+        if member or not isinstance(reply, PastPage):
+            return reply
+        page = replace(reply, outputs=((0, ((True, bytes(32), 1),) * 2),))
+        return replace(page, signature=cluster.seats["node0"].identity.sign(page.message(cluster.group, b"")))
+
+    cluster.tamper = lie
+    cluster.restore("node3")
+    cluster.wait_until_back("node3")
+    cluster.run(ms=3_000)
+    assert any(past("node1")) and past("node3") == past("node1")

@@ -1,0 +1,73 @@
+"""Passes the HTLC outputs of the peers' revoked commitments to members that were restored, for justice."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from cluster.channels.handover import AskPastHtlcs, PastPage, ShowPastHtlcs
+from cluster.channels.orders import Done
+from cluster.host.hosted import WalletParts
+from cluster.host.jobs import Action, Job, Worker
+from lightning.log.returning import last_in_doubt, last_return
+from lightning.log.state import Channel
+
+RETRY_MS = 600_000
+
+
+class Reminders:
+    """Serves each return once in a run of the host. The log does not wait for that."""
+
+    def __init__(self, wallet: WalletParts) -> None:
+        self._wallet = wallet
+        self.worker = Worker(self._choose)
+        self._served: dict[int, int] = {}
+        """By member, the number of the last return after which it got all pages."""
+        self._retry_at_ms: dict[tuple[int, int], int] = {}
+
+    def _choose(self) -> Action | None:
+        wallet, state = self._wallet, self._wallet.records.state
+        if (
+            not state.returns
+            or state.retiring is not None
+            or not wallet.log.leads
+            or not wallet.log.is_working
+        ):
+            return None
+        for member in wallet.members.awake():
+            last = last_return(wallet.group, state, member)
+            is_due = last is not None and self._served.get(member) != last.count
+            if last and is_due and wallet.context.now_ms >= self._retry_at_ms.get((member, last.count), 0):
+                return partial(self._serve, member, last.count)
+        return None
+
+    def _serve(self, member: int, count: int) -> Job[None]:
+        wallet, state = self._wallet, self._wallet.records.state
+        self._retry_at_ms[member, count] = wallet.context.now_ms + RETRY_MS
+        others = [other for other in wallet.members.awake() if other != member]
+        for channel in state.channels:
+            if last_in_doubt(wallet.group, state, member, channel) is not None:
+                yield from self._pass_on(channel, others, member)
+        if len(others) + 1 == wallet.group.n:  # else a sleeper may be the second one that has an output
+            self._served[member] = count
+
+    def _pass_on(self, channel: Channel, others: list[int], member: int) -> Job[None]:
+        rounds, f, start = self._wallet.rounds, self._wallet.group.f, 0
+        while channel.theirs and start < channel.theirs[0].number:
+            answers = yield from rounds.ask(
+                AskPastHtlcs(channel.id, start),
+                PastPage,
+                need=len(others),
+                members=others,
+                is_valid=partial(_is_next, start),
+            )
+            ends = []
+            for page in answers.good.values():
+                shown = yield from rounds.ask(ShowPastHtlcs(page), Done, need=1, members=(member,))
+                ends += [page.end] if shown.good else []
+            if len(ends) <= f:
+                raise rounds.failure(answers, f + 1)
+            start = sorted(ends)[-f - 1]  # so that a hostile member's short page sets no pace
+
+
+def _is_next(start: int, member: int, page: PastPage) -> bool:
+    return page.member == member and page.start == start < page.end
