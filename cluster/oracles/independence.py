@@ -13,10 +13,15 @@ _COORDINATOR_SUFFIX = "-coordinator"
 
 
 def blinding_fault(
-    rule: OracleRule, roster: Roster, charter: Charter, me: bytes, claimed: Mapping[bytes, bytes]
+    rule: OracleRule,
+    roster: Roster,
+    charter: Charter,
+    me: bytes,
+    claimed: Mapping[bytes, bytes],
+    host: bytes = b"",
 ) -> str:
     """Return a line if they are known to hold `need` of the keys, or ""."""
-    together, f = _holders(rule, roster, charter, me, claimed)
+    together, f = _holders(rule, roster, charter, me, claimed, host)
     if len(together) < rule.need:
         return ""
     return (
@@ -26,13 +31,18 @@ def blinding_fault(
 
 
 def silencing_fault(
-    rule: OracleRule, roster: Roster, charter: Charter, me: bytes, claimed: Mapping[bytes, bytes]
+    rule: OracleRule,
+    roster: Roster,
+    charter: Charter,
+    me: bytes,
+    claimed: Mapping[bytes, bytes],
+    host: bytes = b"",
 ) -> str:
     """Return a line if fewer than `need` keys are left without theirs, or "".
 
     They could then take a preimage's openings from the others, and keep this member from giving its own.
     """
-    together, _ = _holders(rule, roster, charter, me, claimed)
+    together, _ = _holders(rule, roster, charter, me, claimed, host)
     if len(rule.oracles) - len(together) >= rule.need:
         return ""
     return (
@@ -42,16 +52,24 @@ def silencing_fault(
 
 
 def _holders(
-    rule: OracleRule, roster: Roster, charter: Charter, me: bytes, claimed: Mapping[bytes, bytes]
+    rule: OracleRule,
+    roster: Roster,
+    charter: Charter,
+    me: bytes,
+    claimed: Mapping[bytes, bytes],
+    host: bytes = b"",
 ) -> tuple[list[str], int]:
     """Return the names of the host's device and of up to f members that hold keys, and f.
 
     A key does not show who holds it. It counts as a device's if the profile calls it by that device's name, or if
-    `claimed` has it under that member's identity.
+    `claimed` has it under that member's identity. `host` is the one that the owners have named in place of the
+    charter's, if any.
     """
     spec = channel_spec(charter)
     assert spec is not None  # the callers have a channel wallet
-    hosts = (entry.name for entry in roster.coordinators if entry.identity.startswith(spec.host_prefix))
+    hosts = (
+        entry.name for entry in roster.coordinators if entry.identity.startswith(host or spec.host_prefix)
+    )
     of_host = {name for host in hosts for name in (host, host.removesuffix(_COORDINATOR_SUFFIX))}
     members = {roster.name_of(member.identity) for member in charter.members if member.identity != me}
     claims = {(roster.name_of(member), key) for member, key in claimed.items()}

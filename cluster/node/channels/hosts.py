@@ -154,6 +154,7 @@ class Hosts:
             kept = decode(entry.payload, Kept)
             self.kept, self.approved, self._record, self._account = kept.notes, kept.approved, entry, None
             self._membership.take_notes(self.kept.notes)
+            self._membership.named_host = self.kept.appointment.change.host if self.kept.appointment else b""
 
     def needs(self, entry: Body) -> bool:
         """Return False for a record that a newer one has replaced."""

@@ -59,6 +59,8 @@ class Membership:
         self._identity, self.me = identity, identity.public
         self._wallets = wallets
         self.promises = Promises()
+        self.named_host = b""
+        """The coordinator that the owners have named in place of the charter's host, if any."""
         self.exits_approved: set[bytes] = set()
         self.preimages_opened: set[PreimageOpened] = set()
         """The openings for invoices that the certified state still holds."""

@@ -216,7 +216,7 @@ class SharedChain:
         if rule is not None and self.follower is not None:
             claimed = {key: offer.oracle for key, offer in self.offers.items() if offer.oracle}
             me = group.members[membership.index]
-            known = rule, roster, membership.wallet.charter, me, claimed
+            known = rule, roster, membership.wallet.charter, me, claimed, membership.named_host
             if fault := blinding_fault(*known) or silencing_fault(*known):
                 yield fault
         if self._claiming.is_behind:

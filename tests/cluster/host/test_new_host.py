@@ -1,5 +1,7 @@
 """Another coordinator becomes the host on the approval of t owners, and nobody else gets the node key."""
 
+from types import SimpleNamespace
+
 import pytest
 from msgspec.structs import replace
 from worlds.channel_hosts import OWN_KEYS, Hosts
@@ -7,6 +9,7 @@ from worlds.channel_members import HOST, OTHER
 from worlds.channels import ADDRESS, NODE_ID, NODE_KEY
 from worlds.controlled import call, code_of
 from worlds.nested import fresh
+from worlds.oracles import DEEP, chain_section
 
 from cluster.admin.channel_requests import ApproveHost
 from cluster.admin.member_requests import SuspendMember
@@ -21,8 +24,10 @@ from cluster.host.records import Proposed, Stored
 from cluster.host.troubles import Trouble
 from cluster.node.channels.hosts import HOST_ASKED, HOST_CHANGED, MAX_CHANGES_AN_HOUR, NOT_APPOINTED
 from cluster.node.channels.member import NOT_THE_HOST
+from cluster.node.channels.shared_chain import SharedChain
 from cluster.records.channels import ChannelHostRecord
 from cluster.records.journal import note
+from cluster.settings.files import profile_of_text
 from curve import Point
 from frost.locks import make_lock
 from lightning.book import Purpose
@@ -267,3 +272,19 @@ def test_a_host_that_is_named_again_gives_up_its_unsent_entry_for_the_one_that_a
     cluster.hand_to(HOST)
     cluster.wait(lambda: cluster.hosted().parts.log.is_working)
     assert (cluster.status().state.height, cluster.status().state.rules) == (held.height, 1)
+
+
+def test_the_oracles_of_the_new_hosts_device_count_in_place_of_the_old_ones():
+    cluster = noted(Hosts(books=0))
+    member = cluster.member("node2")
+
+    def is_warned(host):
+        rule = profile_of_text(DEEP.format(chain=chain_section(("node0", host, "a"), 2, "filters"))).oracles
+        ports = SimpleNamespace(offer=SimpleNamespace(has_backend=True), open_headers=None)
+        chain = SharedChain(member.membership, member.claiming, SimpleNamespace(oracle_rule=rule), ports)
+        chain.follower = print
+        return any("hide blocks" in line for line in chain.concerns())
+
+    assert (is_warned(HOST), is_warned(OTHER)) == (True, False)
+    cluster.hand_to(OTHER)
+    assert (is_warned(HOST), is_warned(OTHER)) == (False, True)
