@@ -5,11 +5,21 @@ from __future__ import annotations
 import os
 from pathlib import Path
 
+from cluster.errors import ClusterError
 from cluster.roster.roster import Holders
+from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
+from cluster.wallets.backup import MAX_FILE_BYTES
+from cluster.wallets.backup_channels import channels_in
 
-__all__ = ["has_complete_copy_outside", "has_copy_outside", "has_shares_outside", "store_copy"]
+__all__ = [
+    "has_complete_copy_outside",
+    "has_copy_outside",
+    "has_shares_outside",
+    "may_lack_channels",
+    "store_copy",
+]
 
 
 def store_copy(
@@ -39,6 +49,25 @@ def has_shares_outside(datadir: DataDir, wallet_id: str, holders: Holders) -> bo
     """Return True if such a copy is known to restore the shares of this epoch."""
     of_release_7 = f"shares-{holders.number}"
     return any(_marker(datadir, wallet_id, kind).exists() for kind in (_shares_kind(holders), of_release_7))
+
+
+def may_lack_channels(datadir: DataDir, wallet_id: str, name: str, present: bytes) -> bool:
+    """Return True if the verified copy lacks a channel's note that the backup `present` has.
+
+    A copy that cannot be read now, as on an unplugged disk, does if the node's own file has changed since its check.
+    """
+    marker, own, needed = (
+        _marker(datadir, wallet_id, "outside"),
+        datadir.backup_file(name),
+        channels_in(present)[0],
+    )
+    if not needed or not marker.exists():
+        return False
+    try:
+        copy = read_user_file(Path(os.fsdecode(marker.read_bytes()[:-1])), max_bytes=MAX_FILE_BYTES)
+    except (ClusterError, OSError):
+        return own.exists() and own.stat().st_mtime_ns > marker.stat().st_mtime_ns
+    return not set(needed) <= set(channels_in(copy)[0])
 
 
 def _shares_kind(holders: Holders) -> str:

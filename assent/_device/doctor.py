@@ -9,7 +9,12 @@ from contextlib import closing
 from pathlib import Path
 
 from assent._client.backend_advice import uses_private_chain
-from assent._client.backup_copies import has_complete_copy_outside, has_copy_outside, has_shares_outside
+from assent._client.backup_copies import (
+    has_complete_copy_outside,
+    has_copy_outside,
+    has_shares_outside,
+    may_lack_channels,
+)
 from assent._client.member_news import member_news, members_if_known
 from assent._client.records import wallets_of_client
 from assent._client.service_config import read_service_config, service_file
@@ -236,18 +241,23 @@ def _check_backups(datadir: DataDir, status: NodeStatus) -> Iterator[Problem]:
                 "`assent backup check FILE`",
             )
         elif wallet.stage == Stage.COMPLETE:
-            yield from _check_copied_shares(datadir, wallet.name, wallet.wallet_id)
+            yield from _check_copy(datadir, wallet.name, wallet.wallet_id)
 
 
-def _check_copied_shares(datadir: DataDir, name: str, wallet_id: str) -> Iterator[Problem]:
-    holders = open_backup(Node(datadir).backup(name).file.encode())[1].holders
+def _check_copy(datadir: DataDir, name: str, wallet_id: str) -> Iterator[Problem]:
+    present = Node(datadir).backup(name).file.encode()
+    holders = open_backup(present)[1].holders
     if holders and not has_shares_outside(datadir, wallet_id, holders):
-        yield Problem(
-            ProblemCode.BACKUP_COPY_OUTDATED,
-            f"the verified copy of wallet {name}'s backup lacks the present shares (share epoch {holders.number})",
-            f"make a new copy with `assent backup show --wallet {name} --out FILE`, then run "
-            "`assent backup check FILE`",
-        )
+        fault = f"lacks the present shares (share epoch {holders.number})"
+    elif may_lack_channels(datadir, wallet_id, name, present):
+        fault = "is older than its channels, and may not recover them all"
+    else:
+        return
+    yield Problem(
+        ProblemCode.BACKUP_COPY_OUTDATED,
+        f"the verified copy of wallet {name}'s backup {fault}",
+        f"make a new copy with `assent backup show --wallet {name} --out FILE`, then run `assent backup check FILE`",
+    )
 
 
 def _check_losses(node: Node, progress: Progress) -> Iterator[Problem]:

@@ -1,6 +1,7 @@
 """Status, doctor, the metrics and notifications tell a member's owner and a client what channels need."""
 
 import json
+import os
 import re
 import sys
 from contextlib import contextmanager
@@ -11,15 +12,17 @@ import pytest
 from msgspec import to_builtins
 from msgspec.structs import replace
 from worlds import paying_host
+from worlds.channel_hosts import Hosts
 from worlds.channel_members import HOST
 from worlds.channels import Cluster
 from worlds.control_sockets import answering
 from worlds.prometheus import REPOSITORY, promtool, values_in
 
+from assent._client.backup_copies import _marker
 from assent._client.channels.health import health_of, without_host
 from assent._client.channels.movable import movable
 from assent._client.service_config import NotifyConfig
-from assent._device import channel_checks
+from assent._device import channel_checks, doctor
 from assent._device.monitoring import metrics_text
 from assent._device.problems import ProblemCode
 from assent.cli.commands import run
@@ -156,13 +159,13 @@ def test_a_member_counts_who_is_left_while_the_host_is_dead(datadirs, capsys, tm
     monkeypatch.setattr(members, "_ASK_ALARMS_EVERY_S", 0)
     monkeypatch.setattr(members, "node_beside", lambda _: node)
     with running(cluster, node):
-        status, doctor, metrics = types("status"), json.loads(types("doctor", "--json")), metrics_text([node])
+        status, report, metrics = types("status"), json.loads(types("doctor", "--json")), metrics_text([node])
         follower.step()
         assert not heard.exists()
         follower.step()
         follower.step()
     assert "AT RISK: 2 of 4 members take part, and a forced close needs 3; start" in status
-    assert {"channel-exits-stopped", "channel-host-away"} <= {problem["code"] for problem in doctor["found"]}
+    assert {"channel-exits-stopped", "channel-host-away"} <= {problem["code"] for problem in report["found"]}
     values = values_in(metrics)
     assert (values["channel_spare_members channels exits"], values["channel_member_up node2 channels"]) == (
         -1,
@@ -319,3 +322,27 @@ def test_every_finding_has_a_code_of_doctor_and_a_row_in_the_manual():
     page = (REPOSITORY / "docs/howto/monitor.md").read_text()
     assert codes == set(re.findall(r"^\| `(channel-[a-z-]+)`", page, re.MULTILINE))
     assert codes == {code for code in ProblemCode if code.startswith("channel-")}
+
+
+@pytest.mark.slow
+def test_doctor_says_that_the_verified_copy_lacks_a_channel(tmp_path, monkeypatch):
+    cluster, datadir, copy = Hosts(), DataDir(tmp_path, "regtest"), tmp_path / "copy.json"
+    wallet_id, own = cluster.wallet.wallet_id.hex(), datadir.backup_file("channels")
+    node = SimpleNamespace(backup=lambda name: SimpleNamespace(file=cluster.backup().decode()))
+    monkeypatch.setattr(doctor, "Node", lambda datadir: node)
+    own.parent.mkdir(parents=True)
+    _marker(datadir, wallet_id, "outside").write_text(f"{copy}\n")
+
+    def codes():
+        return [problem.code for problem in doctor._check_copy(datadir, "channels", wallet_id)]
+
+    copy.write_bytes(cluster.backup())
+    assert codes() == []
+    cluster.accept()
+    assert codes() == ["copy-outdated"]
+    copy.write_bytes(cluster.backup())
+    assert codes() == []
+    copy.rename(own)
+    assert codes() == ["copy-outdated"]
+    os.utime(own, (0, 0))
+    assert codes() == []
