@@ -20,17 +20,27 @@ NEAR_BLOCKS = 12
 NEAR_JUSTICE_BLOCKS = 144
 """From here on, the fee of justice may rise to half of what it secures."""
 
+_NEED_LOG = {"channel-exits-stopped", "channel-updates-stopped", "channel-member-returning"}
+"""The findings whose advice leads nowhere once the log is lost."""
+
 _KEEP_ON = (
     "keep the members and their chain backends running, and the channel wallet funded; they act by themselves"
 )
 
 
-def with_findings(health: ChannelHealth, *, lacks_policy: bool = False) -> ChannelHealth:
-    """Return the figures with their findings, the most severe first. Without money in channels, all are only `info`."""
+def with_findings(
+    health: ChannelHealth, *, lacks_policy: bool = False, lacks_log: bool = False
+) -> ChannelHealth:
+    """Return the figures with their findings, the most severe first. Without money in channels, all are only `info`.
+
+    `lacks_log` says that members have lost their records, and that the host has no log to give them.
+    """
     checks = _host, _own_part, _view, _deadlines, _late_duties, _members, _links, _exit_coins, _books
     found = [finding for check in checks for finding in check(health)]
     if lacks_policy:
         found.append(_no_policy(health.wallet))
+    if lacks_log:
+        found = [*(finding for finding in found if finding.code not in _NEED_LOG), _no_log()]
     if not health.channels:
         found = [replace(finding, severity=INFO) for finding in found]
     return replace(
@@ -41,6 +51,12 @@ def with_findings(health: ChannelHealth, *, lacks_policy: bool = False) -> Chann
 def blocks(count: int) -> str:
     """Return a number of blocks with its unit."""
     return f"{count:_} block{'' if count == 1 else 's'}"
+
+
+def _no_log() -> ChannelFinding:
+    text = "the host shows no channel log, and without one this wallet neither pays nor opens channels"
+    do = "pay out once `assent channel recover` has brought all coins back, and make a new channel wallet"
+    return ChannelFinding("channel-exits-stopped", CRITICAL, text, f"if no member has its records, {do}")
 
 
 def _no_policy(wallet: str) -> ChannelFinding:

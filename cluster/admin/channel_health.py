@@ -84,7 +84,9 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
         warnings=member.warnings,
     )
     lacks_policy = not (_has_left(member) or (profile and profile.channel_rules))
-    return with_findings(health, lacks_policy=lacks_policy)
+    # A host that had the log would have passed it on at once.
+    has_only_notes = membership.certificate is None and bool(member.hosts.kept.notes)
+    return with_findings(health, lacks_policy=lacks_policy, lacks_log=has_only_notes and hearing.has_host())
 
 
 def _has_left(member: Member) -> bool:

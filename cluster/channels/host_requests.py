@@ -16,7 +16,7 @@ _Members = Annotated[tuple[Member, ...], Meta(max_length=MAX_MEMBERS)]
 
 
 class AskHost(Value, frozen=True, tag="ask-host"):
-    """Asks only for the answer."""
+    """Asks only for the answer. That has `refused` if too few members have their records for the log to go on."""
 
 
 class NameHost(Value, frozen=True, tag="name-host"):

@@ -289,6 +289,8 @@ NONCES_GONE = "nonces-gone"
 NOT_READY = "not-ready"
 """The member may agree later: it is starting, or its view of the chain is not there yet."""
 
+LOST_RECORDS = "this node may have lost records"
+"""How the `trouble` of such a member begins."""
 
 UNDECIDED = "payment-undecided"
 """The member's policy waits for people, a delay or the other members' approvals."""

@@ -102,6 +102,8 @@ class Recovery:
             self._check_lost()
             if _KEY not in self._shelf.open:
                 self._shelf.put(True, _KEY, is_open=True)
+        else:
+            self.check_not_lost()
 
     def _is_lost(self) -> bool:
         """Return True if fewer than t members can open an exit lock. More than f say so, so one of them is honest."""

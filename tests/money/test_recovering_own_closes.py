@@ -9,7 +9,9 @@ from worlds.channel_returns import longer
 from worlds.homely import PASS
 
 from assent._client.channels.book_copies import BookCopies
-from cluster.errors import StateError
+from assent._client.channels.health import health_of
+from cluster.admin.channel_health import member_health
+from cluster.errors import Refused, StateError
 
 pytestmark = pytest.mark.slow
 
@@ -61,6 +63,16 @@ def test_the_command_fails_without_the_book_and_sweeps_with_the_clients_copy(tmp
     gained_sats = swept_sats(cluster, view)
     [lost] = purse(*words)["channels"]
     assert lost["stage"] == "done" and 298_000 < lost["returned_sats"] == gained_sats
+
+    refused = purse("channel", "deal", "--bits", "9", *PASS, fails=Refused.exit_code)["error"]
+    assert "opens no more channels" in refused["text"]
+    judge = cluster.watch.judges["node0"].inner
+    for health in (
+        member_health(cluster.node("node0"), judge, cluster.member("node0"), cluster.now),
+        health_of(cluster.wallet, cluster.roster, cluster.status(), None),
+    ):
+        advice = " ".join(finding.do for finding in health.findings)
+        assert "make a new channel wallet" in advice and "repair" not in advice
 
 
 @longer

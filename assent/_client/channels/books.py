@@ -10,12 +10,13 @@ from pathlib import Path
 
 from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.events import BookProgressed
-from assent._client.channels.host_link import HostLink, check_network
+from assent._client.channels.host_link import HostLink, check_network, refusal_error
 from assent._client.channels.listing import BookInfo, book_info
 from assent.events import Progress
 from cluster.channels.group import group_of
+from cluster.channels.host_requests import AskHost
 from cluster.channels.requests import BOOK_PIECE_BYTES, MAX_BOOKS, BookPiece, Request, Status
-from cluster.errors import ConfigError, Misbehaviour, Refused, StateError, UsageError
+from cluster.errors import ConfigError, Misbehaviour, PeerError, Refused, StateError, UsageError
 from cluster.messages.codec import Identity
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
@@ -28,6 +29,7 @@ from lightning.dealing import MAX_FILE_SIZE, Book, deal, read_header
 from lightning.values import Refusal
 
 __all__ = [
+    "check_not_lost",
     "check_room",
     "deal_book",
     "header_of",
@@ -94,6 +96,14 @@ def check_room(status: Status, count: int) -> None:
             f"the host has {len(status.books)} unused books, and keeps at most {MAX_BOOKS}; use those first",
             code="too-many-books",
         )
+
+
+def check_not_lost(link: HostLink, status: Status) -> None:
+    """Raise Refused if the members have lost their records, so that no channel could use a new book."""
+    charter = link.newest.charter
+    with suppress(PeerError):  # an older host cannot say
+        if len(status.troubles) > charter.n - charter.t and (lost := link.ask_about_host(AskHost()).refused):
+            raise refusal_error(lost, "no book was dealt")
 
 
 def restore_books(link: HostLink, status: Status, datadir: DataDir, progress: Progress) -> list[bytes]:

@@ -25,6 +25,7 @@ from cluster.admin.channel_findings import with_findings
 from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
 from cluster.channels.addresses import newer_addresses, standing
 from cluster.channels.group import group_of
+from cluster.channels.orders import LOST_RECORDS
 from cluster.channels.requests import Status
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import NoQuorum, PeerError, Refused, StateError, one_line
@@ -111,7 +112,8 @@ def health_of(
         needs_host=_needs_host(group, roster, status),
         has_view=bool(status.tip) if len(status.awake) > group.f else None,
     )
-    return with_findings(health)
+    lost = sum(text.startswith(LOST_RECORDS) for text in troubles.values())
+    return with_findings(health, lacks_log=status.certificate is None and lost > group.n - group.t)
 
 
 def _needs_host(group: Group, roster: Roster, status: Status) -> str | None:

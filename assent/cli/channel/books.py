@@ -6,7 +6,14 @@ from pathlib import Path
 
 import click
 
-from assent._client.channels.books import check_room, deal_book, parse_dealing_key, read_book, upload_book
+from assent._client.channels.books import (
+    check_not_lost,
+    check_room,
+    deal_book,
+    parse_dealing_key,
+    read_book,
+    upload_book,
+)
 from assent._client.channels.host_link import check_network
 from assent._client.channels.listing import BookInfo, book_info
 from assent.cli.call import Call, common, passphrase_options
@@ -97,7 +104,8 @@ def _deal_and_upload(call: Call, wallet: str, bits: int, count: int) -> None:
     known, books = known_channel_wallet(call, wallet), []
     group = group_of(known.wallet)
     with linked(call, known) as (client, link):
-        check_room(link.ask(), count)
+        check_room(status := link.ask(), count)
+        check_not_lost(link, status)
         for _ in range(count):
             data = deal_book(group.network, group.key, bits, client.keys.identity(), client.progress)
             books.append(upload_book(link, data, client.party.datadir, client.progress))

@@ -6,7 +6,7 @@ A member that may have lost records promises nothing more until the log has a `b
 
 from __future__ import annotations
 
-from cluster.channels.orders import NOT_READY
+from cluster.channels.orders import LOST_RECORDS, NOT_READY
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
 from cluster.peers.heads import HeadHandler
@@ -18,7 +18,7 @@ from lightning.values import Refusal
 RECORDS_LOST = "channel-records-lost"
 NO_ANCHOR_SET = "channel-no-anchor"
 
-_LOST = "this node may have lost records, so it only signs claims for this wallet"
+_LOST = f"{LOST_RECORDS}, so it only signs claims for this wallet"
 
 
 class Continuity:
