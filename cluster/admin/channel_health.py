@@ -138,8 +138,19 @@ class _Hearing:
             return MemberHeard(name, True, "" if self._is_starting else link.state.value)
         # Two members that do not listen work together through one that does, and hear nothing of each other.
         has_listener = any(map(self._is_linked, self._member.membership.group.members))
-        is_unknown = link.state is LinkState.NONE and has_listener and not self._coordinators()
+        is_unknown = (
+            link.state is LinkState.NONE
+            and has_listener
+            and not self._is_missed(peer.fresh_ms if peer else None)
+        )
         return MemberHeard(name, None if is_unknown or self._is_starting else False, link.state.value)
+
+    def _is_missed(self, fresh_ms: int | None) -> bool:
+        """Return True if a coordinator has been there for long after a member's last heartbeat."""
+        heard = self._node.members.sync.heard_ms()
+        return any(
+            fresh_ms is None or heard[key] - fresh_ms > HIDDEN_AFTER_MS for key in self._coordinators()
+        )
 
     def _is_linked(self, identity: bytes) -> bool:
         return self._is_recent(self._channels.fellows.heard_ms(identity), SILENT_AFTER_MS)

@@ -346,3 +346,15 @@ def test_doctor_says_that_the_verified_copy_lacks_a_channel(tmp_path, monkeypatc
     assert codes() == ["copy-outdated"]
     os.utime(own, (0, 0))
     assert codes() == []
+
+
+@pytest.mark.slow
+def test_a_member_that_does_not_listen_blames_no_other_when_the_coordinators_die():
+    cluster = Cluster(3, 4)
+    state_addresses(cluster, "node0", "node1")
+    pass_time(cluster)
+    cluster.stop(HOST)
+    cluster.advance(40_000)
+    for _ in range(30):
+        cluster.run(ms=1_000)
+        assert health(cluster, "node2").members[3].is_awake is not False
