@@ -11,10 +11,12 @@ from worlds.paper_money import Pocket, a_home
 
 from assent._client.channels.cancelling import tidying
 from assent._client.channels.funding import withdraw
+from assent._client.channels.host_reliance import HostNeeded
 from assent._client.channels.verifying import check_fundable
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payments import driver
+from assent._client.payments.command import PaymentCommand
 from assent.cli.call import Call, PassphraseSource
 from assent.cli.money.paying import paying
 from assent.cli.output import Output
@@ -448,3 +450,20 @@ def test_the_funding_spends_the_coins_whose_fee_the_user_was_shown(host, monkeyp
     host.open("--wait", "0s")
     assert_funded_once(host)
     assert len(host.log.channel.funding_inputs) == 1
+
+
+def test_the_user_can_still_say_no_after_the_warning_that_the_wallet_needs_its_host(host, monkeypatch):
+    init, said = PaymentCommand.__init__, []
+
+    def confirm():
+        if said:
+            raise Refused("no", code="not-confirmed")
+
+    def at_a_terminal(command, *args, **options):
+        init(command, *args, **options)
+        command.confirm = confirm
+
+    monkeypatch.setattr(PaymentCommand, "__init__", at_a_terminal)
+    monkeypatch.setattr(HostNeeded, "describe", lambda event: said.append(event) or "")
+    assert code(host.open(fails=Refused.exit_code)) == "not-confirmed"
+    assert not host.count(OpenChannel)

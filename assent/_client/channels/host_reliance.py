@@ -34,10 +34,11 @@ class HostNeeded(Event, frozen=True):
         return f"warning: {self.advice}"
 
 
-def warn_if_host_needed(link: HostLink, status: Status, progress: Progress) -> None:
-    """Report `HostNeeded` unless the statements in `status` show that the wallet can do without its host."""
+def warn_if_host_needed(link: HostLink, status: Status, progress: Progress) -> bool:
+    """Report `HostNeeded` and return True, unless `status` shows that the wallet can do without its host."""
     if advice := _standing(link, status).advice(link.roster.name_of):
         progress(HostNeeded(advice))
+    return bool(advice)
 
 
 def check_new_wallet(client: ClientSession, wallet: Wallet) -> None:

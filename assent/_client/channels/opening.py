@@ -118,7 +118,9 @@ class _Opener:
             payment_id = self._resumed(link, status)
             status = cancel_stopped(link, wallet, status)
             if payment_id is None:
-                warn_if_host_needed(link, status, wallet.progress)
+                # The first confirmation may be the passphrase, without which the host cannot be asked.
+                if warn_if_host_needed(link, status, wallet.progress) and self._rate_kvb and command.confirm:
+                    command.confirm()
                 self._confirm()
                 payment_id = self._negotiate(link, status)
             command.payment_id = payment_id
