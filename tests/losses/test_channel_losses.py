@@ -1,12 +1,16 @@
-"""The table of what a channel wallet can lose names real tests. The one loss that has none elsewhere is here."""
+"""The table of what a channel wallet can lose names real tests. The losses that have none elsewhere are here."""
 
 import re
+from functools import partial
 
 import pytest
 from e2e.tour import REPOSITORY
+from worlds.channel_hosts import Hosts
 from worlds.channel_members import made
-from worlds.channel_returns import roll_back
+from worlds.channel_returns import longer, roll_back
 from worlds.channels import Cluster
+
+from cluster.channels.host_requests import RecoverChannels, SetAddress
 
 
 def test_every_row_about_channels_names_a_test_that_exists():
@@ -24,17 +28,41 @@ def test_every_row_about_channels_names_a_test_that_exists():
 
 
 @pytest.mark.slow
-def test_two_lost_members_of_a_3_of_4_cannot_exit_but_sweep_the_peers_close():
-    cluster = Cluster(3, 4).accept()
+@pytest.mark.parametrize(("t", "n"), [(3, 4), pytest.param(2, 3, marks=longer)])
+def test_two_lost_members_cannot_exit_but_have_the_peer_close_and_sweep(t, n):
+    cluster = Hosts(t, n).accept()
     before_sats = cluster.balance_sats()
-    for name in ("node2", "node3"):
-        roll_back(cluster, name, made(3, 4)[0][name][0])
+    for name in cluster.node_names[-2:]:
+        roll_back(cluster, name, made(t, n)[0][name][0])
     cluster.close(force=True)
     cluster.run(ms=20_000)
-    assert not cluster.blocks.mempool and not cluster.member("node3").membership.is_ready
+    assert not cluster.blocks.mempool and not cluster.member("node2").membership.is_ready
 
-    cluster.blocks.offer(cluster.peer.commitment_tx())
+    assert cluster.about_host(RecoverChannels()).refused is None
+    assert cluster.about_host(SetAddress(cluster.channel_id, "peer.example:9735")).refused is None
+    cluster.wait(lambda: cluster.blocks.mempool)
     cluster.mine()
     cluster.wait(lambda: cluster.blocks.mempool)
     cluster.mine()
     assert cluster.balance_sats() > before_sats + 295_000
+
+
+@pytest.mark.slow
+@longer
+def test_without_the_client_that_dealt_its_book_a_channel_is_paid_and_its_owners_close_it():
+    cluster = Cluster().accept()
+    assert cluster.channel.proposal.book.dealer == cluster.seats["client"].identity.public
+    invoice, before_sats = cluster.invoice(20_000_000), cluster.balance_sats()
+    cluster.stop("client")
+    cluster.seats["client"].disk.clear()
+    assert isinstance(cluster.be_paid(invoice)[0], bytes)
+
+    for name in ("node1", "node2"):
+        approve = partial(cluster.member(name).exits.approve, cluster.channel_id)
+        cluster.perform(name, cluster.node(name).visited(approve, cluster.now, cluster.entropy()))
+    assert cluster.run(lambda: cluster.blocks.mempool)
+    cluster.mine()
+    cluster.mine(cluster.member("node0").claiming.view(cluster.channel_id).sweep_height - cluster.blocks.tip)
+    assert cluster.run(lambda: cluster.blocks.mempool)
+    cluster.mine()
+    assert cluster.balance_sats() > before_sats + 315_000

@@ -12,10 +12,13 @@ import pytest
 from msgspec import to_builtins
 from msgspec.structs import replace
 from worlds import paying_host
+from worlds.channel_changes import MORE, dealt
 from worlds.channel_hosts import Hosts
 from worlds.channel_members import HOST
+from worlds.channel_returns import longer
 from worlds.channels import Cluster
 from worlds.control_sockets import answering
+from worlds.oracle_members import SMALL, OracleCluster
 from worlds.prometheus import REPOSITORY, promtool, values_in
 
 from assent._client.backup_copies import _marker
@@ -35,6 +38,7 @@ from cluster.admin.channel_figures import missing_sats
 from cluster.admin.channel_health import member_health
 from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
 from cluster.admin.node_handler import NodeHandler
+from cluster.channels.orders import AskPreimage
 from cluster.messages.codec import encode
 from cluster.node.channels.addresses import Listening
 from cluster.node.owner_commands import QuarantineEnded
@@ -358,3 +362,57 @@ def test_a_member_that_does_not_listen_blames_no_other_when_the_coordinators_die
     for _ in range(30):
         cluster.run(ms=1_000)
         assert health(cluster, "node2").members[3].is_awake is not False
+
+
+@pytest.mark.slow
+def test_an_accepted_htlc_on_chain_has_a_deadline_and_a_close_without_coins_is_at_risk():
+    cluster = Cluster().accept()
+    invoice = cluster.invoice(50_000_000)
+    cluster.tamper = lambda member, order, reply: None if isinstance(order, AskPreimage) else reply
+    cluster.peer.pay(invoice.invoice, cluster.blocks.tip + 147)
+    cluster.wait(lambda: cluster.member("node0").membership.state.accepted)
+    cluster.blocks.unspent = {
+        key: out for key, out in cluster.blocks.unspent.items() if out.sats == 1_000_000
+    }
+    cluster.close(force=True)
+    cluster.wait(lambda: cluster.blocks.mempool)
+    cluster.stop(HOST)
+    commitment, cluster.blocks.offer = dict(cluster.blocks.mempool), lambda tx: None
+    cluster.blocks.mempool = {}
+    cluster.mine(3)
+    cluster.run(ms=1_000)
+    assert found(health(cluster))["at-risk"] == "critical"
+
+    cluster.blocks.mempool = commitment
+    cluster.mine()
+    [deadline] = health(cluster).deadlines
+    assert (deadline.kind, found(health(cluster))["claim-deadline"]) == ("claim", "warning")
+    cluster.mine(deadline.blocks - 12)
+    assert found(health(cluster))["claim-deadline"] == "critical"
+
+
+@pytest.mark.slow
+@MORE
+def test_a_hand_over_is_a_warning_until_the_new_members_have_resumed():
+    cluster = dealt()
+    cluster.show(cluster.withhold(), *cluster.node_names)
+    assert found(health(cluster))["handover"] == found(health(cluster, "new"))["handover"] == "warning"
+    cluster.restart(HOST)
+    assert "handover" not in found(health(cluster.resume()))
+
+
+@pytest.mark.slow
+@longer
+def test_a_member_that_watches_by_oracles_says_what_it_cannot_check_and_when_too_few_can_broadcast(tmp_path):
+    cluster = OracleCluster(tmp_path)
+    try:
+        cluster.accept()
+        assert found(health(cluster, SMALL))["oracle-keys"] == "info"
+        assert "oracle-keys" not in found(health(cluster))
+        before, offers = health(cluster, SMALL).view_concerns, cluster.small.chain.offers
+        offers[cluster.node("node1").me] = replace(offers[cluster.node("node1").me], has_backend=False)
+        after = health(cluster, SMALL)
+        [new] = set(after.view_concerns) - set(before)
+        assert "need a chain backend" in new and found(after)["view-weak"] == "warning"
+    finally:
+        cluster.end()
