@@ -13,14 +13,12 @@ from msgspec import Meta
 from cluster.channels.handover import HandoverOrder, PastPage, Retirements
 from cluster.channels.hosts import AskIdentity, Hosting, KeepNotes, ShowHost
 from cluster.messages.types import SignedMessage
-from lightning.log.state import Bounds, OurCommitment, Proposal, State
+from lightning.log.state import OurCommitment, Proposal, State
 from lightning.log.steps import (
     Ack,
-    Back,
     Certificate,
     CertifiedEntry,
     Entry,
-    Fact,
     Offered,
     PaymentVerdict,
     Steps,
@@ -42,7 +40,7 @@ from lightning.values import (
     Text,
     Value,
 )
-from lightning.views import MAX_FEE_COINS, ChannelView, Claim
+from lightning.views import MAX_FEE_COINS, Claim
 
 MAX_ORDERS = 4 * MAX_CHANNELS
 
@@ -289,9 +287,6 @@ NONCES_GONE = "nonces-gone"
 NOT_READY = "not-ready"
 """The member may agree later: it is starting, or its view of the chain is not there yet."""
 
-LOST_RECORDS = "this node may have lost records"
-"""How the `trouble` of such a member begins."""
-
 UNDECIDED = "payment-undecided"
 """The member's policy waits for people, a delay or the other members' approvals."""
 
@@ -376,47 +371,3 @@ class Orders(Value, frozen=True):
     """The payload of `Kind.CHANNEL_ORDERS`."""
 
     orders: Annotated[tuple[Order, ...], Meta(max_length=MAX_ORDERS)]
-
-
-class Wishes(Value, frozen=True):
-    """What a member's policy wants of a new channel, so that the host can propose terms that it will approve."""
-
-    min_peer_delay: U32
-    bounds: Bounds
-    peers_may_open: bool
-
-
-class Report(Value, frozen=True):
-    """What a member tells every coordinator when it changes, and every few seconds. `tip` is 0 without a view.
-
-    `exiting` names the channels whose exit it has approved and whose signed commitment it lacks. `feerate` is the
-    recent blocks' rate in sat per 1,000 weight. `trouble` says why it acknowledges nothing, if that is so.
-    """
-
-    height: U63
-    tip: U32 = 0
-    feerate: U32 = 0
-    change_index: U32 = 0
-    wishes: Wishes | None = None
-    views: Annotated[tuple[ChannelView, ...], Meta(max_length=MAX_CHANNELS)] = ()
-    facts: Annotated[tuple[tuple[Fact, Verdict], ...], Meta(max_length=2 * MAX_CHANNELS)] = ()
-    claims: Annotated[tuple[Claim, ...], Meta(max_length=3 * MAX_CHANNELS)] = ()
-    exiting: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
-    trouble: Text = ""
-    preimages: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_ORDERS)] = ()
-    """Preimages from the chain, and secrets of the peers' mined commitments, that the log lacks."""
-    unsettled: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_ORDERS)] = ()
-    """The ids of booked payments whose end it has missed."""
-    channels_covered: U32 | None = None
-    """In how many channels at once the wallet's coins can pay for claiming HTLCs, if it sees the coins."""
-    hosting: Annotated[bytes, Meta(max_length=8)] = b""
-    """The mark of its `Hosting`, for which a coordinator asks when this changes."""
-    back: Back | None = None
-    """The step that it waits for, after it may have lost records."""
-
-
-class Replies(Value, frozen=True):
-    """The payload of `Kind.CHANNEL_REPLIES`: the replies to the orders of the same session id, or a report."""
-
-    replies: Annotated[tuple[Reply, ...], Meta(max_length=MAX_ORDERS)] = ()
-    report: Report | None = None

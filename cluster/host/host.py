@@ -9,8 +9,8 @@ from typing import TypeVar
 
 from cluster.channels.group import group_of, successor_of
 from cluster.channels.kept import keep_shares
-from cluster.channels.orders import Replies
 from cluster.channels.payments import PaymentRequest
+from cluster.channels.reports import Replies
 from cluster.channels.requests import Request
 from cluster.host.context import Context
 from cluster.host.negotiation import decline

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from cluster.channels.orders import Report
 from cluster.channels.payments import AskQuote, PayInvoices
+from cluster.channels.reports import Report
 from cluster.host.next_entry import NextEntry
 from cluster.messages.codec import Message
 from lightning.log.state import Channel, State

@@ -8,7 +8,7 @@ from statistics import median_low
 
 from msgspec.structs import replace
 
-from cluster.channels.orders import Report, Wishes
+from cluster.channels.reports import Report, Wishes
 from cluster.host.context import Context
 from cluster.host.records import HostRecords
 from cluster.host.troubles import Trouble

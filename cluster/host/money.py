@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from cluster.channels.orders import Report
 from cluster.channels.payments import AskInvoices, AskQuote, PayInvoices, PaymentAsks, RestoreInvoices
+from cluster.channels.reports import Report
 from cluster.host import filling
 from cluster.host.hints import Hints
 from cluster.host.hosted import WalletParts

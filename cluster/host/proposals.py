@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from itertools import count
 
-from cluster.channels.orders import AskVerdict, Judged, Wishes
+from cluster.channels.orders import AskVerdict, Judged
+from cluster.channels.reports import Wishes
 from cluster.host.hosted import Hosted, WalletParts
 from cluster.host.jobs import Job
 from cluster.host.troubles import Trouble

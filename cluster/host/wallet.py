@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from cluster.channels.claims import ClaimLeader
 from cluster.channels.host_requests import HostAnswer, HostAsks
-from cluster.channels.orders import Replies
 from cluster.channels.payments import PaymentAsks
+from cluster.channels.reports import Replies
 from cluster.channels.requests import (
     BookPiece,
     CancelChannel,

@@ -18,7 +18,8 @@ import msgspec
 from e2e.crash_launcher import LEAVE_S, Crasher
 
 from assent.cli.commands import run
-from cluster.channels.orders import Orders, Replies
+from cluster.channels.orders import Orders
+from cluster.channels.reports import Replies
 from cluster.host.peers import Peers
 from cluster.host.ports import Received, Send
 from cluster.messages.kinds import Kind

@@ -16,7 +16,8 @@ from worlds.nested import share_key
 from chain.blocks import stripped_transaction
 from chain.source import Tip
 from cluster.channels.claims import ClaimLeader
-from cluster.channels.orders import AskClaimNonces, Orders, Publish, Replies, ShowPreimage, SignClaim
+from cluster.channels.orders import AskClaimNonces, Orders, Publish, ShowPreimage, SignClaim
+from cluster.channels.reports import Replies
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.node.channels import membership

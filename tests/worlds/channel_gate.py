@@ -10,6 +10,7 @@ from worlds.spends import STRANGER
 
 from cluster.channels import orders
 from cluster.channels.group import group_of
+from cluster.channels.reports import Replies
 from cluster.channels.requests import CloseChannel, OpenChannel, Request
 from cluster.judge.chain_report import ChainReport, WalletOnChain
 from cluster.judge.profiles import Texts
@@ -147,7 +148,7 @@ class GateWorld(PolicedWorld):
         body = ChannelPayload(encode(orders.Orders((order,))))
         said = self.host.tell(name, Kind.CHANNEL_ORDERS, body, wallet_id=self.id, session_id=fresh())
         reply = next(each for each in said if each.header.session_id != NO_ID)
-        return decode(reply.body.payload, orders.Replies).replies[0]
+        return decode(reply.body.payload, Replies).replies[0]
 
     def refusal(self, order, name="node0"):
         """Return the tag with which a member refuses an order, or None."""

@@ -11,7 +11,8 @@ from worlds.nested import fresh
 from worlds.policed import FRIENDS, PolicedWorld
 
 from cluster.channels import orders
-from cluster.channels.orders import Orders, Place, Refused, Replies
+from cluster.channels.orders import Orders, Place, Refused
+from cluster.channels.reports import Replies
 from cluster.channels.requests import CloseChannel, Request
 from cluster.judge.chain_report import ChainReport
 from cluster.messages.channels import ChannelPayload

@@ -15,8 +15,9 @@ from worlds.world import TestIdentity
 
 from cluster.channels.group import group_of
 from cluster.channels.host_requests import HostAnswer
-from cluster.channels.orders import NOT_READY, Orders, Refused, Replies
+from cluster.channels.orders import NOT_READY, Orders, Refused
 from cluster.channels.payments import MAX_BATCH, AddInvoices, NewInvoice, News, PayInvoices, PaymentRequest
+from cluster.channels.reports import Replies
 from cluster.channels.requests import (
     BookPiece,
     CloseChannel,

@@ -25,7 +25,7 @@ from cluster.admin.channel_findings import with_findings
 from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
 from cluster.channels.addresses import newer_addresses, standing
 from cluster.channels.group import group_of
-from cluster.channels.orders import LOST_RECORDS
+from cluster.channels.reports import LOST_RECORDS
 from cluster.channels.requests import Status
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import NoQuorum, PeerError, Refused, StateError, one_line

@@ -7,8 +7,9 @@ from functools import cached_property, lru_cache
 
 from msgspec.structs import replace
 
-from cluster.channels.orders import Report, ShowEnded
+from cluster.channels.orders import ShowEnded
 from cluster.channels.payments import AskQuote, PayInvoices, PaymentNews, PayTrouble, Progress, Quote
+from cluster.channels.reports import Report
 from cluster.host.allowances import Allowances
 from cluster.host.hosted import WalletParts
 from cluster.host.htlcs import Outgoing

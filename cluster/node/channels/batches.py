@@ -9,7 +9,8 @@ from typing import Annotated
 import msgspec
 
 from cluster.channels import handover, hosts, orders
-from cluster.channels.orders import MAX_ALIKE, MAX_ORDERS, NONCES_GONE, Order, Refused, Replies, Reply
+from cluster.channels.orders import MAX_ALIKE, MAX_ORDERS, NONCES_GONE, Order, Refused, Reply
+from cluster.channels.reports import Replies
 from cluster.messages.codec import BadMessage
 from cluster.messages.kinds import KINDS, Kind
 from cluster.node.vault import NoncesGone

@@ -6,7 +6,8 @@ A member that may have lost records promises nothing more until the log has a `b
 
 from __future__ import annotations
 
-from cluster.channels.orders import LOST_RECORDS, NOT_READY
+from cluster.channels.orders import NOT_READY
+from cluster.channels.reports import LOST_RECORDS
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
 from cluster.peers.heads import HeadHandler

@@ -13,7 +13,8 @@ from functools import partial
 from typing import NamedTuple, TypeVar
 
 from cluster.channels.exchange import Answer, Ask, ShownEntry, Summary
-from cluster.channels.orders import NOT_READY, AskExit, CatchUp, Order, Publish, Refused, Reply, Report
+from cluster.channels.orders import NOT_READY, AskExit, CatchUp, Order, Publish, Refused, Reply
+from cluster.channels.reports import Report
 from cluster.machine.turn import Turn
 from cluster.node.channels.batches import reply_to
 from cluster.node.channels.fellows import Fellow, Fellows

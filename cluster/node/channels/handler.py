@@ -7,7 +7,7 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from cluster.channels.orders import Replies, Report
+from cluster.channels.reports import Replies, Report
 from cluster.judge.chain_report import Spent
 from cluster.judge.judgement import Judge
 from cluster.machine.turn import Turn

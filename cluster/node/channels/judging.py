@@ -6,7 +6,8 @@ from collections.abc import Iterable
 from typing import TypeVar
 
 from cluster.channels.host_requests import NameHost
-from cluster.channels.orders import BEHIND, NOT_READY, AskAbandon, AskVerdict, Judged, Wishes
+from cluster.channels.orders import BEHIND, NOT_READY, AskAbandon, AskVerdict, Judged
+from cluster.channels.reports import Wishes
 from cluster.channels.requests import CloseChannel, OpenChannel, Request
 from cluster.judge.judgement import Judge
 from cluster.judge.suspensions import VOID_REQUESTS

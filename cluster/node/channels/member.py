@@ -7,7 +7,8 @@ from typing import TYPE_CHECKING
 
 from cluster.channels import hosts, orders
 from cluster.channels.handover import HandoverOrder
-from cluster.channels.orders import Done, Order, Reply, Report
+from cluster.channels.orders import Done, Order, Reply
+from cluster.channels.reports import Report
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Notice, Now
 from cluster.machine.turn import Turn

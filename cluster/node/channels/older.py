@@ -6,7 +6,8 @@ from collections.abc import Callable, Collection
 
 from msgspec.structs import replace
 
-from cluster.channels.orders import NOT_READY, Log, Order, Reply, Report
+from cluster.channels.orders import NOT_READY, Log, Order, Reply
+from cluster.channels.reports import Report
 from lightning.group import Group
 from lightning.log.returning import is_new_to_release_11
 from lightning.log.state import PAYMENT_RULES, RECOVERY_RULES

@@ -8,7 +8,8 @@ from msgspec.structs import replace
 
 from cluster.channels.claims import output_of
 from cluster.channels.exchange import MAX_PREIMAGES, MAX_TXIDS, Summary
-from cluster.channels.orders import CatchUp, Publish, Report
+from cluster.channels.orders import CatchUp, Publish
+from cluster.channels.reports import Report
 from cluster.machine.turn import Turn
 from cluster.node.channels.member import Member
 from cluster.node.channels.patience import Patience

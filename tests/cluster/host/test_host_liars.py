@@ -7,7 +7,8 @@ from worlds.channels import Cluster
 from worlds.nested import fresh
 
 from cluster.channels import orders
-from cluster.channels.orders import Refused, Report
+from cluster.channels.orders import Refused
+from cluster.channels.reports import Report
 from cluster.channels.requests import Phase
 from curve import Point
 from lightning.log.certificates import sign_ack, vouches

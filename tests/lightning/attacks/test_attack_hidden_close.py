@@ -12,8 +12,9 @@ from worlds.channel_returns import longer, roll_back
 from worlds.channels import Cluster
 from worlds.nested import fresh
 
-from cluster.channels.orders import NOT_READY, AskPayment, Refused, Report, ShowPreimage
+from cluster.channels.orders import NOT_READY, AskPayment, Refused, ShowPreimage
 from cluster.channels.payments import PayInvoices
+from cluster.channels.reports import Report
 from cluster.host import failures
 from cluster.host.preimage_relay import PreimageRelay
 from cluster.node.channels import payment_failures

@@ -8,7 +8,8 @@ from worlds.watch import Watch
 from worlds.world import Seat
 
 from cluster.channels.group import group_of
-from cluster.channels.orders import Orders, Replies
+from cluster.channels.orders import Orders
+from cluster.channels.reports import Replies
 from cluster.judge.chain_report import ChainReport, WalletOnChain
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import MessageSigner, SignedMessage, stored_message
