@@ -12,7 +12,7 @@ from worlds.channel_returns import longer, roll_back
 from worlds.channels import Cluster
 from worlds.nested import fresh
 
-from cluster.channels.orders import NOT_READY, AskPayment, Refused, ShowPreimage
+from cluster.channels.orders import NOT_READY, Refused, ShowPreimage
 from cluster.channels.payments import PayInvoices
 from cluster.channels.reports import Report
 from cluster.host import failures
@@ -254,12 +254,9 @@ def test_an_honest_host_keeps_the_log_going_while_a_failure_waits_for_views_afte
     class Changed(Hiding, Changing):
         pass
 
-    def ask_without(member, order, reply):
-        return None if member == 2 and isinstance(order, AskPayment) else reply
-
     def prepare(world):
         world.replace("node3")
-        world.tamper = ask_without
+        world.member("node2").payments.ask_payment = lambda order, turn: Refused(NOT_READY, "no verdict")
 
     world = Changed(3, 4, prepare=prepare)
     world.tamper = None
