@@ -4,10 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence, Set
 
-from policy.profile.channels import Accept, ChannelRule
+from policy.profile.channels import Accept, ChannelRule, total_cap
+from taproot import Network
 
 
-def at_least_as_strict_on_channels(new: Sequence[ChannelRule], old: Sequence[ChannelRule]) -> bool:
+def at_least_as_strict_on_channels(
+    new: Sequence[ChannelRule], old: Sequence[ChannelRule], network: Network
+) -> bool:
     """Return True if the sections `new` together allow nothing that the sections `old` together refuse.
 
     No sections means no new channels. That is still not stricter than a section: the channels that exist would
@@ -15,6 +18,9 @@ def at_least_as_strict_on_channels(new: Sequence[ChannelRule], old: Sequence[Cha
     """
     if not new or not old:
         return not new and not old
+    new_cap, old_cap = total_cap(new, network), total_cap(old, network)
+    if old_cap is not None and (new_cap is None or new_cap > old_cap):
+        return False
     return all(any(keeps(mine, theirs) for mine in new) for theirs in old for keeps in _PARTS)
 
 

@@ -132,7 +132,7 @@ def _channels(new: Layers, old: Layers) -> bool:
         at_least_as_strict_on_channels,
     )  # imported late: few profiles get here
 
-    return at_least_as_strict_on_channels(mine, theirs)
+    return at_least_as_strict_on_channels(mine, theirs, old[0].network)
 
 
 def _receive_only(new: Layers, old: Layers) -> bool:

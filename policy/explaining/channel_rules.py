@@ -34,7 +34,8 @@ AT_THE_VERDICT = {
         "use another client, or name this one in the `channels` section",
     ),
     "policy-channel-dealer": Rule(
-        "The book's dealer is in `dealers` and not suspended, and its channels stay within its cap.",
+        "The book's dealer is in `dealers` and not suspended, and its channels stay within its cap. On mainnet it is "
+        "not on the host's device.",
         "deal a book on a named device, close a channel, or change `channels.dealers`",
     ),
     "policy-channel-book": Rule(
@@ -42,6 +43,19 @@ AT_THE_VERDICT = {
         "deal a new book with `assent channel deal`",
     ),
     "policy-funding-max": Rule("A channel holds at most `max`.", "open a smaller channel, or raise `channels.max`"),
+    "policy-channel-total": Rule(
+        "All channels together hold at most `total`, whoever funds them. On mainnet the profile must have that key.",
+        "close a channel, open a smaller one, or write or raise `channels.total`",
+    ),
+    "policy-channel-links": Rule(
+        "On mainnet, a channel opens only if every member has reached f+1 members that listen and have a backend.",
+        "run `assent channel listen HOST` on more members, and check their addresses and firewalls",
+    ),
+    "policy-channel-oracles": Rule(
+        "On mainnet, a channel opens only if t+f members have a chain backend, and the host's device and f members are "
+        "not known to hold enough oracle keys to blind or silence this member.",
+        "give the member a chain backend, or other oracles",
+    ),
     "policy-velocity-funding": Rule(
         "The channels that we fund stay within `funding`. A proposal counts from the member's verdict on.",
         "wait, open a smaller channel, or raise `channels.funding`",

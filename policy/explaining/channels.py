@@ -11,6 +11,7 @@ _SENTENCES = (
     "Books may be dealt by: {dealers}. A dealer that is hostile while it deals can take the channels that it dealt. "
     "No outsider has reviewed the cryptography of channels.",
     "A channel holds at most {max}, and this wallet funds at most {funding}.",
+    "The cap on the sum of all channels is {total}. On mainnet, no channel opens without one.",
     "Channels to this wallet may be opened by: {accept}.",
     "After a forced close, the peer's coins wait at least {peer_delay}, and ours at most {our_delay}.",
     "A peer may demand a reserve of at most {reserve}, and a commitment pays at most {commitment_rate}.",
@@ -24,6 +25,7 @@ _KEYS = (
     ("dealers", "the roster names of the devices that may deal books, each with the most that its channels may hold",
      "required: `{laptop: 0.5btc}`"),
     ("max", "the most for one channel, whoever funds it", "required: `0.16btc`"),
+    ("total", "the most for all channels together, whoever funds them", "none, which on mainnet allows no channel"),
     ("funding", "the budget for the channels that we fund", "required: `{window: 7d, sum: 0.5btc}`"),
     ("accept", "the channels that peers may open: `{from: anyone, min: 100_000sat, count: 9, window: 7d}`; `from` can "
      "list `node:KEY` instead", "nobody"),
@@ -54,6 +56,7 @@ If w of n members must approve and f may be hostile, each allows (w-f)/(n-f) of 
 The sections of a profile and of its base both apply.
 Adding or removing the section loosens a profile.
 So does any change of `exit_rate`, which also limits claims' fees.
+On mainnet, so does writing the first `total`. Lowering or removing it stops only new channels.
 
 A funding transaction is also an ordinary spend, with deny rules, tiers, budgets and intents.
 A tier can tell it by `funds_channel: true`, and a test case by `channel: true`.

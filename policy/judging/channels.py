@@ -11,7 +11,7 @@ from typing import NamedTuple
 from msgspec import Struct
 
 from policy.judging import channel_tags as tags
-from policy.profile.channels import ChannelRule
+from policy.profile.channels import ChannelRule, total_cap
 from policy.profile.profile import Profile
 from policy.profile.wording import duration, rate, sats, shown
 
@@ -94,6 +94,7 @@ def opening_violations(profile: Profile | None, opening: Opening, standing: Stan
         )
         yield Violation(tags.CHANNEL, text)
         return
+    yield from _total(profile, opening, standing)
     if opening.we_fund:
         yield from _may_spend(profile, opening, standing)
     for rule in profile.channel_rules:
@@ -119,6 +120,25 @@ def closing_violations(
             yield Violation(tags.CLOSE_FEE, f"{text}; offer less, or raise channels.close_fee")
     if frozen and not force:
         yield Violation(tags.FROZEN, f"the wallet is frozen ({shown(frozen)}); thaw it, or close by force")
+
+
+def _total(profile: Profile, opening: Opening, standing: Standing) -> Violations:
+    cap = total_cap(profile.channel_rules, profile.network)
+    total = opening.sats + sum(channel.sats for channel in standing.held)
+    if cap is None or total <= standing.part(cap):
+        return
+    if all(rule.total_sats is None for rule in profile.channel_rules):
+        text = (
+            "on mainnet, each owner must cap the sum of all channels; write the most that you could afford to lose "
+            "under `channels:` in the wallet's policy, as `total: AMOUNT`, and apply it with `assent policy set FILE "
+            "--wallet NAME`"
+        )
+    else:
+        text = (
+            f"all channels together would hold {sats(total)}, and this member allows {sats(standing.part(cap))}; "
+            "close one, open a smaller one, or raise channels.total"
+        )
+    yield Violation(tags.TOTAL, text)
 
 
 def _may_spend(profile: Profile, opening: Opening, standing: Standing) -> Violations:

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from policy.exposure.places import clauses_of
 from policy.linting.remarks import Known, Remark
-from policy.profile.channels import ChannelRule
+from policy.profile.channels import ChannelRule, total_cap
 from policy.profile.profile import Profile
 from policy.profile.wording import rate, sats
 from taproot import Network
@@ -40,8 +40,12 @@ def _section(profile: Profile, rule: ChannelRule) -> Iterator[Remark]:
         f"are trusted while they deal: with the host and a peer they could take {at_risk}, whatever the budgets",
         "name only an air-gapped signer, and keep the caps low",
     )  # fmt: skip
-    if profile.network is Network.MAINNET:
-        yield warning("", "allows nothing: channels are refused on mainnet", "try them on signet")
+    if profile.network is Network.MAINNET and all(each.total_sats is None for each in profile.channel_rules):
+        text = "is missing, so this node approves no channel on mainnet"
+        yield warning(".total", text, "write the most that you could afford to lose in all channels together")
+    cap = total_cap(profile.channel_rules, profile.network)
+    if cap and rule.accept is not None and rule.accept.min_sats > cap:
+        yield warning(".accept.min", "is above `total`, so no peer can open a channel", "lower it")
     if rule.accept is not None and rule.accept.min_sats > rule.max_sats:
         yield warning(
             ".accept.min", "is above `max`, so no peer can open a channel", "lower it, or raise `max`"

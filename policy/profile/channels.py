@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from policy.profile.values import Plain
 from policy.profile.wording import duration, rate, sats, share
+from taproot import Network
 
 PEER_DELAY, OUR_DELAY = 1_008, 2_016
 """The fewest blocks that the peer waits after its forced close, and the most that we do. A profile may only tighten."""
@@ -67,10 +69,11 @@ class ChannelRule:
     opened_by: Names = None
     closed_by: Names = None
     payments: PaymentLimits = PaymentLimits()
+    total_sats: int | None = None
     line: int = field(default=0, compare=False)
 
     def plain(self) -> Plain:
-        """Return the canonical form used for the profile's digest. Default `payments` leave it as it always was."""
+        """Return the canonical form used for the profile's digest. Later keys enter it only if they are set."""
         limits = self.payments
         return (
             "channels",
@@ -83,6 +86,7 @@ class ChannelRule:
                 None if names is None else tuple(sorted(names)) for names in (self.opened_by, self.closed_by)
             ),
             *(() if limits == PaymentLimits() else ((limits.fee_sats, limits.fee_share, limits.blocks),)),
+            *(() if self.total_sats is None else (("total", self.total_sats),)),
         )
 
     def words(self) -> dict[str, str]:
@@ -90,6 +94,7 @@ class ChannelRule:
         return {
             "dealers": ", ".join(f"{name} up to {sats(cap)}" for name, cap in self.dealers),
             "max": sats(self.max_sats),
+            "total": "not set" if self.total_sats is None else sats(self.total_sats),
             "funding": f"{sats(self.funding_sats)} in {duration(self.funding_window_ms)}",
             "accept": str(self.accept or "nobody"),
             "peer_delay": f"{self.peer_delay:_} blocks",
@@ -102,6 +107,12 @@ class ChannelRule:
             "closed_by": _clients(self.closed_by),
             "payments": str(self.payments),
         }
+
+
+def total_cap(rules: Iterable[ChannelRule], network: Network) -> int | None:
+    """Return the most that all channels may hold, or None for no limit. On mainnet, no `total` allows nothing."""
+    written = (rule.total_sats for rule in rules if rule.total_sats is not None)
+    return min(written, default=0 if network is Network.MAINNET else None)
 
 
 def _clients(names: Names) -> str:

@@ -16,8 +16,8 @@ from policy.profile.wording import shown
 MAX_DEALERS = 16
 
 _KEYS = (
-    "dealers", "max", "funding", "accept", "peer_delay", "our_delay", "reserve", "commitment_rate", "exit_rate",
-    "close_fee", "opened_by", "closed_by", "payments",
+    "dealers", "max", "total", "funding", "accept", "peer_delay", "our_delay", "reserve", "commitment_rate",
+    "exit_rate", "close_fee", "opened_by", "closed_by", "payments",
 )  # fmt: skip
 _NODE_ID = re.compile(r"node:(0[23][0-9a-fA-F]{64})")
 _LEAST_RATE, _MOST_RATE = 1_012, 100_000
@@ -41,6 +41,7 @@ def read_channels(node: Node, base: Profile | None) -> ChannelRule:
         opened_by=_names(fields.get("opened_by")),
         closed_by=_names(fields.get("closed_by")),
         payments=_payments(fields.get("payments")),
+        total_sats=None if (total := fields.get("total")) is None else SATS.read(total),
         line=node.line,
     )
     return replace(

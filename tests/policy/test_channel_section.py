@@ -39,6 +39,7 @@ def edited(old, new):
 TIGHTER = [
     ("laptop: 0.5btc", "laptop: 0.4btc"),
     ("max: 0.16btc", "max: 0.15btc"),
+    ("  close_fee:", "  total: 0.3btc\n  close_fee:"),
     ("7d, sum: 0.5btc", "7d, sum: 0.4btc"),
     ("7d, sum: 0.5btc", "8d, sum: 0.5btc"),
     (ACCEPT, ""),
@@ -96,6 +97,37 @@ def test_an_extension_can_only_add_limits():
         profile_of_texts(CHILD.format("solo") + SECTION, texts("solo").text)
 
 
+def capped(network, total, head=TEXT, base=""):
+    line = "" if total is None else f"\n  total: {total}sat"
+    text = head.replace("\nchannels:", f"\nchannels:{line}")
+    return profile_of_texts(text.replace("regtest", network), base.replace("regtest", network))
+
+
+@pytest.mark.parametrize(
+    ("network", "low", "high"),
+    [("mainnet", None, 1), ("mainnet", 1, 2), ("signet", 1, 2), ("signet", 2, None)],
+)
+def test_a_higher_total_loosens_and_on_mainnet_none_is_the_lowest(network, low, high):
+    assert compare(capped(network, low), capped(network, high)).direction is Direction.LOOSER
+    assert compare(capped(network, high), capped(network, low)).direction is Direction.TIGHTER
+
+
+def test_on_mainnet_an_extension_that_writes_the_first_total_loosens():
+    child = (
+        CHILD.format("channels")
+        + "channels:\n  dealers: {laptop: 1btc}\n  max: 1btc\n  funding: {window: 7d, sum: 1btc}\n"
+    )
+    before, after = (capped("mainnet", total, child, TEXT) for total in (None, 1))
+    assert compare(before, after).direction is Direction.LOOSER
+
+
+def test_no_ready_policy_has_a_total_and_the_digest_is_that_of_release_11():
+    assert shipped("channels").channels.total_sats is None
+    assert (
+        shipped("channels").digest.hex() == "fa7ba67792ccbb8255392e7d52e95fd9f7f34d3e0d6b30a8f45490da4e7ca681"
+    )
+
+
 def test_a_profile_without_the_section_has_the_digest_of_release_9():
     assert shipped("solo").digest.hex() == "936b6b2f7d79580c25d9b5095b084417136d9e170dfd3a50846e8e112d38d6c4"
 
@@ -108,6 +140,7 @@ def test_a_profile_without_the_section_has_the_digest_of_release_9():
         ("{laptop: 0.5btc}", "{Laptop: 0.5btc}", "dealers.Laptop"),
         ("{laptop: 0.5btc}", "{laptop: unlimited}", "dealers.laptop"),
         ("  max: 0.16btc", "", "max"),
+        ("  close_fee:", "  total: unlimited\n  close_fee:", "total"),
         ("window: 7d, sum: 0.5btc", "sum: 0.5btc", "funding.window"),
         ("from: anyone", "from: [node:02ff]", "accept.from"),
         ("from: anyone", f"from: node:02{'00' * 32}", "accept.from"),
@@ -129,7 +162,8 @@ def test_a_bad_section_is_refused_with_its_key(old, new, path):
 @pytest.mark.parametrize(
     ("old", "new", "path"),
     [
-        ("network: regtest", "network: mainnet", "channels"),
+        ("network: regtest", "network: mainnet", "channels.total"),
+        ("  close_fee:", "  total: 99_999sat\n  close_fee:", "channels.accept.min"),
         ("min: 100_000sat", "min: 1btc", "channels.accept.min"),
         ("reserve: 200_000sat", "reserve: 159_999sat", "channels.reserve"),
         ("commitment_rate: 10sat/vB", "commitment_rate: 9sat/vB", "channels.commitment_rate"),
