@@ -63,14 +63,23 @@ class Node(ControlledNode):
         """Return the requests, wallets and policy changes that wait for the owner's decision."""
         return [with_fingerprint(matter) for matter in super().pending()]
 
-    def approve(self, subject_id: str, signer: Signer | None = None, *, number: str = "") -> DecisionResult:
+    def approve(
+        self,
+        subject_id: str,
+        signer: Signer | None = None,
+        *,
+        number: str = "",
+        accept_unreviewed: bool = False,
+    ) -> DecisionResult:
         """Approve a request or a proposed wallet, by its id from `pending`.
 
         Some policies require `number`, which the payer sees as `PaymentInfo.number`. Raises Waiting or Refused with
-        the code `approval-not-enough` if the node's policy still does not let it sign.
+        the code `approval-not-enough` if the node's policy still does not let it sign. On mainnet a channel wallet
+        needs `accept_unreviewed`, because no outsider has reviewed its protocol.
         """
         check_type(str, subject_id=subject_id, number=number)
-        reply = super().approve(find_matter(self, subject_id).id, signer or self._signer(), number=number)
+        subject_id, signer = find_matter(self, subject_id).id, signer or self._signer()
+        reply = super().approve(subject_id, signer, number=number, accept_unreviewed=accept_unreviewed)
         check_approval(reply, number_option="`number`")
         return reply
 

@@ -153,13 +153,19 @@ class Node(Process):
         """Return up to 16 requests, wallets and policy changes, in any state, whose id starts with `prefix`."""
         return self._call(requests.Find(prefix)).found
 
-    def approve(self, subject_id: str, signer: Signer, *, number: str = "") -> DecisionResult:
+    def approve(
+        self, subject_id: str, signer: Signer, *, number: str = "", accept_unreviewed: bool = False
+    ) -> DecisionResult:
         """Approve a request or a proposed wallet.
 
         Some policies require `number`, the six-digit verification number that the requesting device shows.
-        Spaces in it are ignored.
+        Spaces in it are ignored. On mainnet a channel wallet needs `accept_unreviewed`, because no outsider has
+        reviewed its protocol.
         """
-        return self._call_as_owner(requests.Decide(_id(subject_id), True, "".join(number.split())), signer)
+        approval = requests.Decide(
+            _id(subject_id), True, "".join(number.split()), None, accept_unreviewed or None
+        )
+        return self._call_as_owner(approval, signer)
 
     def approve_unlocked(self, request_id: str, token: bytes, *, number: str = "") -> DecisionResult:
         """Approve a signing request without the passphrase, using a `token` that was registered with `unlock`.

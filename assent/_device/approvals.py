@@ -85,6 +85,7 @@ def approve_matter(
     *,
     get_token: Callable[[], bytes],
     get_signer: Callable[[], Signer],
+    accept_unreviewed: bool = False,
 ) -> DecisionResult:
     """Give the owner's approval to `matter`, a signing request or a proposed wallet that is waiting at the
     node.
@@ -95,13 +96,14 @@ def approve_matter(
             that.
         get_signer: returns a function that signs with the node's key. It is called only if no token was
             accepted.
+        accept_unreviewed: as for `Node.approve`.
     """
     if isinstance(matter, RequestShown) and matter.unlocked and (token := get_token()):
         try:
             return node.approve_unlocked(matter.id, token, number=number)
         except AuthenticationError:
             pass  # the token has expired
-    return node.approve(matter.id, get_signer(), number=number)
+    return node.approve(matter.id, get_signer(), number=number, accept_unreviewed=accept_unreviewed)
 
 
 def check_approval(reply: DecisionResult, *, number_option: str = "--number") -> None:

@@ -15,6 +15,7 @@ from cluster.process.party import opened
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.database import WalletDb
+from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.wallet import Wallet
 
 __all__ = ["Check", "ChecklistItem", "checklist", "open_checks"]
@@ -80,17 +81,22 @@ def _open_drill(wallet: Wallet, roster: Roster, passed: set[bytes]) -> Iterator[
         yield (
             Check.DRILL,
             f"wallet {wallet.charter.name}: no drill has been passed by {', '.join(missing)}",
-            "run `assent drill`, and `assent offline export --drill` for an air-gapped signer",
+            f"run `assent drill{_option(wallet)}`, and `assent offline export --drill` for an air-gapped signer",
         )
 
 
 def _open_transfers(wallet: Wallet, client: DataDir) -> Iterator[tuple[Check, str, str]]:
     with WalletDb.opened(client, wallet) as database:
         confirmed = [entry for entry in database.history() if entry.height and not entry.reverted]
-    name = wallet.charter.name
+    name, option = wallet.charter.name, _option(wallet)
     if not any(entry.change_sats > 0 for entry in confirmed):
-        advice = "send a small amount to the address from `assent receive`, and watch `assent balance`"
+        advice = f"send a small amount to the address from `assent receive{option}`, and watch `assent balance{option}`"
         yield Check.RECEIVE, f"wallet {name} has no confirmed deposit yet", advice
     if not any(-entry.change_sats > (entry.fee_sats or 0) for entry in confirmed):
-        advice = "send the small amount back with `assent pay ADDRESS --all` before you deposit more"
+        advice = f"send the small amount back with `assent pay ADDRESS --all{option}` before you deposit more"
         yield Check.SEND, f"wallet {name} has no confirmed payment yet", advice
+
+
+def _option(wallet: Wallet) -> str:
+    """Return the option that selects a channel wallet. Without it, `pay --all` would empty the savings instead."""
+    return f" --wallet {wallet.charter.name}" if is_channel_wallet(wallet.charter) else ""

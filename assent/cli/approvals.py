@@ -13,6 +13,7 @@ import click
 from assent._client.member_news import member_news, members_if_known
 from assent._device.approvals import approve_matter, check_approval, find_matter, with_fingerprint
 from assent.cli.call import Call, common, passphrase_options, person_rescue
+from assent.cli.member.options import channels_unreviewed_option
 from assent.cli.member.screens import change_text
 from assent.cli.output import Output, words_table
 from assent.cli.owner import confirm, owner_signer
@@ -65,9 +66,12 @@ def pending(call: Call) -> None:
         "you can see that device."
     ),
 )
+@channels_unreviewed_option
 @person_rescue
 @click.argument("subject", metavar="ID")
-def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) -> None:
+def approve(
+    call: Call, *, subject: str, yes: bool, number: str, accept_unreviewed: bool, gatherer: str
+) -> None:
     """Approve a payment request or a proposed wallet.
 
     ID is at least the first 8 hex digits of an id from `assent pending`, or from `assent requests` on an approver's
@@ -92,12 +96,16 @@ def approve(call: Call, *, subject: str, yes: bool, number: str, gatherer: str) 
         raise Refused("not approved; nothing was changed", code="not-confirmed")
     if interactive and isinstance(matter, RequestShown) and matter.number and not number:
         number = click.prompt("Number shown on the requesting device", err=True).strip()
+    is_accepted = isinstance(matter, WalletProposed) and _acknowledge(
+        call, matter, is_given=accept_unreviewed
+    )
     reply = approve_matter(
         node,
         matter,
         number,
         get_token=lambda: stored_token(datadir) if interactive else b"",
         get_signer=lambda: owner_signer(call, node),
+        accept_unreviewed=is_accepted,
     )
     _print_result(call.output, reply, _approvals_now(node, matter), "approved", Level.APPROVAL)
     check_approval(reply)
@@ -167,6 +175,16 @@ def _reply_as_approver(call: Call, subject: str, gatherer: str, *, yes: bool, su
     from assent.cli.people import answer
 
     answer(call, subject, gatherer, yes=yes, sure=sure)
+
+
+def _acknowledge(call: Call, wallet: WalletProposed, *, is_given: bool) -> bool:
+    from assent.cli.unreviewed import (
+        acknowledge_channels,  # imported late: approving a payment needs none of it
+    )
+    from cluster.messages.codec import decode
+    from cluster.wallets.charter import Charter
+
+    return acknowledge_channels(call, decode(bytes.fromhex(wallet.charter), Charter), is_given=is_given)
 
 
 def _reject_rescue_option(gatherer: str) -> None:

@@ -1,4 +1,4 @@
-"""The prompt with which an owner acknowledges, on mainnet, that the protocol for changing nodes is unreviewed."""
+"""The prompt with which an owner acknowledges, on mainnet, that a protocol of ours is unreviewed."""
 
 from __future__ import annotations
 
@@ -11,8 +11,10 @@ from assent.events import Level
 from cluster.admin.node_changes import UNREVIEWED, check_acknowledged, needs_acknowledgement
 from cluster.members.board import Board
 from cluster.members.statements import Edits
+from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.wallets.charter import Charter
 
-__all__ = ["acknowledge"]
+__all__ = ["acknowledge", "acknowledge_channels"]
 
 _ACKNOWLEDGEMENT = "unreviewed"
 
@@ -21,9 +23,27 @@ def acknowledge(call: Call, board: Board, edits: Edits, *, is_given: bool) -> bo
     """Return the value for `Voter.accepts_unreviewed`. Raise Refused if it is needed, and neither given nor typed."""
     if not needs_acknowledgement(board, edits):
         return False
-    call.output.talk(UNREVIEWED, Level.WARNING)
-    if not is_given and sys.stdin.isatty():
-        typed = click.prompt(f'To go on with real money, type "{_ACKNOWLEDGEMENT}"', err=True)
-        is_given = typed.lower().strip(' "') == _ACKNOWLEDGEMENT
-    check_acknowledged(board, edits, is_accepted=is_given)
+    check_acknowledged(board, edits, is_accepted=_ask(call, UNREVIEWED, is_given=is_given))
     return True
+
+
+def acknowledge_channels(call: Call, charter: Charter, *, is_given: bool) -> bool:
+    """Return `accept_unreviewed` for a proposed wallet. Raise Refused if it is needed, and neither given nor typed."""
+    if not is_channel_wallet(charter):
+        return False
+    from cluster.wallets import channel_shape  # imported late: most machines have no channels
+
+    if not channel_shape.needs_acknowledgement(charter):
+        return False
+    channel_shape.check_acknowledged(
+        charter, is_accepted=_ask(call, channel_shape.UNREVIEWED, is_given=is_given)
+    )
+    return True
+
+
+def _ask(call: Call, warning: str, *, is_given: bool) -> bool:
+    call.output.talk(warning, Level.WARNING)
+    if is_given or not sys.stdin.isatty():
+        return is_given
+    typed: str = click.prompt(f'To go on with real money, type "{_ACKNOWLEDGEMENT}"', err=True)
+    return typed.lower().strip(' "') == _ACKNOWLEDGEMENT

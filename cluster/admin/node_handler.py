@@ -182,7 +182,10 @@ class NodeHandler:
 
     def _decide(self, request: requests.Decide, now: Now, entropy: bytes) -> Result:
         by_token = request.yes and request.token is not None
-        step = self._run(Answer(request.id, request.yes, request.number or "", by_token), now, entropy)
+        answer = Answer(
+            request.id, request.yes, request.number or "", by_token, bool(request.accept_unreviewed)
+        )
+        step = self._run(answer, now, entropy)
         return DecisionResult(request.yes, self._view.matter(request.id, self._judge.budget_time(now))), step
 
     def _confirm_copy(self, request: requests.ConfirmCopy, now: Now, entropy: bytes) -> Result:

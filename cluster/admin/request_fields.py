@@ -17,6 +17,7 @@ __all__ = [
     "Index",
     "Json",
     "Millis",
+    "OptionalFlag",
     "OptionalHex",
     "OptionalIndex",
     "OptionalText",
@@ -70,6 +71,10 @@ def _flag(request: Json, key: str) -> bool:
     return request.get(key) is True
 
 
+def _optional_flag(request: Json, key: str) -> bool | None:
+    return _flag(request, key) if key in request else None
+
+
 def _optional_text(request: Json, key: str) -> str | None:
     return text_of(request, key) if key in request else None
 
@@ -99,6 +104,7 @@ Id = Annotated[bytes, id_of]
 Index = Annotated[int, _index]
 Millis = Annotated[int, _millis]
 Flag = Annotated[bool, _flag]
+OptionalFlag = Annotated[bool | None, _optional_flag]
 OptionalText = Annotated[str | None, _optional_text]
 OptionalHex = Annotated[bytes | None, _optional_hex]
 OptionalIndex = Annotated[int | None, _optional_index]

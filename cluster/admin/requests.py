@@ -20,6 +20,7 @@ from cluster.admin.request_fields import (
     Index,
     Json,
     Millis,
+    OptionalFlag,
     OptionalHex,
     OptionalIndex,
     OptionalText,
@@ -205,12 +206,16 @@ class Find(Request[pending.FoundMatters], frozen=True, tag="find"):
 
 
 class Decide(Request[pending.DecisionResult], frozen=True, tag="answer"):
-    """Approve or reject a signing request, new wallet or policy change. Approving needs the passphrase or `token`."""
+    """Approve or reject a signing request, new wallet or policy change. Approving needs the passphrase or `token`.
+
+    Approving a channel wallet on mainnet also needs `accept_unreviewed`.
+    """
 
     id: Id
     yes: Flag
     number: OptionalText = None
     token: OptionalHex = None
+    accept_unreviewed: OptionalFlag = None
 
 
 class ListGrants(Request[replies.GrantList], frozen=True, tag="grants"):

@@ -123,6 +123,7 @@ class Standing:
         known: those of the listeners that every member knows.
         silent: those that have stated nothing.
         unaware: those that have stated something, but do not know all listeners.
+        without_backend: those that have stated that they have no chain backend.
     """
 
     need: int
@@ -130,6 +131,7 @@ class Standing:
     known: tuple[bytes, ...]
     silent: tuple[bytes, ...]
     unaware: tuple[bytes, ...]
+    without_backend: tuple[bytes, ...]
 
     @property
     def can_do_without_host(self) -> bool:
@@ -179,6 +181,7 @@ def standing(group: Group, addresses: Mapping[bytes, Address]) -> Standing:
         known=() if silent else tuple(each.member for each in listeners if each.member not in hidden),
         silent=silent,
         unaware=tuple(dict.fromkeys(other for _, other in unknown)),
+        without_backend=tuple(each.member for each in stated if not each.broadcasts),
     )
 
 

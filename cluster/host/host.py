@@ -57,7 +57,7 @@ class Host:
     # For the coordinator.
 
     def add_wallet(self, wallet: Wallet) -> None:
-        """Serve a channel wallet. On mainnet this coordinator never acts as its host."""
+        """Serve a channel wallet."""
         spec = channel_spec(wallet.charter)
         if spec is not None and isinstance(wallet.key, FrostKey) and wallet.wallet_id not in self.wallets:
             group = group_of(wallet, self._context.roster)
@@ -65,7 +65,7 @@ class Host:
                 certifying_quorum(group.t, group.n, group.f)
             except ValueError:
                 return  # honest nodes make no such wallet, but one hostile node can make and offer it alone
-            leads = self._context.identity.startswith(spec.host_prefix) and group.network != "mainnet"
+            leads = self._context.identity.startswith(spec.host_prefix)
             key, successor = wallet.key.threshold_key, successor_of(wallet, self._context.roster)
             self.wallets[wallet.wallet_id] = HostedWallet(
                 group, key, self._context, self._peers, leads, successor

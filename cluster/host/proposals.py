@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from itertools import count
 
+from cluster.channels.mainnet import dealer_fault
 from cluster.channels.orders import AskVerdict, Judged
 from cluster.channels.reports import Wishes
 from cluster.host.hosted import Hosted, WalletParts
@@ -29,7 +30,7 @@ _ENTRIES_TO_ENTER = 1_000
 
 
 def free_books(wallet: WalletParts) -> list[BookHeader]:
-    """Return the oldest free book of each dealer. Raise Refusal if there is none."""
+    """Return the oldest free book of each dealer that may deal for this host. Raise Refusal if there is none."""
     reserved = {proposal.book.id for proposal in wallet.reserved()}
     by_dealer: dict[bytes, BookHeader] = {}
     for header in wallet.unused_books():
@@ -37,7 +38,10 @@ def free_books(wallet: WalletParts) -> list[BookHeader]:
             by_dealer.setdefault(header.dealer, header)
     if not by_dealer:
         raise Refusal(Trouble.NO_BOOK, "the host has no unused book; make one with `assent channel deal`")
-    return list(by_dealer.values())
+    faults = {key: dealer_fault(wallet.context.roster, wallet.context.identity, key) for key in by_dealer}
+    if all(faults.values()):
+        raise Refusal(Trouble.MAINNET, next(iter(faults.values())))
+    return [header for key, header in by_dealer.items() if not faults[key]]
 
 
 def wishes_of(wallet: WalletParts) -> Wishes:

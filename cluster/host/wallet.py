@@ -164,10 +164,10 @@ class HostedWallet:
             return self._recovery.answer(request.asks, message)
         try:
             if isinstance(request.asks, BookPiece):
-                book_bytes = requests.add_piece(self._usable_parts(), request.asks)
+                book_bytes = requests.add_piece(self.parts, request.asks)
             elif isinstance(request.asks, OpenChannel):
                 self._recovery.check_not_lost()
-                requests.open_channel(self._usable_parts(), request.asks, message)
+                requests.open_channel(self.parts, request.asks, message)
             elif not isinstance(request.asks, Query):
                 self._carry_out(request.asks, message)
         except Refusal as refusal:
@@ -189,7 +189,7 @@ class HostedWallet:
         """Carry out a client's request about payments or invoices, and answer it."""
         self._follow_records()
         try:
-            requests.check_host(self._usable_parts())
+            requests.check_host(self.parts)
             self.money.answer(asks, message)
         except Refusal as refusal:
             send_news(self.parts, message, replace(blank_news(self.parts), refused=shown(refusal)))
@@ -224,11 +224,6 @@ class HostedWallet:
         yield from (self._returns.worker, self._reminders.worker, self._recovery.search.worker)
         yield self.parts.log.worker
         yield self._relay.worker
-
-    def _usable_parts(self) -> WalletParts:
-        if self.parts.group.network == "mainnet":
-            raise Refusal(Trouble.MAINNET, "channels are not available on mainnet yet; use signet or regtest")
-        return self.parts
 
     def _carry_out(self, asked: FundChannel | CancelChannel | CloseChannel, message: Message) -> None:
         workers, note = self._channels.get(asked.channel), self.parts.records.notes.get(asked.channel)

@@ -62,6 +62,8 @@ change:
 
 _DEALER_CAP = '"{}": 0.5btc'
 
+_NEEDS_CAP = "on mainnet this node approves no channel until you have written `channels.total` in that policy"
+
 _ORACLES = (
     "without a chain backend this node watches channels by the oracles of its policy; it cannot check who holds their "
     "keys, so make sure that the host's device and the members that may be hostile together hold fewer than `need`"
@@ -103,14 +105,16 @@ def channel_policy_lines(profiles: Profiles, network: str, dealers: tuple[str, .
     """Tell an owner who is asked to approve a channel wallet which policy this node will apply to it."""
     own = profiles.profile_for(NO_WALLET)
     oracles = (_ORACLES,) if own is not None and own.oracles and own.oracles.by_filters else ()
+    cap = (_NEEDS_CAP,) if network == "mainnet" else ()
     if first_channel_texts(profiles, network, dealers) is None:
-        return ("this node's own policy applies to it, with its `channels` section", *oracles)
+        return ("this node's own policy applies to it, with its `channels` section", *cap, *oracles)
     return (
         "this node applies the built-in policy `channels` to it, instead of its own: it funds channels of up to "
         "0.02btc without asking you, accepts channels from any peer, pays invoices of up to 50_000sat through them "
         "until 200_000sat in a day, and asks you about every other payment",
         f"it trusts {' and '.join(dict.fromkeys(dealers))} to deal the secrets of channels that hold up to 0.5btc; "
         "a dealer that is hostile while it deals can take them",
+        *cap,
         *oracles,
     )
 

@@ -304,8 +304,11 @@ class KeygenHandler:
 
     # Owner commands.
 
-    def answer(self, subject: bytes, yes: bool, turn: Turn) -> str:
-        """Store the owner's reply to a wallet proposal and return its new stage. Raises ValueError if too late."""
+    def answer(self, subject: bytes, yes: bool, turn: Turn, *, accepts_unreviewed: bool = False) -> str:
+        """Store the owner's reply to a wallet proposal and return its new stage.
+
+        Raises ValueError if it is too late, and Refused if a channel wallet on mainnet lacks `accepts_unreviewed`.
+        """
         plan = self.plans[subject]
         if plan.stage is not Stage.PROPOSED:
             raise ValueError(
@@ -313,6 +316,10 @@ class KeygenHandler:
             )
         if plan.expires_at_ms < turn.now.wall_ms:
             raise ValueError("the proposal has expired")
+        if yes and is_channel_wallet(plan.charter):
+            from cluster.wallets.channel_shape import check_acknowledged
+
+            check_acknowledged(plan.charter, is_accepted=accepts_unreviewed)
         turn.store(CharterAnswered(turn.now.wall_ms, subject, yes), plan.charter.wallet_id)
         for coordinator in turn.coordinators:
             self._repeat(plan, coordinator, turn)

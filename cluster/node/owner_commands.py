@@ -43,13 +43,15 @@ class Answer:
     """The owner's approval or rejection of a request, proposed wallet or policy change, by its full 32-byte id.
 
     `number` is the number shown on the requesting device, if the owner was asked for it. `unlocked` is True if
-    the reply came from an unlocked terminal, without the passphrase.
+    the reply came from an unlocked terminal, without the passphrase. A channel wallet on mainnet needs
+    `accepts_unreviewed`.
     """
 
     subject: bytes
     yes: bool
     number: str = ""
     unlocked: bool = False
+    accepts_unreviewed: bool = False
 
 
 @dataclass(frozen=True, slots=True)

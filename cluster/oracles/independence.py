@@ -20,7 +20,7 @@ def blinding_fault(
     claimed: Mapping[bytes, bytes],
     host: bytes = b"",
 ) -> str:
-    """Return a line if they are known to hold `need` of the keys, or ""."""
+    """Return a line if they are known to hold `need` of the keys, or "". `host` replaces the charter's."""
     together, f = _holders(rule, roster, charter, me, claimed, host)
     if len(together) < rule.need:
         return ""
@@ -70,7 +70,7 @@ def _holders(
     hosts = (
         entry.name for entry in roster.coordinators if entry.identity.startswith(host or spec.host_prefix)
     )
-    of_host = {name for host in hosts for name in (host, host.removesuffix(_COORDINATOR_SUFFIX))}
+    of_host = {name for each in hosts for name in (each, each.removesuffix(_COORDINATOR_SUFFIX))}
     members = {roster.name_of(member.identity) for member in charter.members if member.identity != me}
     claims = {(roster.name_of(member), key) for member, key in claimed.items()}
     holders = {

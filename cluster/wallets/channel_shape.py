@@ -2,15 +2,34 @@
 
 from __future__ import annotations
 
+from cluster.errors import Refused
 from cluster.roster.roster import CoordinatorEntry, Roster, RosterError
-from cluster.wallets.channel_wallet import TRUSTED, ChannelSpec
+from cluster.wallets.channel_wallet import TRUSTED, ChannelSpec, is_channel_wallet
 from cluster.wallets.charter import Charter
 from lightning.group import certifying_quorum
 
 AIR_GAPPED_ROLE, PHONE_ROLE = "offline", "phone"
 """The roles that pairing suggests for devices that cannot be members. Only a node itself knows what it is."""
 
-NOT_ON_MAINNET = "this release holds no channels on mainnet; try them on signet, testnet4 or regtest"
+UNREVIEWED = (
+    "Nobody outside the project has reviewed the cryptography and the rules of channels, and the dealer of a book is "
+    "trusted while it deals. A flaw could lose every coin of the channel wallet. Other wallets do not depend on it."
+)
+
+
+def needs_acknowledgement(charter: Charter) -> bool:
+    """Return True if proposing or approving this wallet needs the owner to acknowledge `UNREVIEWED`."""
+    return charter.network == "mainnet" and is_channel_wallet(charter)
+
+
+def check_acknowledged(charter: Charter, *, is_accepted: bool) -> None:
+    """Raise Refused for a channel wallet on mainnet, unless the owner has acknowledged `UNREVIEWED`."""
+    if needs_acknowledgement(charter) and not is_accepted:
+        raise Refused(
+            "nobody outside the project has reviewed the protocol of channels; to use it on mainnet, acknowledge "
+            "that at the prompt of `assent channel setup` and `assent approve`, or with --accept-unreviewed",
+            code="unreviewed-protocol",
+        )
 
 
 def host_in(roster: Roster, spec: ChannelSpec) -> CoordinatorEntry | None:
@@ -20,8 +39,6 @@ def host_in(roster: Roster, spec: ChannelSpec) -> CoordinatorEntry | None:
 
 def check_channel_shape(charter: Charter, spec: ChannelSpec, roster: Roster) -> None:
     """Raise ValueError unless a channel wallet with this charter may be made."""
-    if charter.network == "mainnet":
-        raise RosterError(NOT_ON_MAINNET)
     certifying_quorum(charter.t, charter.n, spec.f)
     if charter.leaves or charter.outsiders:
         # Whoever spends by a leaf obeys no policy, and could take the coins that pay for an exit.

@@ -30,7 +30,8 @@ class Network:
     `received` has the msat of each paid invoice by hash. While `is_holding`, payees settle nothing.
     """
 
-    def __init__(self, first):
+    def __init__(self, first, chain="regtest"):
+        self.chain = chain
         self.first, self.keys = first, {first.node_id: first}
         self.edges, self.broken, self.liquidity = {}, {}, {}
         self.invoices, self.received, self.held = {}, {}, {}
@@ -56,7 +57,7 @@ class Network:
         preimage, key = fresh(), self.keys[payee or self.first.node_id]
         terms = InvoiceTerms(msat, sha256(preimage).digest(), fresh(), now_s, life_s, note, hints, 80)
         self.invoices[terms.payment_hash] = key.node_id, terms, preimage
-        return write_invoice(key, "regtest", terms), preimage
+        return write_invoice(key, self.chain, terms), preimage
 
     def route(self, add):
         """Carry an HTLC to its payee, and return the first node's updates that follow now."""

@@ -53,8 +53,8 @@ class BoltPeer:
     `results` has, by the id of each HTLC of its own, the preimage, or the code with which the host failed it.
     """
 
-    def __init__(self):
-        self.network = Network(NodeKey(scalar(number())))
+    def __init__(self, chain="regtest"):
+        self.network = Network(NodeKey(scalar(number())), chain)
         self.node_id, self.features, self.limits = self.network.first.node_id, OUR_FEATURES, LND_LIMITS
         self._secrets, self._seed = [scalar(number()) for _ in range(5)], fresh()
         self.keys = Basepoints(*(secret.point().to_bytes() for secret in self._secrets))
@@ -92,7 +92,7 @@ class BoltPeer:
 
     def open(self, sats, push_msat=0, feerate=2_500, **changes):
         limits = self.limits
-        head = chain_hash("regtest"), fresh(), sats, push_msat, *astuple(limits)[:4], feerate
+        head = chain_hash(self.network.chain), fresh(), sats, push_msat, *astuple(limits)[:4], feerate
         offer = wire.OpenChannel(*head, limits.delay, limits.max_htlcs, *self._points(), **self._records())
         self._offer = replace(offer, **changes)
         self.outbox.append(self._offer)
@@ -109,7 +109,7 @@ class BoltPeer:
 
     def pay(self, invoice, expiry, *parts_msat, total_msat=None, secret=None, sign=True):
         """Add HTLCs for an invoice of the host, by default one for its amount. Return their ids."""
-        payable, ids = read_payable(invoice, "regtest"), []
+        payable, ids = read_payable(invoice, self.network.chain), []
         for msat in parts_msat or (payable.msat,):
             payload = final_payload(msat, expiry, secret or payable.secret, total_msat or payable.msat)
             onion = wrap([(payable.payee, payload)], payable.payment_hash, scalar(number()))

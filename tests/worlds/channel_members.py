@@ -109,17 +109,17 @@ class Nodes(PolicedWorld):
 
 
 @cache
-def made(t, n):
+def made(t, n, kind=Nodes):
     """Return the disks and anchors of nodes that have made a channel wallet, with the wallet and a client's book."""
-    nodes = Nodes(t, n)
+    nodes = kind(t, n)
     for name in nodes.node_names:
-        nodes.adopt(name, FRIENDS)
+        nodes.adopt(name, FRIENDS.replace("regtest", kind.network))
     wallet = nodes.make_channel_wallet()
     assert nodes.run(
         lambda: all(nodes.node(n).keygen.wallets[wallet.wallet_id].may_receive for n in nodes.node_names)
     )
     key, client = wallet.public.key.key.public_key, nodes.seats["client"].identity
-    book = Book.read(deal("regtest", key, 9, client.public, client.sign, fresh(), None), "regtest", key)
+    book = Book.read(deal(kind.network, key, 9, client.public, client.sign, fresh(), None), kind.network, key)
     return (
         {name: (tuple(seat.disk), seat.anchor) for name, seat in nodes.seats.items()},
         nodes.now,

@@ -63,10 +63,10 @@ _ABOUT_CHANNELS = Kind.CHANNEL_ORDERS, Kind.CHANNEL_REPLIES
 
 
 @cache
-def book_file(key, _serial):
-    dealer = TestIdentity("client")
-    data = deal("regtest", key, 9, dealer.public, dealer.sign, fresh(), None)
-    return data, Book.read(data, "regtest", key)
+def book_file(key, _serial, network="regtest", dealer_name="client"):
+    dealer = TestIdentity(dealer_name)
+    data = deal(network, key, 9, dealer.public, dealer.sign, fresh(), None)
+    return data, Book.read(data, network, key)
 
 
 def _status_in(payload):
@@ -158,8 +158,8 @@ class Cluster(Nodes):
         self.node_key, self.graph = node_key, Graph()
         self.listening, self.cut_off, self.dark = set(), set(), set()
         super().__init__(t, n, seed=int.from_bytes(fresh()[:4]))
-        seats, self.now, self.wallet, _ = made(t, n)
-        self.group, self.blocks, self.peer = group_of(self.wallet), chain or Chain(), BoltPeer()
+        seats, self.now, self.wallet, _ = self._made(t, n)
+        self.group, self.blocks, self.peer = group_of(self.wallet), chain or Chain(), BoltPeer(self.network)
         self.connection, self.is_peer_up, self.to_peer, self.channel_id = None, True, [], None
         self.tamper, self.on_message = None, lambda sender, addressee: None
         self._numbers, self._dial_at_ms, self._look_at_ms, self._attached = count(1), 0, 0, None
@@ -182,8 +182,11 @@ class Cluster(Nodes):
             self.books[book.header.id] = book
         self.wait(lambda: self.hosted().parts.log.is_working)
 
+    def _made(self, t, n):
+        return made(t, n)
+
     def book_file(self, serial):
-        return book_file(self.group.key, serial)
+        return book_file(self.group.key, serial, self.network)
 
     # The processes.
 

@@ -235,6 +235,7 @@ class World:
     """
 
     scheme: str = "frost"
+    network: str = "regtest"
     vouched: bool = True
     outsiders: tuple[Outsider, ...] = ()
     leaves: tuple[LeafPlan, ...] = ()
@@ -324,7 +325,7 @@ class World:
             )
             for name, roles in self.people.items()
         )
-        return Roster(1, "regtest", tagged_hash("test/cluster"), 1, nodes, coordinators, clients, people)
+        return Roster(1, self.network, tagged_hash("test/cluster"), 1, nodes, coordinators, clients, people)
 
     def charter(self, index: int = 0, name: str = "vault") -> Charter:
         """Return a t-of-n charter for all nodes. In a script tree, the first t cosigners are the favourite quorum."""
@@ -333,7 +334,7 @@ class World:
         wallet_id = tagged_hash("test/wallet", name.encode(), bytes([index]))
         charter = Charter(
             1,
-            "regtest",
+            self.network,
             self.roster.cluster_id,
             wallet_id,
             name,
@@ -577,7 +578,7 @@ class World:
                 plan = node.plan(subject)
                 if plan is not None and plan.stage == "proposed" and name not in agreed:
                     agreed.add(name)
-                    self.answer(name, Answer(subject, True))
+                    self.answer(name, Answer(subject, True, accepts_unreviewed=True))
                 if plan is not None and plan.stage == "made":
                     wallet = node.keygen.wallets[charter.wallet_id]
                     self.answer(name, BackupShown(charter.wallet_id, wallet.acknowledgement))

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.events import BookProgressed
-from assent._client.channels.host_link import HostLink, check_network, refusal_error
+from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.listing import BookInfo, book_info
 from assent.events import Progress
 from cluster.channels.group import group_of
@@ -56,7 +56,6 @@ def parse_dealing_key(text: str, network: str) -> bytes:
             code="invalid-dealing-key",
         ) from None
     assert match is not None
-    check_network(match[1])
     if match[1] != network:
         raise UsageError(
             f"--key: the wallet is on {match[1]}, and this device is on {network}", code="invalid-dealing-key"

@@ -22,7 +22,6 @@ from cluster.machine.turn import MESSAGE_LIFE_MS, Topic
 from cluster.messages.kinds import NO_ID
 from cluster.process.device_connection import ClientConnection, now
 from cluster.roster.roster import CoordinatorEntry, Roster
-from cluster.wallets.channel_shape import NOT_ON_MAINNET
 from cluster.wallets.channel_wallet import is_channel_wallet
 from cluster.wallets.origin import as_in
 from cluster.wallets.wallet import Wallet
@@ -30,7 +29,6 @@ from lightning.values import decode, encode
 
 __all__ = [
     "HOST_AWAY",
-    "check_network",
     "older_coordinator",
     "run_call",
     "HostLink",
@@ -51,15 +49,8 @@ HOST_AWAY = frozenset(
 _QUERY = Request(Query())
 
 
-def check_network(network: str) -> None:
-    """Raise Refused on mainnet."""
-    if network == "mainnet":
-        raise Refused(NOT_ON_MAINNET, code="channels-on-mainnet")
-
-
-def channel_wallet(book: ClientWallets, network: str, name: str) -> Proposed:
+def channel_wallet(book: ClientWallets, name: str) -> Proposed:
     """Return the channel wallet called `name`, or the only one if `name` is empty. Raise ConfigError otherwise."""
-    check_network(network)
     names = [key for key, entry in book.wallets.items() if is_channel_wallet(entry.charter)]
     if not name and len(names) > 1:
         raise ConfigError(

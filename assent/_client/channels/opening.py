@@ -14,6 +14,7 @@ from assent._client.channels.funding import Funding, load, release, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
 from assent._client.channels.host_reliance import warn_if_host_needed
 from assent._client.channels.listing import ChannelInfo
+from assent._client.channels.mainnet import check_opening
 from assent._client.channels.peers import Peer
 from assent._client.channels.verifying import check_fundable
 from assent._client.fees import Fee, choose_rate
@@ -118,6 +119,8 @@ class _Opener:
             payment_id = self._resumed(link, status)
             status = cancel_stopped(link, wallet, status)
             if payment_id is None:
+                if self._unfunded(status) is None:
+                    check_opening(link, status)
                 # The first confirmation may be the passphrase, without which the host cannot be asked.
                 if warn_if_host_needed(link, status, wallet.progress) and self._rate_kvb and command.confirm:
                     command.confirm()

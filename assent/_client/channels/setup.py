@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from assent._client.channels.events import CoordinatorUnchecked
-from assent._client.channels.host_link import check_network, older_coordinator, run_call
+from assent._client.channels.host_link import older_coordinator, run_call
 from assent._client.keygen import Proposal, make_wallet, prepare_proposal, present_nodes
 from assent._client.session import ClientSession
 from cluster.devices.charter_text import Template
@@ -16,7 +16,7 @@ from cluster.errors import PeerError, Refused, UsageError, one_line
 from cluster.machine.turn import Topic
 from cluster.messages.kinds import NO_ID
 from cluster.roster.roster import CoordinatorEntry, Roster
-from cluster.wallets.channel_shape import AIR_GAPPED_ROLE, PHONE_ROLE
+from cluster.wallets.channel_shape import AIR_GAPPED_ROLE, PHONE_ROLE, check_acknowledged
 from cluster.wallets.channel_wallet import channel_spec
 from cluster.wallets.charter import FROST_SCHEME
 from cluster.wallets.wallet import Wallet
@@ -55,7 +55,6 @@ class Wishes:
 def plan_channel_wallet(client: ClientSession, wishes: Wishes) -> Proposal:
     """Return the proposal of a channel wallet, or the earlier one that it repeats. Nothing is sent or stored."""
     roster = client.party.need_roster()
-    check_network(roster.network)
     nodes = present_nodes(roster).values()
     members = wishes.members or [
         node.name for node in nodes if node.role not in {PHONE_ROLE, AIR_GAPPED_ROLE}
@@ -98,8 +97,14 @@ def choose_threshold(n: int, f: int, wanted: int | None) -> int:
     raise UsageError(problem, code="invalid-channel-shape")
 
 
-def make_channel_wallet(client: ClientSession, proposal: Proposal, timeout_s: int, life_s: int) -> Wallet:
-    """Have the nodes make the wallet, as `make_wallet` does. Raise PeerError unless the coordinators can serve it."""
+def make_channel_wallet(
+    client: ClientSession, proposal: Proposal, timeout_s: int, life_s: int, *, accept_unreviewed: bool = False
+) -> Wallet:
+    """Have the nodes make the wallet, as `make_wallet` does. Raise PeerError unless the coordinators can serve it.
+
+    On mainnet it needs `accept_unreviewed`. Each node demands that of its own owner too.
+    """
+    check_acknowledged(proposal.charter, is_accepted=accept_unreviewed)
     if proposal.earlier is None:
         _check_coordinators(client, proposal)
     try:

@@ -52,5 +52,5 @@ def answer_listing(datadir: DataDir, keys: ConnectionKeys, name: str) -> bytes:
     """Return the wallet service's answer to `list_through_service`."""
     with opened(datadir, "client") as party:
         client = ClientSession(ignore, party, keys, wallets_of_client(party))
-        known = KnownWallet.of(channel_wallet(client.book, party.config.network, name))
+        known = KnownWallet.of(channel_wallet(client.book, name))
         return msgpack.encode(list_channels(client, known, _SERVICE_ANSWER_S))

@@ -10,12 +10,13 @@ from assent._client.channels.books import (
     check_not_lost,
     check_room,
     deal_book,
+    header_of,
     parse_dealing_key,
     read_book,
     upload_book,
 )
-from assent._client.channels.host_link import check_network
 from assent._client.channels.listing import BookInfo, book_info
+from assent._client.channels.mainnet import check_book, check_dealer
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS, known_channel_wallet, linked, wallet_option
 from cluster.channels.group import group_of
@@ -63,7 +64,7 @@ def deal(call: Call, *, wallet: str, bits: int, count: int, out: Path | None, ke
 
     This device knows the secrets while it deals, and then forgets them. If it is hostile in that time, it can take the
     channel's coins together with the host and the peer. So the best dealer is an air-gapped signer, with --key and
-    --out. The members' policies must name the dealer.
+    --out. The members' policies must name the dealer. On mainnet, it may not be on the host's device.
 
     \b
     Examples:
@@ -96,6 +97,7 @@ def upload(call: Call, *, wallet: str, file: Path) -> None:
     known = known_channel_wallet(call, wallet)
     data = read_book(file, known.wallet)
     with linked(call, known) as (client, link):
+        check_book(link, header_of(data, known.wallet))
         book = upload_book(link, data, client.party.datadir, client.progress)
         _print_uploaded(call, [book], len(link.ask().books))
 
@@ -106,6 +108,7 @@ def _deal_and_upload(call: Call, wallet: str, bits: int, count: int) -> None:
     with linked(call, known) as (client, link):
         check_room(status := link.ask(), count)
         check_not_lost(link, status)
+        check_dealer(link, client.keys.identity().public)
         for _ in range(count):
             data = deal_book(group.network, group.key, bits, client.keys.identity(), client.progress)
             books.append(upload_book(link, data, client.party.datadir, client.progress))
@@ -115,7 +118,6 @@ def _deal_and_upload(call: Call, wallet: str, bits: int, count: int) -> None:
 def _deal_into(call: Call, out: Path, wallet: str, key_text: str, bits: int) -> None:
     datadir = call.locate("client")
     network = datadir.network
-    check_network(network)
     key = (
         parse_dealing_key(key_text, network)
         if key_text

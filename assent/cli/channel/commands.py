@@ -21,7 +21,7 @@ __all__ = ["channel"]
     epilog=LIMITS,
 )
 def channel() -> None:
-    """Open and close Lightning channels whose key is split among the nodes. Not on mainnet.
+    """Open and close Lightning channels whose key is split among the nodes. On mainnet, each owner writes a cap.
 
     Run `setup` once, send coins to the new wallet, and `deal` one book for each channel. Then `open` a channel, or let
     a peer open one. `assent pages hold-a-channel` has the steps.

@@ -7,7 +7,7 @@ from contextlib import contextmanager
 
 import click
 
-from assent._client.channels.host_link import HostLink, channel_wallet, check_network, host_link
+from assent._client.channels.host_link import HostLink, channel_wallet, host_link
 from assent._client.coordinator import require_coordinator
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
@@ -30,10 +30,9 @@ id_argument = click.argument("prefix", metavar="ID")
 
 def known_channel_wallet(call: Call, name: str) -> KnownWallet:
     """Return this client's channel wallet. This needs no passphrase, so that a command can fail before its prompt."""
-    check_network(call.locate().network)
     with opened(client_datadir(call), "client") as party:
         party.need_roster()
-        return KnownWallet.of(channel_wallet(wallets_of_client(party), party.config.network, name))
+        return KnownWallet.of(channel_wallet(wallets_of_client(party), name))
 
 
 @contextmanager

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent._client.channels.host_link import check_network, host_of
+from assent._client.channels.host_link import host_of
 from assent._client.channels.host_reliance import check_new_wallet
 from assent._client.channels.listing import dealing_key
 from assent._client.channels.setup import Wishes, make_channel_wallet, plan_channel_wallet
@@ -14,7 +14,9 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS
 from assent.cli.client import as_client
 from assent.cli.keygen import print_fingerprint, print_proposal
+from assent.cli.member.options import channels_unreviewed_option
 from assent.cli.output import Output
+from assent.cli.unreviewed import acknowledge_channels
 from cluster.channels.group import group_of
 from cluster.roster.roster import Roster, digest
 from cluster.wallets.channel_shape import quorum_words
@@ -23,6 +25,11 @@ from cluster.wallets.wallet import Wallet
 __all__ = ["setup"]
 
 _PROPOSAL_LIFE_S = 24 * 3600
+
+_ON_MAINNET = (
+    "On mainnet, each owner must first write `total` under `channels:` in this wallet's policy, and no book may be "
+    "dealt on the host's device; `assent pages hold-a-channel` has the steps."
+)
 
 
 @click.command(epilog=LIMITS)
@@ -58,8 +65,17 @@ _PROPOSAL_LIFE_S = 24 * 3600
     show_default=True,
     help="How long to wait for the owners' approvals and backups. After a timeout, run the command again to resume.",
 )
+@channels_unreviewed_option
 def setup(
-    call: Call, *, name: str, members: str, threshold: int | None, hostile: int, host: str, timeout: str
+    call: Call,
+    *,
+    name: str,
+    members: str,
+    threshold: int | None,
+    hostile: int,
+    host: str,
+    timeout: str,
+    accept_unreviewed: bool,
 ) -> None:
     """Create the wallet that holds channels, and say how many machines must stay on. Run this on a client.
 
@@ -67,12 +83,13 @@ def setup(
     chain backend, or oracles with `use: filters` in its policy. Each owner approves it and verifies a backup, as for
     `assent keygen`. Its members, threshold and host never change.
 
+    On mainnet, you and each owner acknowledge that channels are unreviewed, and each owner then writes a cap.
+
     \b
     Examples:
       assent channel setup
       assent channel setup --members home,office,cloud,spare --threshold 3
     """
-    check_network(call.locate().network)
     check_wallet_name(name)
     timeout_s = duration_s(timeout, "--timeout")
     wishes = Wishes(
@@ -84,8 +101,11 @@ def setup(
         proposal, roster = plan_channel_wallet(client, wishes), client.party.need_roster()
         wallet = proposal.existing
         if wallet is None:
+            is_accepted = acknowledge_channels(call, proposal.charter, is_given=accept_unreviewed)
             print_proposal(call.output, proposal, roster, {})
-            wallet = make_channel_wallet(client, proposal, timeout_s, _PROPOSAL_LIFE_S)
+            wallet = make_channel_wallet(
+                client, proposal, timeout_s, _PROPOSAL_LIFE_S, accept_unreviewed=is_accepted
+            )
             check_new_wallet(client, wallet)
         else:
             call.output.talk(f"wallet {name} already exists")
@@ -116,6 +136,7 @@ def _print_wallet(output: Output, wallet: Wallet, roster: Roster, charter_id: by
         "     (170,000 sat more if you also want to be paid through it)",
         "  2. `assent channel deal`: make one book for each channel",
         "  3. `assent channel open NODE@HOST:PORT AMOUNT`",
+        *((_ON_MAINNET,) if group.network == "mainnet" else ()),
     )
     output.give(facts, "\n".join(lines))
     output.talk(LIMITS)

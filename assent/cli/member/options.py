@@ -4,7 +4,13 @@ from __future__ import annotations
 
 import click
 
-__all__ = ["spare_option", "threshold_option", "unreviewed_option", "yes_option"]
+__all__ = [
+    "channels_unreviewed_option",
+    "spare_option",
+    "threshold_option",
+    "unreviewed_option",
+    "yes_option",
+]
 
 yes_option = click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
 
@@ -30,5 +36,14 @@ unreviewed_option = click.option(
     help=(
         "Acknowledge that nobody outside the project has reviewed the protocol for changing nodes (for scripts). "
         "Only mainnet asks for that, and --yes does not imply it."
+    ),
+)
+
+channels_unreviewed_option = click.option(
+    "--accept-unreviewed",
+    is_flag=True,
+    help=(
+        "Acknowledge that nobody outside the project has reviewed the protocol of channels (for scripts). Only a "
+        "channel wallet on mainnet asks for that, and no other option implies it."
     ),
 )

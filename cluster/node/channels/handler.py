@@ -82,8 +82,16 @@ class ChannelHandler:
         membership = Membership(self._roster, self._identity, self._wallets, wallet_id, continuity)
         self.addresses.join(membership)
         maybe_older = partial(self.addresses.maybe_older, wallet_id)
+        standing = partial(self.addresses.standing, wallet_id)
         self.members[wallet_id] = Member(
-            membership, self._secrets, self._judge, self._chain, self._records, self._signing, maybe_older
+            membership,
+            self._secrets,
+            self._judge,
+            self._chain,
+            self._records,
+            self._signing,
+            maybe_older,
+            standing,
         )
         self.exchanges[wallet_id] = Exchange(self.members[wallet_id], self.fellows)
 

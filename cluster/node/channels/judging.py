@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from typing import TypeVar
 
 from cluster.channels.host_requests import NameHost
@@ -96,8 +96,8 @@ class Judging:
 
     # Opening.
 
-    def ask_verdict(self, order: AskVerdict, turn: Turn) -> Judged:
-        """Approve a proposal, or raise Refusal. A verdict is stored, and counts against the limits at once."""
+    def ask_verdict(self, order: AskVerdict, turn: Turn, check: Callable[[Proposal], None]) -> Judged:
+        """Approve a proposal, or raise Refusal, as `check` may. A verdict is stored, and counts at once."""
         membership, proposal = self._membership, order.proposal
         membership.check_ready()
         if proposal not in self.decisions.approved:
@@ -107,6 +107,7 @@ class Judging:
             self._check_place(proposal, now_ms)
             opening, standing = self._opening(proposal, client), self._standing(proposal, now_ms)
             _refuse(opening_violations(self._profile, opening, standing))
+            check(proposal)
             self._check_chain(proposal)
             self.decisions.store(Approved(proposal, now_ms, client), turn)
         return Judged(sign_verdict(membership.group, proposal, membership.index, membership.sign))

@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
+from functools import partial
 from typing import TYPE_CHECKING
 
 from cluster.channels import hosts, orders
+from cluster.channels.addresses import Standing
 from cluster.channels.handover import HandoverOrder
 from cluster.channels.orders import Done, Order, Reply
 from cluster.channels.reports import Report
@@ -20,6 +22,7 @@ from cluster.node.channels.exits import Exits
 from cluster.node.channels.following import Follower
 from cluster.node.channels.hosts import Hosts
 from cluster.node.channels.judging import Judging
+from cluster.node.channels.mainnet import MainnetRules
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.older import check_upgrade
 from cluster.node.channels.outlook import AT_RISK
@@ -84,6 +87,7 @@ class Member:
         records: RecordLog,
         signing: SigningHandler,
         maybe_older: Callable[[], Collection[bytes]],
+        standing: Callable[[], Standing],
     ) -> None:
         self.membership = membership
         self._judge, self._maybe_older = judge, maybe_older
@@ -100,6 +104,7 @@ class Member:
         self.follower.listeners.append(self.coming_back.certified)
         self.judging = Judging(membership, judge, self.claiming.view)
         self.hosts = Hosts(membership, secrets, judge, self.judging)
+        self._mainnet = MainnetRules(membership, standing, lambda: self.chain.claimed() if self.chain else {})
         self.preimages = PreimageOpener(
             membership, secrets, self.claiming, self.judging.gate.channels_covered
         )
@@ -181,7 +186,6 @@ class Member:
 
     def obey(self, coordinator: bytes, turn: Turn, order: Order) -> Reply:
         """Carry out a coordinator's order, or raise Refusal or NoncesGone."""
-        self.membership.check_network()
         if isinstance(order, _OfAnyCoordinator):
             return self._obey_anybody(coordinator, order, turn)
         if isinstance(order, hosts.ShowHost):
@@ -196,12 +200,13 @@ class Member:
         if isinstance(order, HandoverOrder):
             return self.retiring.obey(order, turn)
         self.membership.check_ready()
-        return self._obey_host(order, turn)
+        return self._obey_host(coordinator, order, turn)
 
-    def _obey_host(self, order: Order, turn: Turn) -> Reply:
+    def _obey_host(self, host: bytes, order: Order, turn: Turn) -> Reply:
         match order:
             case orders.AskVerdict():
-                return self.judging.ask_verdict(order, turn)
+                check = partial(self._mainnet.check, host=host, oracles=self.judging.oracle_rule)
+                return self.judging.ask_verdict(order, turn, check)
             case orders.AskAbandon():
                 return self.judging.ask_abandon(order, turn)
             case orders.AskPayment():

@@ -35,8 +35,6 @@ from lightning.log.steps import Certificate, Fact, Verdict
 from lightning.notes import ChannelNote, channel_of
 from lightning.values import MAX_CHANNELS, Refusal
 
-MAINNET = "channel-mainnet"
-
 _T = TypeVar("_T")
 
 
@@ -94,17 +92,10 @@ class Membership:
 
     def fault(self) -> Refusal | None:
         """Return why this member gives no acknowledgement, verdict or opening now, or None. It still signs claims."""
-        if self.group.network == "mainnet":
-            return Refusal(MAINNET, "channels are not available on mainnet")
         if self.state.epoch != self.group.epoch:
             # An old member opens nothing once it has the certificate of `members`, and a new one nothing before.
             return Refusal(NOT_READY, "the wallet's channels are in the hands of other members than this one")
         return self.continuity.fault()
-
-    def check_network(self) -> None:
-        """Raise Refusal on mainnet, where this member carries out no order at all."""
-        if self.group.network == "mainnet":
-            self.check_ready()
 
     @property
     def is_ready(self) -> bool:

@@ -131,6 +131,10 @@ class SharedChain:
         """Return the fellows that have lately offered block proofs."""
         return sorted(key for key in self._heard_ms if self.offers[key].serves_blocks)
 
+    def claimed(self) -> dict[bytes, bytes]:
+        """Return, by fellow, the oracle key that it claims to hold."""
+        return {key: offer.oracle for key, offer in self.offers.items() if offer.oracle}
+
     def ask_oracles(self, query: AttestationsQuery, turn: Turn) -> None:
         """Send a query to each fellow that claims to be one of its oracles."""
         for fellow in (key for key in self._heard_ms if self.offers[key].oracle in query.keys):
@@ -214,9 +218,8 @@ class SharedChain:
                 "run `assent chain use URL --node` on another"
             )
         if rule is not None and self.follower is not None:
-            claimed = {key: offer.oracle for key, offer in self.offers.items() if offer.oracle}
             me = group.members[membership.index]
-            known = rule, roster, membership.wallet.charter, me, claimed, membership.named_host
+            known = rule, roster, membership.wallet.charter, me, self.claimed(), membership.named_host
             if fault := blinding_fault(*known) or silencing_fault(*known):
                 yield fault
         if self._claiming.is_behind:

@@ -125,7 +125,7 @@ def test_a_malformed_peer_is_one_line(text):
         (("deal", "--key", "regtest:00"), 2, "conflicting-options"),
         (("deal", "--key", "regtest:00", "--out", "a.book"), 2, "invalid-dealing-key"),
         (("deal", "--key", f"signet:{NODE}", "--out", "a.book"), 2, "invalid-dealing-key"),
-        (("deal", "--key", f"mainnet:{NODE}", "--out", "a.book"), 4, "channels-on-mainnet"),
+        (("deal", "--key", f"mainnet:{NODE}", "--out", "a.book"), 2, "invalid-dealing-key"),
         (("deal", "--out", "pass"), 3, "file-exists"),
         (("upload", "pass"), 2, "invalid-book"),
         (("setup", "--name", "other", "--threshold", "3"), 2, "invalid-channel-shape"),
@@ -139,13 +139,10 @@ def test_bad_input_contacts_nobody(at_home, words, exit_code, expected):
 
 
 @pytest.mark.slow
-def test_without_a_channel_wallet_or_on_mainnet_nothing_starts(tmp_path, command, monkeypatch):
+def test_without_a_channel_wallet_nothing_starts(tmp_path, command, monkeypatch):
     a_home(tmp_path)
     monkeypatch.chdir(tmp_path)
     assert command("channel", "list", fails=3) == "no-channel-wallet"
-    Path("client/regtest").rename("client/mainnet")
-    for words in (("setup",), ("deal",), ("list",), ("open", f"{NODE}@peer.invalid:1", "1btc")):
-        assert command("channel", *words, fails=4) == "channels-on-mainnet"
 
 
 @pytest.mark.slow

@@ -169,14 +169,6 @@ def test_a_wallet_reshared_to_a_shape_without_a_quorum_does_not_stop_the_coordin
     assert not any(wallet.parts.log.leads for wallet in cluster.coordinator.host.wallets.values())
 
 
-def test_mainnet_is_refused(monkeypatch):
-    cluster, group_of = Cluster(), host_module.group_of
-    monkeypatch.setattr(host_module, "group_of", lambda *known: replace(group_of(*known), network="mainnet"))
-    cluster.restart(HOST)
-    assert cluster.request_open().refused.tag == cluster.upload(0).refused.tag == "channel-mainnet"
-    assert not any(wallet.parts.log.leads for wallet in cluster.coordinator.host.wallets.values())
-
-
 @pytest.mark.parametrize(
     "change",
     [

@@ -65,11 +65,10 @@ def test_a_forbidden_shape_is_refused_before_any_owner_is_asked(world, changes):
     assert not any(world.node(name).questions(world.now) for name in world.node_names)
 
 
-@pytest.mark.parametrize("change", [{"network": "mainnet"}, "eight members"])
-def test_mainnet_and_an_eighth_member_are_refused(world, change):
+def test_an_eighth_member_is_refused(world):
     charter = channel_charter(world)
     check_proposal(charter, channel_spec(charter), world.roster, FIT)
-    changes = {"members": charter.members[:1] * 8, "t": 4} if isinstance(change, str) else change
+    changes = {"members": charter.members[:1] * 8, "t": 4}
     with pytest.raises(BadMessage) as caught:
         check_proposal(replace(charter, **changes), channel_spec(charter), world.roster, FIT)
     assert caught.value.code == "channel-shape"

@@ -11,9 +11,16 @@ from tests.lightning.attacks import (
     test_tags_of_payments,
     test_tags_of_the_log,
     test_tags_of_verdicts,
+    test_tags_on_mainnet,
 )
 
-FILES = test_tags_of_claims, test_tags_of_payments, test_tags_of_the_log, test_tags_of_verdicts
+FILES = (
+    test_tags_of_claims,
+    test_tags_of_payments,
+    test_tags_of_the_log,
+    test_tags_of_verdicts,
+    test_tags_on_mainnet,
+)
 WITHOUT_ATTACK = {
     Tag.SAFE_TYPE: "only the host checks it; members build no other type, and take no update before `funded`",
     "policy-wallet-known": "a node without a share of the wallet is no member, so no order reaches its policy",

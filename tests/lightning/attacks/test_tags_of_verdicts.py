@@ -95,6 +95,13 @@ def fund_channels_beyond_the_budget():
     return opening(world)
 
 
+def pass_the_total_by_a_pending_channel_of_each_side():
+    world = GateWorld()
+    world.set_policy("  max:", f"  total: {2 * SATS - 1}sat\n  max:")
+    opening(world, we_fund=False)()
+    return opening(world)
+
+
 def bind_exit_coins_by_a_tiny_channel_of_the_peer():
     return opening(GateWorld(), we_fund=False, sats=99_999)
 
@@ -200,6 +207,7 @@ ATTACKS = [
     Attack(BOOK_TAG, put_the_hosts_locks_under_the_dealers_name),
     Attack(tags.FUNDING_MAX, open_one_channel_that_is_too_large),
     Attack(tags.VELOCITY_FUNDING, fund_channels_beyond_the_budget),
+    Attack(tags.TOTAL, pass_the_total_by_a_pending_channel_of_each_side),
     Attack(tags.ACCEPT, bind_exit_coins_by_a_tiny_channel_of_the_peer),
     Attack(tags.QUOTA, bind_exit_coins_by_many_channels_of_the_peer),
     Attack(tags.DELAY, leave_one_block_for_justice),

@@ -17,7 +17,6 @@ from cluster.messages.kinds import NO_ID, Kind
 from cluster.node.channels import batches, following
 from cluster.node.channels.handler import REPORT_EVERY_MS
 from cluster.node.channels.member import NOT_THE_HOST
-from cluster.node.channels.membership import MAINNET
 from cluster.records.members import Suspended
 from lightning.log.steps import CertifiedEntry, FactKind
 from lightning.values import encode
@@ -93,13 +92,6 @@ def test_a_suspended_host_cannot_drive_the_log():
     assert member.send(encode(Orders(asked))) is None
     suspend(OTHER)  # with no coordinator left, a node listens to all of them again
     assert is_only_for_the_host(member.batch(*asked)) and "suspended" in member.report().trouble
-
-
-def test_every_order_is_refused_on_mainnet():
-    world = World().open()
-    member, asked = world.members[0], every_order(world)
-    member.member.membership.group = replace(world.group, network="mainnet")
-    assert set(tags(member.batch(*asked))) == {MAINNET} and "mainnet" in member.report().trouble
 
 
 def test_orders_about_an_unknown_channel_or_wallet_are_refused():
