@@ -272,8 +272,11 @@ def read_spend(group: Group, channel: Channel, tx: Tx, height: int, point: bytes
 
 def is_our_point(terms: Terms, tx: Tx, point: bytes) -> bool:
     """Return True if `tx` pays our delayed key for this per-commitment point. Raise ValueError if that is no point."""
-    trees = commitment.trees(terms, point, is_ours=True)
-    return any(output.script in (trees.to_local.script, trees.local_anchor.script) for output in tx.outputs)
+    trees, paid = commitment.trees(terms, point, is_ours=True), [output.script for output in tx.outputs]
+    # The peer can name our delayed key for any point as its payment key, so its own anchor proves nothing.
+    if trees.remote_anchor.script in paid:
+        paid.remove(trees.remote_anchor.script)
+    return trees.to_local.script in paid or trees.local_anchor.script in paid
 
 
 def _terms(channel: Channel) -> Terms:
