@@ -24,16 +24,21 @@ MAX_CLOSES = 4
 
 def check_funding_spend(channel: Channel, terms: Terms, tx: Tx) -> Tx:
     """Return `tx` with the output that it spends. Raise Refusal unless it is our commitment or a close, signed."""
-    funding = commitment.funding_output(terms)
-    tx, witness = replace(tx, spent=(funding,)), tx.inputs[0].witness
-    is_plain = len(tx.inputs) == len(witness) == 1 and not tx.inputs[0].script_sig
-    if not is_plain or not schnorr_verify(funding.script[2:], tx.digest(), witness[0]):
+    tx = replace(tx, spent=(commitment.funding_output(terms),))
+    if not is_signed_close(terms, tx):
         raise Refusal(ClaimTag.PUBLISHED, "the transaction has no valid signature for the funding coin")
     if commitment.number_of(terms, tx) is not None and our_commitment(channel, tx.txid()) is None:
         raise Refusal(
             ClaimTag.PUBLISHED, "the transaction is no live commitment of ours that this member knows"
         )
     return tx
+
+
+def is_signed_close(terms: Terms, tx: Tx) -> bool:
+    """Return True if the only input of `tx` has a valid signature for the funding coin."""
+    funding, witness = commitment.funding_output(terms), tx.inputs[0].witness
+    is_plain = len(tx.inputs) == len(witness) == 1 and not tx.inputs[0].script_sig
+    return is_plain and schnorr_verify(funding.script[2:], replace(tx, spent=(funding,)).digest(), witness[0])
 
 
 def keep(held: Sequence[Held], new: Held) -> tuple[Held, ...]:
@@ -51,16 +56,21 @@ def keep(held: Sequence[Held], new: Held) -> tuple[Held, ...]:
     return tuple(old for old in (*held, new) if old not in dropped)
 
 
-def unconfirmed(held: Sequence[Held], trace: Trace | None) -> list[Tx]:
+def unconfirmed(held: Sequence[Held], trace: Trace | None, seen: Tx | None = None) -> list[Tx]:
     """Return a channel's held transactions that can still confirm, each parent before its child.
 
     An exit must not wait for a scan, so only an anchor child does: its commitment may have confirmed long ago.
+    `seen` is the last signed close that a block had. If that block is gone, it may be in no mempool.
     """
     ordered = sorted(held, key=lambda item: item.kind is not None)
     if trace is None:
         return [item.tx for item in ordered if item.kind is not ClaimKind.ANCHOR]
     if trace.closing is None:
-        return [item.tx for item in ordered if item.kind in (None, ClaimKind.ANCHOR)]
+        own = [item.tx for item in ordered if item.kind in (None, ClaimKind.ANCHOR)]
+        # It gives way to a commitment that the member holds, since members can pay for that one.
+        if seen is None or any(commitment.is_marked(tx) or tx.txid() == seen.txid() for tx in own):
+            return own
+        return [seen, *own]
     # Once the commitment is in a block, its child would only cost a fee.
     sweeps = [item.tx for item in ordered if item.kind not in (None, ClaimKind.ANCHOR)]
     return [tx for tx in sweeps if all(map(trace.is_unspent, claimed_outputs(tx)))]

@@ -2,16 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from chain.source import Source
+from chain.source import ChainTx, Source
 from cluster.errors import StateError
 from cluster.node.channels.mined import take_block
 from cluster.storage.files import read_private, write_private
+from lightning.bolt3.tx import Tx
+from lightning.publishing import is_signed_close
 from lightning.sightings import Trace, Watch, before_birth, rewind, watched_scripts
 from lightning.values import Value, decode, digest, encode
 
@@ -38,10 +40,13 @@ class _Saved(Value, frozen=True):
 
 
 class ChannelScan:
-    """The traces of one wallet's channels. The file is a cache: without it, the scan starts again."""
+    """The traces of one wallet's channels. The file is a cache: without it, the scan starts again.
 
-    def __init__(self, file: Path) -> None:
-        self._file = file
+    `closes` gets the last signed close that a block had, by channel id, and keeps it through reorganisations.
+    """
+
+    def __init__(self, file: Path, closes: dict[bytes, Tx] | None = None) -> None:
+        self._file, self.closes = file, {} if closes is None else closes
         self._saved = _load(file)
         self._scanner = self._saved.scanner
         self._channels = {progress.trace.watch: progress for progress in self._saved.channels}
@@ -98,7 +103,7 @@ class ChannelScan:
         first = max(scanned + 1, source.first)
         start: int | None = first
         while start is not None and start <= last:
-            start = _scan_until_new_scripts(source, traces, start, last)
+            start = _scan_until_new_scripts(source, traces, start, last, self.closes)
         for trace in traces:
             has_gap = trace.has_gap
             if scanned + 1 < max(source.first, source.stored_from):
@@ -154,14 +159,30 @@ def _rewound(progress: _Progress, height: int) -> _Progress:
     return _Progress(rewind(progress.trace, marks[0][0]), marks[0][0], marks)
 
 
-def _scan_until_new_scripts(source: Source, traces: list[Trace], first: int, last: int) -> int | None:
+def _scan_until_new_scripts(
+    source: Source, traces: list[Trace], first: int, last: int, closes: dict[bytes, Tx]
+) -> int | None:
     """Advance `traces` in place. Return the height to go on from if a block brought new scripts, or None at the end."""
     scripts = _scripts(traces)
     for height, transactions in source.blocks(sorted(scripts), first, last):
         take_block(traces, height, transactions)
+        closes.update(_signed_closes(traces, height, transactions))
         if _scripts(traces) != scripts:
             return height
     return None
+
+
+def _signed_closes(
+    traces: Iterable[Trace], height: int, transactions: Sequence[ChainTx]
+) -> Iterator[tuple[bytes, Tx]]:
+    """Yield the channel and the whole transaction of each close in this block, unless its witness is false."""
+    for trace in traces:
+        if trace.closing is not None and trace.closing.height == height:
+            txid = trace.closing.tx.txid()
+            for raw in (tx.raw for tx in transactions if tx.txid == txid):
+                with suppress(ValueError):
+                    if is_signed_close(trace.watch.terms, close := Tx.parse(raw, most=len(raw))):
+                        yield trace.watch.channel, close
 
 
 def _scripts(traces: Iterable[Trace]) -> set[bytes]:

@@ -76,6 +76,8 @@ class ChannelWatch:
         self._sights: Mapping[bytes, tuple[Sight, Now]] = {}
         self._given: dict[bytes, Sight] = {}
         self._followed: dict[bytes, _Followed] = {}
+        self._closes: dict[bytes, dict[bytes, Tx]] = {}
+        """The scans' `closes` by wallet id. They outlast a connection."""
         self._source: Source | None = None
         self._rate: tuple[bytes, int] = (b"", 0)
         self._rate_failure = ""
@@ -157,7 +159,8 @@ class ChannelWatch:
     def _follow(self, wallet_id: bytes, public: PublicWallet) -> _Followed:
         if wallet_id not in self._followed:
             coins_file = self._datadir.coins_file(wallet_id)
-            scan = ChannelScan(coins_file.with_name(f"channels-{wallet_id.hex()[:16]}.scan"))
+            scan_file = coins_file.with_name(f"channels-{wallet_id.hex()[:16]}.scan")
+            scan = ChannelScan(scan_file, self._closes.setdefault(wallet_id, {}))
             # Copy the public wallet, so that this thread and the node's loop do not share an address cache.
             self._followed[wallet_id] = _Followed(scan, WalletDb(coins_file, replace(public)))
         return self._followed[wallet_id]
@@ -216,7 +219,12 @@ def _broadcast(source: Source, tip: Tip, followed: _Followed, work: ChainWork) -
     An offer may take seconds, so the chain is looked at again between two channels.
     """
     traces, now_s = followed.scan.traces(tip.height), time.monotonic()
-    wanted = {key: txs for key, held in work.held.items() if (txs := unconfirmed(held, traces.get(key)))}
+    closes = followed.scan.closes
+    wanted = {
+        key: txs
+        for key in {**work.held, **closes}
+        if (txs := unconfirmed(work.held.get(key, ()), traces.get(key), closes.get(key)))
+    }
     offers = followed.offers = {key: offer for key, offer in followed.offers.items() if key in wanted}
     due = [key for key, txs in wanted.items() if _is_due(offers.get(key), tip, txs, now_s)]
     if due:
