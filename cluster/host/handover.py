@@ -194,7 +194,8 @@ class HandoverLeader:
             [page] = yield from old_rounds.ask_signers(
                 AskPastHtlcs(channel.id, start), PastPage, (author,), lambda member, page: True
             )
-            if page.start != start or page.end <= start:
+            # New members take any old member's page, so a repeat of another's would count here and not there.
+            if (page.member, page.channel, page.start) != (author, channel.id, start) or page.end <= start:
                 raise Refusal(Trouble.MEMBER_FAULT, "an old member's page of HTLC outputs is not the next")
             there = [*wallet.members.awake(), *wallet.members.returning()]
             answers = yield from wallet.rounds.ask(ShowPastHtlcs(page), Done, need=len(there), members=there)

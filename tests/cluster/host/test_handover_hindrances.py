@@ -34,6 +34,30 @@ def test_an_old_member_that_drips_its_pages_does_not_delay_the_new_members():
     assert not cluster.channel.must_close
 
 
+def test_an_old_member_that_repeats_anothers_pages_does_not_cut_off_a_slow_honest_one():
+    cluster, others, asked_ms = dealt(), {}, {}
+    slow, old = cluster.seats["node2"].identity, cluster.group
+
+    def answer(member, order, reply):
+        if not isinstance(reply, PastPage):
+            return reply
+        if member == 1:
+            return others.setdefault(order.start, reply)
+        if member == 0:
+            return others.get(order.start)
+        # As with a long history on a slow disk: a page takes eight seconds, and there are several.
+        if cluster.now.monotonic_ms - asked_ms.setdefault(order.start, cluster.now.monotonic_ms) < 8_000:
+            return None
+        del asked_ms[order.start]
+        outputs = tuple(each for each in reply.outputs if each[0] == reply.start)
+        page = replace(reply, end=reply.start + 1, outputs=outputs)
+        return replace(page, signature=slow.sign(page.message(old, cluster.state.epoch)))
+
+    cluster.tamper = lambda member, *rest: answer(member, *rest) if member < 3 else rest[1]
+    cluster.wait(lambda: cluster.state.retiring is not None)
+    assert cluster.run(lambda: cluster.state.retiring is None, ms=70_000)
+
+
 @pytest.mark.parametrize("wakes", [True, False])
 def test_the_host_waits_a_while_for_a_sleeper_whose_vouch_keeps_the_channel_open(wakes):
     cluster = dealt()
