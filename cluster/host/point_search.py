@@ -17,6 +17,9 @@ from lightning.book import BookHeader
 from lightning.values import Refusal
 from lightning.views import ChannelView, Claim, ClaimKind
 
+AGAIN_MS = 3_600_000
+"""After how long a request repeats a search that has failed."""
+
 _NO_BOOK = Refusal(Trouble.NO_BOOK, "none of the host's books fits that commitment")
 
 
@@ -27,7 +30,13 @@ class PointSearch:
         self._wallet, self._lost = wallet, lost
         self._tried: dict[bytes, dict[bytes, int]] = {}
         """By channel and book, the number of points that the members have been shown."""
+        self._shown_ms = 0
         self.worker = Worker(self._choose)
+
+    def repeat(self) -> None:
+        """Forget searches that ended long ago. The fitting point may have reached no honest member that still runs."""
+        if not self.worker.is_busy and self._wallet.context.now_ms - self._shown_ms >= AGAIN_MS:
+            self._tried.clear()
 
     def trouble(self, view: ChannelView | None) -> Refusal | None:
         """Return why the coins of a mined commitment are not found, or None unless the search has failed."""
@@ -60,3 +69,4 @@ class PointSearch:
             if len(judged := answers.refused.keys() - answers.waiting) <= wallet.group.f:
                 raise wallet.members.too_few(wallet.group.f + 1, judged)
         self._tried.setdefault(view.channel, {})[header.id] = end
+        self._shown_ms = wallet.context.now_ms

@@ -100,6 +100,7 @@ class Recovery:
         elif isinstance(asks, RecoverChannels):
             check_host(self._wallet)
             self._check_lost()
+            self.search.repeat()
             if _KEY not in self._shelf.open:
                 self._shelf.put(True, _KEY, is_open=True)
         else:

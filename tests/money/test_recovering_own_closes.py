@@ -11,7 +11,11 @@ from worlds.homely import PASS
 from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.health import health_of
 from cluster.admin.channel_health import member_health
+from cluster.channels.host_requests import RecoverChannels
 from cluster.errors import Refused, StateError
+from cluster.host import point_search
+from cluster.node.channels.claim_view import ClaimView
+from lightning.duties import Standing
 
 pytestmark = pytest.mark.slow
 
@@ -42,10 +46,14 @@ def swept_sats(cluster, view):
     return cluster.balance_sats() - before_sats
 
 
-def test_the_command_fails_without_the_book_and_sweeps_with_the_clients_copy(tmp_path, monkeypatch, capsys):
+@pytest.fixture
+def purse(tmp_path, monkeypatch, capsys):
     monkeypatch.setattr(channel_client, "Hosted", Hosts)
     monkeypatch.setattr(channel_client._Link, "connected", lambda link: True)
-    purse = Purse(lay_down(tmp_path, monkeypatch), tmp_path, monkeypatch, capsys)
+    return Purse(lay_down(tmp_path, monkeypatch), tmp_path, monkeypatch, capsys)
+
+
+def test_the_command_fails_without_the_book_and_sweeps_with_the_clients_copy(purse):
     cluster, words = purse.cluster, ("channel", "recover", "--yes", "--wait", "0s", *PASS)
     for _ in range(5):  # beyond the points of one message
         cluster.exchange()
@@ -84,4 +92,27 @@ def test_a_commitment_without_an_output_of_the_peer_is_found_among_other_books()
     [noted] = cluster.about_host().channels
     assert (noted.trouble.tag, noted.view.waiting_sats) == ("channel-no-book", view.waiting_sats)
     cluster.upload(0)
+    assert swept_sats(cluster, view) > view.waiting_sats - 2_000
+
+
+@longer
+def test_members_of_release_12_see_no_such_coins_and_the_command_says_so(purse, monkeypatch):
+    monkeypatch.setattr(Standing, "_unplaced_sats", lambda standing: 0)
+    close_and_lose_all(purse.cluster)
+    [lost] = purse("channel", "recover", "--yes", "--wait", "0s", *PASS)["channels"]
+    assert "release 12" in lost["trouble"]
+
+
+@longer
+def test_a_search_whose_point_reached_no_member_begins_again_on_a_later_request(monkeypatch):
+    cluster = Hosts().open()
+    view = close_and_lose_all(cluster)
+    with monkeypatch.context() as patch:
+        patch.setattr(ClaimView, "_learn_point", lambda view, claim: None)
+        cluster.upload(0)
+        cluster.wait(lambda: cluster.about_host().channels[0].trouble)
+    assert cluster.about_host(RecoverChannels()).channels[0].trouble.tag == "channel-no-book"
+    monkeypatch.setattr(point_search, "AGAIN_MS", 1_000)
+    cluster.run(ms=2_000)
+    assert cluster.about_host(RecoverChannels()).channels[0].trouble is None
     assert swept_sats(cluster, view) > view.waiting_sats - 2_000
