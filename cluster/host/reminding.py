@@ -44,14 +44,16 @@ class Reminders:
         wallet, state = self._wallet, self._wallet.records.state
         self._retry_at_ms[member, count] = wallet.context.now_ms + RETRY_MS
         others = [other for other in wallet.members.awake() if other != member]
+        is_whole = len(others) + 1 == wallet.group.n
         for channel in state.channels:
             if last_in_doubt(wallet.group, state, member, channel) is not None:
-                yield from self._pass_on(channel, others, member)
-        if len(others) + 1 == wallet.group.n:  # else a sleeper may be the second one that has an output
+                is_whole &= yield from self._pass_on(channel, others, member)
+        if is_whole:  # else the one that gave no page may be the second one that has an output
             self._served[member] = count
 
-    def _pass_on(self, channel: Channel, others: list[int], member: int) -> Job[None]:
-        rounds, f, start = self._wallet.rounds, self._wallet.group.f, 0
+    def _pass_on(self, channel: Channel, others: list[int], member: int) -> Job[bool]:
+        """Pass on the pages about one channel, and return True if the member took those of all the others."""
+        rounds, f, start, is_whole = self._wallet.rounds, self._wallet.group.f, 0, True
         while channel.theirs and start < channel.theirs[0].number:
             answers = yield from rounds.ask(
                 AskPastHtlcs(channel.id, start),
@@ -67,6 +69,8 @@ class Reminders:
             if len(ends) <= f:
                 raise rounds.failure(answers, f + 1)
             start = sorted(ends)[-f - 1]  # so that a hostile member's short page sets no pace
+            is_whole &= len(ends) == len(others)
+        return is_whole
 
 
 def _is_next(start: int, member: int, page: PastPage) -> bool:

@@ -159,3 +159,31 @@ def test_a_restored_member_gets_the_old_htlc_outputs_but_not_those_that_one_memb
     cluster.wait_until_back("node3")
     cluster.run(ms=3_000)
     assert any(past("node1")) and past("node3") == past("node1")
+
+
+@longer
+def test_the_pages_are_passed_again_if_a_member_that_reports_gave_none(monkeypatch):
+    monkeypatch.setattr("cluster.host.reminding.RETRY_MS", 25_000)
+    cluster = Restoring(3, 4).accept()
+    cluster.be_paid(cluster.invoice(20_000_000))
+    cluster.exchange()
+    revoked, silent = range(cluster.channel.theirs[0].number), {2}
+
+    def past(name):
+        return [cluster.member(name).claiming.past.of(cluster.channel_id, number) for number in revoked]
+
+    def withhold(member, order, reply):
+        if member == 1 or not isinstance(reply, PastPage):
+            return reply
+        if member:
+            return None if member in silent else reply
+        page = replace(reply, outputs=())
+        return replace(page, signature=cluster.seats["node0"].identity.sign(page.message(cluster.group, b"")))
+
+    cluster.tamper = withhold
+    cluster.restore("node3")
+    cluster.wait_until_back("node3")
+    cluster.run(ms=20_000)
+    assert not any(past("node3"))
+    silent.clear()
+    assert cluster.run(lambda: any(past("node3")), ms=15_000) and past("node3") == past("node1")

@@ -130,6 +130,8 @@ def test_a_forced_close_is_broadcast_paid_for_and_swept(core, backend, tmp_path,
 
         closing_tx = node.sight().traces[world.channel.id].closing
         assert node.proven_to_a_fellow(closing_tx.height, closing_tx.tx.txid()) == closing_tx.tx.txid()
+        whole = node.watch._closes[node.wallet.wallet_id][world.channel.id]
+        assert whole.txid() == closing_tx.tx.txid() and whole.inputs[0].witness
 
         rival = world.parties.channel(b"f" * 32, btcd("getblockcount"), index=1, stage=Stage.FUNDING)
         world.add(replace(rival, funding_inputs=(child.inputs[1].outpoint,)))
