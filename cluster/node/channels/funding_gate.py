@@ -151,6 +151,13 @@ class FundingGate:
             return view.waiting_sats > 0
         return channel.proposal.we_fund and self._has_exit(channel) and not self._is_given_up(channel)
 
+    def unswept_sats(self, channel: Channel) -> int:
+        """Return what a channel that has ended has yet to pay the wallet. Without a view, that may be all of it."""
+        view = self._views(channel.id)
+        if view is None:
+            return channel.proposal.sats if channel.stage is Stage.CLOSED else 0
+        return view.waiting_sats if view.closing_height else 0
+
     def free_coins_sats(self, wallet: WalletOnChain, without: frozenset[OutPoint] = frozenset()) -> list[int]:
         """Return the amounts of the confirmed coins, and of the change of fundings, that no signed spend uses."""
         unconfirmed = self._unconfirmed(wallet)

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import TypeVar
+
+from msgspec.structs import replace
 
 from cluster.channels.host_requests import NameHost
 from cluster.channels.orders import BEHIND, NOT_READY, AskAbandon, AskVerdict, Judged
@@ -180,7 +182,7 @@ class Judging:
             membership.group.f,
             now_ms,
             self._judge.frozen(membership.wallet_id),
-            tuple(self._counted(old) for old in held),
+            (*map(self._counted, held), *self._unswept()),
             tuple(self._counted(old.proposal, old.at_ms) for old in ours),
             tuple(self._counted(old.proposal, old.at_ms) for old in theirs),
         )
@@ -191,6 +193,13 @@ class Judging:
         return [
             channel for channel in channels if channel.stage not in ended or self.gate.needs_exit(channel)
         ]
+
+    def _unswept(self) -> Iterator[Counted]:
+        """Yield what closed channels have yet to return. A hostile dealer can still take a delayed output."""
+        live = {channel.id for channel in self._live_channels()}
+        for channel in self._membership.state.channels:
+            if channel.id not in live and (sats := self.gate.unswept_sats(channel)):
+                yield replace(self._counted(channel.proposal), sats=sats)
 
     def _counted(self, proposal: Proposal, at_ms: int = 0) -> Counted:
         return Counted(proposal.sats, self._membership.roster.name_of(proposal.book.dealer), at_ms)
