@@ -93,21 +93,35 @@ class Pricing:
         duty = self.duty
         for coins in self._coin_choices(busy, reserved) if duty.kind.needs_coins else [()]:
             fee_sats = self._bid_sats(len(coins))
-            if fee_sats is None:
+            if fee_sats is None or (self._is_for_htlc_success and fee_sats > self._spare_sats(busy)):
                 return None
             if duty.free_sats + sum(coin.sats for coin in coins) - fee_sats >= DUST_SATS:
                 return self._claim(coins, fee_sats)
         return None
 
     def _with_all_coins(self, busy: Container[Outpoint]) -> Claim | None:
-        """Return an HTLC-success for what the coins can pay. A fee below the bid may still confirm in time."""
-        if self.duty.kind is not ClaimKind.HTLC_SUCCESS:
+        """Return a claim with a deadline for what the coins can pay. A fee below the bid may still confirm in time."""
+        if not self._is_for_htlc_success:
             return None
-        usable = (coin for coin in self._sight.coins if coin.outpoint not in busy)
-        coins = sorted(usable, key=lambda coin: (coin.sats, coin.outpoint))[-MAX_FEE_COINS:]
-        fee_sats, bid_sats = sum(coin.sats for coin in coins) - DUST_SATS, self._bid_sats(len(coins))
+        coins = self._largest_coins(busy)
+        fee_sats, bid_sats = self._spare_sats(busy), self._bid_sats(len(coins))
         is_possible = bid_sats is not None and self._least_sats(len(coins)) <= fee_sats <= bid_sats
         return self._claim(coins, fee_sats) if is_possible else None
+
+    @property
+    def _is_for_htlc_success(self) -> bool:
+        """True for an HTLC-success, and for the anchor child of a commitment that one must follow."""
+        kind = self.duty.kind
+        return kind is ClaimKind.HTLC_SUCCESS or (kind is ClaimKind.ANCHOR and self.duty.deadline > 0)
+
+    def _largest_coins(self, busy: Container[Outpoint]) -> list[WalletCoin]:
+        usable = (coin for coin in self._sight.coins if coin.outpoint not in busy)
+        return sorted(usable, key=lambda coin: (coin.sats, coin.outpoint))[-MAX_FEE_COINS:]
+
+    def _spare_sats(self, busy: Container[Outpoint]) -> int:
+        """Return the most that the coins can pay. An anchor child leaves up to half of them for the HTLC-success."""
+        total_sats = sum(coin.sats for coin in self._largest_coins(busy))
+        return total_sats - max(DUST_SATS, min(total_sats, self.duty.urgent_sats or 0) // 2)
 
     def _claim(self, coins: Sequence[WalletCoin], fee_sats: int) -> Claim:
         duty, outpoints = self.duty, tuple(coin.outpoint for coin in coins)

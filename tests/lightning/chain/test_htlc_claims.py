@@ -253,6 +253,17 @@ def test_the_owner_hears_when_no_coin_can_pay_for_the_second_level(world):
     assert (second_level(world), len(world.report().warnings)) == ([], 1)
 
 
+@pytest.mark.parametrize("feerate", [20_000, 100_000], ids=["the bid takes nearly all", "the bid is more"])
+def test_in_a_fee_spike_an_anchor_child_and_the_htlc_success_share_the_coins(world, feerate):
+    world.feerate = feerate
+    world.give(40_000)
+    channel = world.open(htlc(False, 0, world.chain.height + 36, 500_000))
+    world.publish(world.parties.commitment(channel, is_ours=True))
+    assert len(world.report().warnings) == 1
+    assert [tx.fee_sats() for tx in world.claim()[1:]] == [20_000]
+    assert [tx.fee_sats() for tx in world.claim()] == [20_000]
+
+
 def test_an_anchor_child_rises_towards_an_expiry_but_only_to_half_of_what_expires(world):
     world.feerate = 1_000
     world.give(400_000)
