@@ -155,6 +155,10 @@ class CrossChecked:
         """Rebroadcast quickly through every backend, with the same result as `send`."""
         self._through_all(lambda source: source.offer(raw))
 
+    def offer_package(self, parent: bytes, child: bytes) -> None:
+        """Offer a package to every backend, with the same result as `send`."""
+        self._through_all(lambda source: source.offer_package(parent, child))
+
     def _through_all(self, broadcast: Callable[[Source], None]) -> None:
         faults = []
         for source in self._sources:

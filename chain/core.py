@@ -303,6 +303,14 @@ class Core(Server):
         except ChainFault as fault:  # the request may have arrived, and only its reply been lost
             raise NoEvidence(str(fault)) from None
 
+    def offer_package(self, parent: bytes, child: bytes) -> None:
+        """Broadcast a transaction with a child that pays for it. Bitcoin Core relays such a pair from version 28 on."""
+        reply = self._call("submitpackage", [parent.hex(), child.hex()])
+        with parsing_reply(self.where):
+            result = str(reply["package_msg"])
+        if result != "success":
+            raise NotTaken(f"the network refuses the package: {result[:160]}")
+
 
 def _utxos_as_transactions(unspents: Sequence[Mapping[str, Any]]) -> Iterator[tuple[int, ChainTx]]:
     coins: dict[tuple[int, bytes, bool], dict[int, tuple[bytes, int]]] = {}

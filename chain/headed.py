@@ -12,7 +12,7 @@ from btclib.block.block_header import BlockHeader
 
 from chain.connection import parsing_reply
 from chain.headers import Headers
-from chain.source import ChainFault, ChainTx, MerkleProof, Reporter, Step, Tip
+from chain.source import ChainFault, ChainTx, MerkleProof, NotTaken, Reporter, Step, Tip
 from taproot import Network, OutPoint
 
 HEADERS_PER_BATCH = 2_000
@@ -75,6 +75,10 @@ class HeaderBackend:
 
     def recheck(self, scripts: Iterable[bytes]) -> None:
         """Do nothing. The Electrum backend overrides this to discard its cached transaction history of `scripts`."""
+
+    def offer_package(self, parent: bytes, child: bytes) -> None:
+        """Raise NotTaken, because only Bitcoin Core's RPC takes packages."""
+        raise NotTaken("this backend takes no packages")
 
     def close(self) -> None:
         """Close the header store. Safe to call repeatedly."""

@@ -205,6 +205,9 @@ class Source(Protocol):
         A P2P peer is sent the transaction only if it lacks it, and gets about two seconds to show evidence.
         """
 
+    def offer_package(self, parent: bytes, child: bytes) -> None:
+        """Broadcast a transaction with a child that pays for it. Only Bitcoin Core's RPC can; others raise NotTaken."""
+
     def rate(self) -> float:
         """Return an estimate of the current fee rate (sat/vB), based on recent blocks where the backend has them."""
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import threading
 import time
 from collections.abc import Mapping, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
@@ -232,11 +232,25 @@ def _broadcast(source: Source, tip: Tip, followed: _Followed, work: ChainWork) -
         last = offers.get(key)
         # Each HTLC may bring a claim of its own, and the earlier ones need no second offer in one block.
         taken = last.txids if last is not None and last.tip == tip.hash and not last.failure else ()
-        failures = [
-            failure for tx in wanted[key] if tx.txid() not in taken and (failure := _offer(source, tx))
-        ]
-        offers[key] = _Offer(tip.hash, tuple(tx.txid() for tx in wanted[key]), now_s, "".join(failures[-1:]))
+        failure = _offer_all(source, [tx for tx in wanted[key] if tx.txid() not in taken])
+        offers[key] = _Offer(tip.hash, tuple(tx.txid() for tx in wanted[key]), now_s, failure)
     return len(due) > 1
+
+
+def _offer_all(source: Source, txs: Sequence[Tx]) -> str:
+    """Broadcast transactions, parents first, and return why one was not taken, or "".
+
+    A commitment's fee is fixed, so a full mempool takes it only together with its anchor child.
+    """
+    by_txid = {tx.txid(): tx for tx in txs}
+    failures = {txid: failure for txid, tx in by_txid.items() if (failure := _offer(source, tx))}
+    for txid, child in by_txid.items():
+        if txid in failures and (parent_txid := child.inputs[0].txid) in failures:
+            del failures[txid]  # it would only say that the parent is missing
+            with suppress(ChainFault):
+                source.offer_package(by_txid[parent_txid].to_bytes(), child.to_bytes())
+                del failures[parent_txid]
+    return next(reversed(failures.values()), "")
 
 
 def _is_due(offer: _Offer | None, tip: Tip, txs: Sequence[Tx], now_s: float) -> bool:

@@ -36,6 +36,9 @@ def rpc(scripts_in_a_block: int = 1, asked: list[str] | None = None, **errors: i
         "getblockhash": lambda height: BLOCKS[height].header.hash.hex(),
         "getblockheader": lambda shown, _: BY_HASH[shown].header.serialize().hex(),
         "getmempoolinfo": lambda: {"mempoolminfee": 0.00004},
+        "submitpackage": lambda txs: {
+            "package_msg": "success" if txs == ["01", "02"] else "transaction failed"
+        },
         "getblockfilter": lambda shown: {"filter": coded, "header": "00" * 32},
         "getblock": lambda shown, _: BY_HASH[shown].serialize(check_validity=False).hex(),
     }
@@ -116,6 +119,13 @@ def test_a_long_scan_without_a_filter_index_warns_once_and_shows_progress(tmp_pa
 def test_only_a_verdict_on_the_transaction_is_a_rejection(tmp_path, code, fault):
     with rpc(sendrawtransaction=code) as url, connect(tmp_path, url) as core, pytest.raises(fault):
         core.send(b"\x00")
+
+
+def test_a_package_is_taken_only_if_the_node_reports_success(tmp_path):
+    with rpc() as url, connect(tmp_path, url) as core:
+        core.offer_package(b"\x01", b"\x02")
+        with pytest.raises(NotTaken, match="transaction failed"):
+            core.offer_package(b"\x02", b"\x01")
 
 
 def test_the_least_rate_is_the_mempools(tmp_path):
