@@ -9,9 +9,10 @@ from cluster.judge.profiles import Profiles, Texts
 from cluster.records.journal import PolicyRecord
 from cluster.records.log import NO_WALLET
 from cluster.requests.policy_changes import rule_of
+from policy.profile.channels import COMMITMENT_RATE, MAINNET_COMMITMENT_RATE
 from policy.profile.oracles import MAX_AGE_MS, OracleRule
 from policy.profile.profile import ChangeRule
-from policy.profile.wording import duration
+from policy.profile.wording import duration, rate
 
 _BUILT_IN = """\
 schema: 1
@@ -27,7 +28,7 @@ channels:
   peer_delay: 1008
   our_delay: 2016
   reserve: 200_000sat
-  commitment_rate: 10sat/vB
+  commitment_rate: {commitment_rate}
   exit_rate: 25sat/vB
   close_fee: 20_000sat
 
@@ -58,7 +59,7 @@ tiers:
 change:
 {change}
 """
-"""The rules of `configs/channels.yaml`. A node reads no file, so a test keeps the two equal."""
+"""The rules of `configs/channels.yaml`. A node reads no file, so a test keeps the two equal on test networks."""
 
 _DEALER_CAP = '"{}": 0.5btc'
 
@@ -84,6 +85,7 @@ def first_channel_texts(profiles: Profiles, network: str, dealers: tuple[str, ..
         is_receive_only, layer = is_receive_only or layer.receive_only.value, layer.base
     text = _BUILT_IN.format(
         network=network,
+        commitment_rate=rate(MAINNET_COMMITMENT_RATE if network == "mainnet" else COMMITMENT_RATE),
         receive_only=str(is_receive_only).lower(),
         dealers=", ".join(map(_DEALER_CAP.format, dict.fromkeys(dealers))),
         change=_change_text(ChangeRule() if own is None else rule_of(own)),

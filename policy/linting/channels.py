@@ -6,13 +6,10 @@ from collections.abc import Iterator
 
 from policy.exposure.places import clauses_of
 from policy.linting.remarks import Known, Remark
-from policy.profile.channels import ChannelRule, total_cap
+from policy.profile.channels import COMMITMENT_RATE, MAINNET_COMMITMENT_RATE, ChannelRule, total_cap
 from policy.profile.profile import Profile
 from policy.profile.wording import rate, sats
 from taproot import Network
-
-_LND_RATE = 10_000
-"""The highest fee rate that lnd gives a commitment by default."""
 
 _CLIENT_BLOCKS, _CLIENT_FEE_SATS, _CLIENT_FEE_SHARE = 2_000, 5, 100
 
@@ -53,16 +50,18 @@ def _section(profile: Profile, rule: ChannelRule) -> Iterator[Remark]:
     if rule.reserve_sats * 100 < rule.max_sats:
         text = "is below 1% of `max`, which peers usually demand"
         yield warning(".reserve", text, f"write {sats(-(-rule.max_sats // 100))}")
-    if rule.commitment_rate < _LND_RATE:
+    is_mainnet = profile.network is Network.MAINNET
+    if rule.commitment_rate < (least := MAINNET_COMMITMENT_RATE if is_mainnet else COMMITMENT_RATE):
         text = "is below what lnd may propose, and a refused fee update closes the channel"
-        yield warning(".commitment_rate", text, f"write {rate(_LND_RATE)}")
+        yield warning(".commitment_rate", text, f"write {rate(least)}")
     if rule.payments.blocks < _CLIENT_BLOCKS:
         text = f"is below the {_CLIENT_BLOCKS:_} blocks that clients ask for, so it refuses their payments"
         yield warning(".payments.blocks", text, "leave it out")
     if rule.payments.fee_sats < _CLIENT_FEE_SATS or rule.payments.fee_share < _CLIENT_FEE_SHARE:
         text = f"refuses the default fee cap of clients: 1% of the amount, at least {sats(_CLIENT_FEE_SATS)}"
         yield warning(".payments", text, "raise it, or name a lower cap with each payment")
-    if rule.exit_rate <= rule.commitment_rate:
+    # On mainnet, `commitment_rate` allows for a spike itself.
+    if rule.exit_rate <= min(rule.commitment_rate, COMMITMENT_RATE if is_mainnet else rule.commitment_rate):
         yield warning(
             ".exit_rate", "is not above `commitment_rate`, so it prepares for no fee spike", "raise it"
         )

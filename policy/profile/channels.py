@@ -12,6 +12,12 @@ from taproot import Network
 PEER_DELAY, OUR_DELAY = 1_008, 2_016
 """The fewest blocks that the peer waits after its forced close, and the most that we do. A profile may only tighten."""
 
+COMMITMENT_RATE, MAINNET_COMMITMENT_RATE = 10_000, 50_000
+"""The highest rate that lnd and Eclair usually give a commitment, and one that allows for full mempools.
+
+A peer that funds follows its mempool's minimum fee above the first, and never withdraws an update that we refuse.
+"""
+
 Names = frozenset[str] | None
 """Roster names of clients. None stands for every client."""
 
@@ -63,7 +69,7 @@ class ChannelRule:
     peer_delay: int = PEER_DELAY
     our_delay: int = OUR_DELAY
     reserve_sats: int = 200_000
-    commitment_rate: int = 10_000
+    commitment_rate: int = COMMITMENT_RATE
     exit_rate: int = 25_000
     close_fee_sats: int = 20_000
     opened_by: Names = None

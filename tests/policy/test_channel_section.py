@@ -121,6 +121,16 @@ def test_on_mainnet_an_extension_that_writes_the_first_total_loosens():
     assert compare(before, after).direction is Direction.LOOSER
 
 
+def test_on_mainnet_the_linter_warns_of_a_commitment_rate_that_full_mempools_exceed():
+    def paths(profile):
+        return [remark.path for remark in lint(profile) if remark.severity > Severity.NOTE]
+
+    assert paths(capped("mainnet", 1_000_000)) == ["channels.commitment_rate"]
+    profiles = Profiles(profile_of_texts, "mainnet")
+    built_in = profiles.read(first_channel_texts(profiles, "mainnet", ("laptop",)))
+    assert [path for path in paths(built_in) if path.startswith("channels")] == ["channels.total"]
+
+
 def test_no_ready_policy_has_a_total_and_the_digest_is_that_of_release_11():
     assert shipped("channels").channels.total_sats is None
     assert (
@@ -162,7 +172,6 @@ def test_a_bad_section_is_refused_with_its_key(old, new, path):
 @pytest.mark.parametrize(
     ("old", "new", "path"),
     [
-        ("network: regtest", "network: mainnet", "channels.total"),
         ("  close_fee:", "  total: 99_999sat\n  close_fee:", "channels.accept.min"),
         ("min: 100_000sat", "min: 1btc", "channels.accept.min"),
         ("reserve: 200_000sat", "reserve: 159_999sat", "channels.reserve"),

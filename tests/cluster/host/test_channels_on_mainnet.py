@@ -14,6 +14,7 @@ from assent._client.channels.mainnet import check_book, check_dealer, check_open
 from assent._device.checklist import _open_drill
 from cluster.channels.requests import Phase
 from cluster.node.channels.addresses import Listening
+from lightning.log.state import Stage
 from lightning.values import Refusal
 from lightning.wire import messages as wire
 from policy.judging import channel_tags as tags
@@ -72,6 +73,28 @@ def test_a_peer_s_channel_closes_together_after_the_cap_is_lowered():
     world.edit_policy(CAP, "  total: 1sat\n")
     world.close()
     assert world.finish().phase is Phase.CLOSED and world.balance_sats() > sum(COINS_SATS) + 290_000
+
+
+def test_a_channel_that_was_closed_by_force_counts_against_the_cap_until_its_coins_are_back():
+    world = MainnetCluster().cap(SATS).linked().accept()
+    world.close(force=True)
+    world.wait(lambda: world.blocks.mempool)
+    world.mine(6)
+    members = [world.member(name).membership for name in world.node_names]
+    world.wait(lambda: all(each.state.channels[0].stage is Stage.CLOSED for each in members))
+    assert tag_of(lambda: world.verdict("node0", world.offer(700_001))) == tags.TOTAL
+    world.verdict("node1", world.offer(700_000))
+    world.mine(2_016)
+    world.wait(lambda: world.blocks.mempool)
+    world.mine()
+    world.verdict("node0", world.offer(SATS))
+
+
+def test_a_peer_that_funds_may_raise_its_fee_rate_to_what_full_mempools_demand():
+    world = MainnetCluster().cap(SATS).linked().accept()
+    world.peer.set_fee(10_000)
+    world.wait(lambda: world.peer.is_quiet, ms=5_000)
+    assert world.channel.ours[-1].balances.feerate == 10_000
 
 
 def test_a_hostile_member_and_changing_quorums_do_not_pass_the_cap():
