@@ -47,7 +47,7 @@ class Exits:
         self._published: dict[tuple[bytes, int], Place] = {}
         for chain in chains:
             for entry in (entry for entry in chain.entries if entry.wallet_id == wallet_id):
-                with suppress(ValueError):  # a malformed transaction proves no exit
+                with suppress(ValueError, OverflowError):  # a malformed transaction proves no exit
                     for channel_id, tx in _commitments_in(entry.body):
                         self._signed[channel_id].setdefault(tx, Place(chain.name, chain.file, entry.height))
 

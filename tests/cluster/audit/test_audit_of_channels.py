@@ -33,6 +33,7 @@ from cluster.records.journal import JudgedRecord, RosterRecord, note, read
 from cluster.records.members import SharesKept
 from cluster.roster.public_part import PublicPart, write_public_part
 from cluster.storage.store import Store
+from lightning.bolt3.tx import Tx
 from lightning.claim_fees import Held
 from lightning.log import promises
 from lightning.log.events import CloseSigned, LockOpened
@@ -256,6 +257,13 @@ def test_a_revoked_commitment_is_found_by_its_signature_if_the_openers_hide_thei
     kept = note(ChannelTxRecord(0, encode(Kept(Held(world.channel.id, None, tx, 0)))), world.wallet.wallet_id)
     report = audit_of(world.nodes, node0=None, node1=None, node2=[*world.members[2].seat.disk, kept])
     check_blames(report, "the members", "completed commitment 0")
+
+
+@pytest.mark.parametrize("locktime", [-1, 2**32])
+def test_a_stored_transaction_that_cannot_be_encoded_does_not_stop_the_audit(locktime):
+    held = Held(busy().channel_id, None, Tx((), (), locktime), 0)
+    kept = note(ChannelTxRecord(0, encode(Kept(held))), busy().wallet.wallet_id)
+    assert outcomes(edited("node0", lambda records: [*records, kept])) == ALL_HOLD
 
 
 # Restored and replaced members.
