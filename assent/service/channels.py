@@ -20,7 +20,7 @@ from assent._client.session import ClientSession
 from assent._client.stamps import file_id, file_stamp, log_stamp
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Progress
-from assent.service.events import ChannelsChecked
+from assent.service.events import ChannelsChecked, ChannelsFollowed
 from assent.service.suspended import SuspendedDevices
 from cluster.admin.channel_replies import ChannelHealth
 from cluster.channels.requests import Status
@@ -111,9 +111,10 @@ def drive_channels(
         def files() -> tuple[object, ...]:
             return file_stamp(datadir.config_file), file_id(datadir.coins_file(wallet_id)), id(roster())
 
-        with open_wallet(
-            progress, datadir, KnownWallet.of(client.book.of_wallet(wallet_id)), party
-        ) as wallet:
+        entry = client.book.of_wallet(wallet_id)
+        if entry.wallet and entry.wallet.may_receive:
+            progress(ChannelsFollowed(entry.charter.name))
+        with open_wallet(progress, datadir, KnownWallet.of(entry), party) as wallet:
             before = files()
             with news_line(client, wallet.known.wallet) as line:
                 worker = ChannelWorker(client, wallet, line)

@@ -23,6 +23,17 @@ class ChainChecked(Event, frozen=True):
         return "the chain backend did not answer" if self.tip_time is None else "synced with the chain"
 
 
+class ChannelsFollowed(Event, frozen=True):
+    """The service starts to follow a channel wallet, or tries again."""
+
+    level: ClassVar[Level] = Level.DETAIL
+    wallet: str
+
+    def describe(self) -> str:
+        """Return the event in plain English."""
+        return f"following the channels of wallet {self.wallet}"
+
+
 class ChannelsChecked(Event, frozen=True):
     """A channel wallet's host has answered, or has failed to."""
 

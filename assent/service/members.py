@@ -109,10 +109,10 @@ class MemberFollower:
         """Store the links that are new, and send the notifications that are due."""
         node = node_beside(self._datadir)
         if node is not None and process_at(node.control_socket):
+            self._notify_alarms(Node(node))  # first, since the rest raises if the node hangs
             if (shown := members_at_node(node)) is not None:
                 self._copy_links(Node(node), shown)
                 self._notify(shown)
-            self._notify_alarms(Node(node))
             return
         self._notify_alarms(None)
         if time.monotonic() >= self._ask_coordinator_at:
@@ -140,21 +140,23 @@ class MemberFollower:
         if not self._channels or time.monotonic() < self._ask_alarms_at:
             return
         self._ask_alarms_at = time.monotonic() + _ASK_ALARMS_EVERY_S
-        with suppress(PeerError, StateError):  # the node has just stopped
+        status = None
+        with suppress(
+            PeerError, StateError
+        ):  # it has just stopped or hangs, and the service's findings remain
             status = None if node is None else node.status()
-            notices = (
-                *_alarm_notices(status.heads.alarms if status else ()),
-                *self._lasting_findings(status),
-            )
+        notices = (*_alarm_notices(status.heads.alarms if status else ()), *self._lasting_findings(status))
+        if node is None or status is not None:
             raised = {notice.key for notice in notices}
             self._told = {news for news in self._told if news[1] != "alarm" or news[1:] in raised}
-            self._tell(notices)
+        self._tell(notices)
 
     def _lasting_findings(self, status: NodeStatus | None) -> list[_MemberNotice]:
         """Return the findings about channels that the last look had too, since every restart causes brief ones."""
         known = {health.wallet: ("The wallet service", health) for health in self._own()}
         for member in (status.channels or ()) if status else ():
-            if status and member.health:
+            # A member that has left the wallet or lost its records may know of no channel.
+            if status and member.health and member.health.channels:
                 known[member.wallet] = f"Node {status.name}", member.health
         found = [notice for who, health in known.values() for notice in _finding_notices(who, health)]
         before, self._found_before = self._found_before, {notice.key for notice in found}

@@ -2,16 +2,28 @@
 
 from __future__ import annotations
 
+import time
 from collections.abc import Iterable
 
 from msgspec.structs import replace
 
 from assent._device.monitoring.service_status import FollowedWallet, ServiceStatus
+from assent._device.problems import ProblemCode
 from assent.events import Event, Progress
-from assent.service.events import ChainChecked, ChannelsChecked
-from cluster.admin.channel_replies import ChannelHealth
+from assent.service.events import ChainChecked, ChannelsChecked, ChannelsFollowed
+from cluster.admin.channel_replies import ChannelFinding, ChannelHealth
 
 __all__ = ["StatusBoard"]
+
+_CHECKED_FOR_S = 120.0
+"""How long figures about channels count. A check that works ends every 20 seconds, also without the host."""
+
+_UNCHECKED = ChannelFinding(
+    ProblemCode.CHANNELS_UNCHECKED.value,
+    "warning",
+    "the wallet service cannot check the channels",
+    "run `assent channel list`, and read the service's log",
+)
 
 
 class StatusBoard:
@@ -20,12 +32,15 @@ class StatusBoard:
     def __init__(self, progress: Progress) -> None:
         self._progress = progress
         self._wallets: dict[bytes, FollowedWallet] = {}
-        self._channels: dict[str, ChannelHealth] = {}
+        self._channels: dict[str, tuple[float, ChannelHealth | None]] = {}
 
     def report(self, event: Event) -> None:
         """Note the result of a sync or of a check of channels, and pass any other event on."""
+        if isinstance(event, ChannelsFollowed):
+            self._channels.setdefault(event.wallet, (time.monotonic(), None))
+            return
         if isinstance(event, ChannelsChecked):
-            self._channels[event.health.wallet] = event.health
+            self._channels[event.health.wallet] = time.monotonic(), event.health
             return
         if not isinstance(event, ChainChecked):
             self._progress(event)
@@ -47,8 +62,13 @@ class StatusBoard:
         return ServiceStatus(wallets, has_coordinator, self.channels())
 
     def channels(self) -> tuple[ChannelHealth, ...]:
-        """Return the latest figures of each channel wallet."""
-        return tuple(self._channels.values())
+        """Return the latest figures of each channel wallet, or a warning in place of old ones."""
+        oldest_s = time.monotonic() - _CHECKED_FOR_S
+        figures = (
+            health if at_s >= oldest_s else ChannelHealth(name, 0, 0, 1, findings=(_UNCHECKED,))
+            for name, (at_s, health) in list(self._channels.items())
+        )
+        return tuple(health for health in figures if health is not None)
 
     def _of(self, wallet_id: bytes) -> FollowedWallet:
         return self._wallets.get(wallet_id, FollowedWallet())

@@ -10,8 +10,9 @@ from msgspec.structs import replace
 
 from cluster.admin.channel_replies import ChannelBook, ChannelDeadline, LateDuty, MemberHeard
 from lightning.group import Group
-from lightning.htlc_deadlines import overdue
+from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs, overdue
 from lightning.log.closing_duty import book_warning, locks_left
+from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.returning import sure_members
 from lightning.log.state import Channel, Stage, State
 from policy.judging.exit_coins import FEE_COINS, exit_cost_sats, htlcs_cost_sats
@@ -21,16 +22,16 @@ __all__ = ["books_of", "exit_height", "late_duty", "missing_sats", "nearest", "s
 UNSIGNED_BLOCKS, UNCONFIRMED_BLOCKS = 2, 12
 """How many blocks may pass a duty over before it is late: while nothing is signed, and after that."""
 
-_HEIGHTS = range(2**33)
-
 
 def exit_height(state: State, channel: Channel) -> int | None:
     """Return the height of the chain at which an HTLC makes the members exit, or None if there is none."""
-    alone = replace(state, channels=(channel,))
-    if not overdue(alone, _HEIGHTS[-1]):
-        return None
-    # Searching the members' own rule keeps the figure from differing from it.
-    return bisect_left(_HEIGHTS, True, key=lambda tip: bool(overdue(alone, tip)))
+    accepted = (each for each in state.accepted if any(part.channel == channel.id for part in each.parts))
+    alone = replace(state, channels=(channel,), accepted=tuple(accepted))
+    expiries = {htlc.expiry for htlc in live_htlcs(channel)}
+    heights = sorted({expiry + blocks for expiry in expiries for blocks in (-EXIT_BLOCKS, GRACE_BLOCKS)})
+    # The members' own rule decides among the few heights. A node computes this in its main loop for every status.
+    first = bisect_left(heights, True, key=lambda tip: bool(overdue(alone, tip)))
+    return heights[first] if first < len(heights) else None
 
 
 def nearest(deadlines: Iterable[ChannelDeadline]) -> tuple[ChannelDeadline, ...]:

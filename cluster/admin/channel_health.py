@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import takewhile
 
 from cluster.admin.channel_figures import (
     books_of,
@@ -24,7 +25,10 @@ from cluster.node.channels.member import Member
 from cluster.node.channels.outlook import Outlook
 from cluster.node.node import Node
 from cluster.peers.heartbeats import HIDDEN_AFTER_MS
-from lightning.log.state import Channel
+from lightning.claim_fees import Pricing
+from lightning.duties import is_agreed_coin
+from lightning.log.capacity import is_small
+from lightning.log.state import Channel, State
 from lightning.views import ClaimKind
 from policy.judging.exit_coins import exit_rate
 
@@ -37,6 +41,7 @@ SILENT_AFTER_MS = 150_000
 """Idle members exchange their states once a minute."""
 
 _JUSTICE = {ClaimKind.JUSTICE, ClaimKind.SECOND_JUSTICE}
+_OF_ANY_AMOUNT = {ClaimKind.ANCHOR, ClaimKind.JUSTICE}
 
 
 def member_health(node: Node, judge: Judge, member: Member, now: Now) -> ChannelHealth:
@@ -48,7 +53,7 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
         member.claiming.look(),
         _Hearing(node, node.channels, member, now),
     )
-    live = [channel for channel in membership.channels if gate.holds_coins(channel)]
+    live = [channel for channel in membership.channels if _is_at_stake(member, outlook, channel)]
     watched = (
         [] if outlook is None else [_Watched(member, outlook, it) for it in live if outlook.covers(it.id)]
     )
@@ -90,8 +95,36 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
 
 
 def _has_left(member: Member) -> bool:
-    state = member.membership.state
-    return state.retiring is None and state.epoch != member.membership.group.epoch
+    """Return True if the log has gone on with later members. One that has lost records is in an earlier epoch."""
+    state, group = member.membership.state, member.membership.group
+    earlier = takewhile(lambda epoch: epoch != group.epoch, (each.epoch for each in group.sharings))
+    return state.retiring is None and state.epoch not in {group.epoch, *earlier}
+
+
+def _is_at_stake(member: Member, outlook: Outlook | None, channel: Channel) -> bool:
+    """Return True if a channel has coins of ours, also where this member cannot take them by itself."""
+    membership = member.membership
+    if member.judging.gate.holds_coins(channel):
+        return True
+    is_only_noted = membership.continuity.is_lost and membership.newest.channel(channel.id) is None
+    if outlook is None or not outlook.covers(channel.id):
+        return is_only_noted
+    trace = outlook.sight.traces[channel.id]
+    if trace.closing is None:
+        return is_only_noted and (is_agreed_coin(trace) or trace.has_gap)
+    return any(_accepted_expiries(membership.state, outlook, channel))
+
+
+def _accepted_expiries(state: State, outlook: Outlook, channel: Channel) -> Iterator[int]:
+    """Yield the expiry of each unspent output of an accepted HTLC. Without its preimage it has no duty yet."""
+    outputs = outlook.htlcs(channel.id)
+    if outputs is None or outputs.is_revoked:
+        return
+    for clue in outputs.clues.values():
+        is_open = outputs.trace.taker(clue.vout) is None and clue.expiry > outlook.sight.tip
+        is_owed = not clue.is_ours and state.accepted_for(clue.payment_hash)
+        if is_open and is_owed and not is_small(1_000 * outputs.tx.outputs[clue.vout].sats):
+            yield clue.expiry
 
 
 class _Hearing:
@@ -180,27 +213,19 @@ class _Watched:
         name = self._channel.id.hex()
         if self._exit_height is not None:
             yield ChannelDeadline(name, "exit", self._exit_height - self._tip)
-        for duty in (pricing.duty for pricing in self._outlook.pricings(self._channel.id)):
+        for duty in (pricing.duty for pricing in self._pricings()):
             if duty.deadline:
                 yield ChannelDeadline(
                     name, "justice" if duty.kind in _JUSTICE else "claim", duty.deadline - self._tip
                 )
-        yield from (
-            ChannelDeadline(name, "claim", expiry - self._tip) for expiry in self._accepted_expiries()
-        )
+        for expiry in _accepted_expiries(self._member.membership.state, self._outlook, self._channel):
+            yield ChannelDeadline(name, "claim", expiry - self._tip)
 
-    def _accepted_expiries(self) -> Iterator[int]:
-        """Yield the expiry of each unspent output of an accepted HTLC. Without its preimage it has no duty yet."""
-        outputs, state = self._outlook.htlcs(self._channel.id), self._member.membership.state
-        for clue in outputs.clues.values() if outputs is not None and not outputs.is_revoked else ():
-            is_unspent = outputs is not None and outputs.trace.taker(clue.vout) is None
-            if (
-                is_unspent
-                and not clue.is_ours
-                and state.accepted_for(clue.payment_hash)
-                and clue.expiry > self._tip
-            ):
-                yield clue.expiry
+    def _pricings(self) -> Iterator[Pricing]:
+        """Yield the duties that are worth an alert. A small claim cannot pay a high fee, and nobody can change that."""
+        for pricing in self._outlook.pricings(self._channel.id):
+            if pricing.duty.kind in _OF_ANY_AMOUNT or not is_small(1_000 * pricing.duty.secured_sats):
+                yield pricing
 
     def late(self) -> Iterator[LateDuty]:
         """Yield each exit and claim that blocks have passed over."""
@@ -211,6 +236,6 @@ class _Watched:
             yield from late_duty(channel, "exit", tip - max(signed), is_signed=True)
         elif self._exit_height is not None:
             yield from late_duty(channel, "exit", tip - self._exit_height, is_signed=False)
-        for pricing in self._outlook.pricings(channel.id) if self._is_spent else ():
+        for pricing in self._pricings() if self._is_spent else ():
             blocks, kind = tip + 1 - pricing.duty.first_height, pricing.duty.kind.value
             yield from late_duty(channel, kind, blocks, is_signed=pricing.held is not None)

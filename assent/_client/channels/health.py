@@ -33,6 +33,7 @@ from cluster.process.device_connection import ClientConnection
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from lightning.group import Group
+from lightning.log.capacity import is_small
 from lightning.log.state import Channel, Stage
 from lightning.views import ChannelView, Ending
 from policy.judging.exit_coins import exit_rate
@@ -96,7 +97,7 @@ def health_of(
         wallet.charter.name,
         group.t,
         group.w,
-        len(exits) + sum(view.closing_height > 0 < view.waiting_sats for _, view in seen),
+        sum(_holds_coins(*pair) for pair in seen),
         members=members,
         spare_for_updates=spare_for_updates(members, group, state, exits),
         spare_for_exits=spare(members, group.t),
@@ -116,6 +117,14 @@ def health_of(
     return with_findings(health, lacks_log=status.certificate is None and lost > group.n - group.t)
 
 
+def _holds_coins(channel: Channel, view: ChannelView) -> bool:
+    if view.closing_height:
+        return view.waiting_sats > 0
+    # The count must last while the host is away, and a funding confirms without it.
+    is_coming = bool(channel.ours) and (channel.proposal.we_fund or view.funding_height > 0)
+    return channel.stage is Stage.FUNDED or (channel.stage is Stage.FUNDING and is_coming)
+
+
 def _needs_host(group: Group, roster: Roster, status: Status) -> str | None:
     if not status.addresses:  # an older host passes none on
         return None
@@ -133,7 +142,7 @@ def _deadlines(status: Status, channel: Channel, view: ChannelView) -> Iterator[
 
 
 def _late(status: Status, channel: Channel, view: ChannelView) -> Iterator[LateDuty]:
-    if view.sweep_height and view.waiting_sats:
+    if view.sweep_height and not is_small(1_000 * view.waiting_sats):
         yield from late_duty(channel, "sweep", status.tip + 1 - view.sweep_height, is_signed=True)
     elif not view.closing_height and (height := exit_height(status.state, channel)) is not None:
         yield from late_duty(channel, "exit", status.tip - height, is_signed=view.ending is Ending.OURS)
