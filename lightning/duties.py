@@ -12,7 +12,7 @@ from lightning import keys
 from lightning.bolt3 import commitment, scripts, shachain
 from lightning.bolt3.commitment import ANCHOR_SATS, Commitment
 from lightning.bolt3.scripts import Tree
-from lightning.bolt3.tx import REPLACEABLE, Input, Tx
+from lightning.bolt3.tx import REPLACEABLE, Input, Outpoint, Tx
 from lightning.claims import Duty, Source, is_worth_claiming, most_fee_sats
 from lightning.group import Group
 from lightning.htlc_duties import HtlcOutputs, Knowledge, second_level_due
@@ -109,7 +109,7 @@ class Standing:
         waiting = self._waiting() if self._closing else reading.duties
         returned_sats = self._paid_directly(tx) if self._closing else 0
         returned_sats += self._swept_sats()
-        waiting_sats = sum(duty.secured_sats for duty in waiting) + (self._unplaced_sats() if is_lost else 0)
+        waiting_sats = sum(duty.secured_sats for duty in waiting) + (self.unplaced_sats() if is_lost else 0)
         return ChannelView(
             self._channel.id,
             funding_height,
@@ -122,7 +122,24 @@ class Standing:
             is_wrong_coin,
         )
 
-    def _unplaced_sats(self) -> int:
+    def losses(self) -> dict[Outpoint, int]:
+        """Return the amount of each output that was ours to claim by a deadline, and that the peer has taken."""
+        lost = {}
+        for duty in (
+            duty for duty in self._all if duty.kind in (ClaimKind.JUSTICE, ClaimKind.SECOND_JUSTICE)
+        ):
+            taken = self._trace.spender(duty.source.spend.outpoint)
+            # Our own claim pays the wallet at least half, and the peer's could pay it dust.
+            if taken is not None and 2 * taken.returned_sats < duty.secured_sats:
+                lost[duty.source.spend.outpoint] = duty.secured_sats
+        htlcs, known = self.htlcs, self._knowledge
+        if htlcs is not None and known is not None and htlcs.is_followed and not htlcs.is_revoked:
+            owed = (vout for vout, clue in htlcs.clues.items() if not clue.is_ours and known.is_owed(clue))
+            gone = (vout for vout in owed if self._trace.taker(vout) and not htlcs.is_taken_by_us(vout))
+            lost |= {(htlcs.txid, vout): htlcs.tx.outputs[vout].sats for vout in gone}
+        return lost
+
+    def unplaced_sats(self) -> int:
         """Return what is unspent of a mined commitment that is ours, or may be because it pays neither side at once."""
         if self._closing is None or self._reading is None or self._reading.is_known:
             return 0

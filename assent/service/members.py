@@ -154,11 +154,14 @@ class MemberFollower:
     def _lasting_findings(self, status: NodeStatus | None) -> list[_MemberNotice]:
         """Return the findings about channels that the last look had too, since every restart causes brief ones."""
         known = {health.wallet: ("The wallet service", health) for health in self._own()}
+        found: list[_MemberNotice] = []
         for member in (status.channels or ()) if status else ():
             # A member that has left the wallet or lost its records may know of no channel.
             if status and member.health and member.health.channels:
                 known[member.wallet] = f"Node {status.name}", member.health
-        found = [notice for who, health in known.values() for notice in _finding_notices(who, health)]
+            elif status and member.health:
+                found += _finding_notices(f"Node {status.name}", member.health)
+        found += (notice for who, health in known.values() for notice in _finding_notices(who, health))
         before, self._found_before = self._found_before, {notice.key for notice in found}
         return [notice for notice in found if notice.key in before]
 

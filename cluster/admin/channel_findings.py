@@ -2,14 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
 from cluster.admin.channel_replies import ChannelDeadline, ChannelFinding, ChannelHealth
 from policy.profile.wording import sats
 
-__all__ = ["CRITICAL", "INFO", "WARNING", "blocks", "with_findings"]
+__all__ = [
+    "CRITICAL",
+    "HANDED_OVER",
+    "INFO",
+    "NEAR_BLOCKS",
+    "UNKNOWN",
+    "WARNING",
+    "blocks",
+    "loss",
+    "standstill",
+    "unplaced",
+    "with_findings",
+]
 
 CRITICAL, WARNING, INFO = SEVERITIES = "critical", "warning", "info"
 """Money can be lost; something has stopped, or soon will; nothing needs doing now."""
@@ -23,17 +35,37 @@ NEAR_JUSTICE_BLOCKS = 144
 _NEED_LOG = {"channel-exits-stopped", "channel-updates-stopped", "channel-member-returning"}
 """The findings whose advice leads nowhere once the log is lost."""
 
+UNKNOWN = ChannelFinding(
+    "channel-unknown",
+    WARNING,
+    "records of this wallet's channels are lost, so a channel that is not listed may still hold coins",
+    "start the host and all members; if none has its records, restore them from the newest backup file, "
+    "run `assent channel recover`, and then pay the wallet out",
+)
+
+HANDED_OVER = ChannelFinding(
+    "channel-handover",
+    INFO,
+    "this node has handed the wallet's channels over, and is not told when the new members have resumed",
+    "keep it running until `assent doctor` on a member that stays shows no hand-over",
+)
+
 _KEEP_ON = (
     "keep the members and their chain backends running, and the channel wallet funded; they act by themselves"
 )
 
 
 def with_findings(
-    health: ChannelHealth, *, lacks_policy: bool = False, lacks_log: bool = False
+    health: ChannelHealth,
+    *,
+    lacks_policy: bool = False,
+    lacks_log: bool = False,
+    also: Iterable[ChannelFinding] = (),
 ) -> ChannelHealth:
     """Return the figures with their findings, the most severe first. Without money in channels, all are only `info`.
 
     `lacks_log` says that members have lost their records, and that the host has no log to give them.
+    The findings in `also` keep their severity in any case.
     """
     checks = _host, _own_part, _view, _deadlines, _late_duties, _members, _links, _exit_coins, _books
     found = [finding for check in checks for finding in check(health)]
@@ -43,6 +75,7 @@ def with_findings(
         found = [*(finding for finding in found if finding.code not in _NEED_LOG), _no_log()]
     if not health.channels:
         found = [replace(finding, severity=INFO) for finding in found]
+    found += also
     return replace(
         health, findings=tuple(sorted(found, key=lambda finding: SEVERITIES.index(finding.severity)))
     )
@@ -51,6 +84,28 @@ def with_findings(
 def blocks(count: int) -> str:
     """Return a number of blocks with its unit."""
     return f"{count:_} block{'' if count == 1 else 's'}"
+
+
+def loss(channel_id: bytes, lost_sats: int) -> ChannelFinding:
+    """Return the finding that a deadline was missed, and that the peer has taken the money."""
+    text = f"{_name(channel_id.hex())}: the peer has taken {sats(lost_sats)} that was not claimed in time"
+    do = "nothing brings it back, so look in the members' logs for why they did not act"
+    return ChannelFinding("channel-loss", WARNING, text, do)
+
+
+def unplaced(channel_id: bytes, unplaced_sats: int, *, is_lost: bool) -> ChannelFinding:
+    """Return the finding that a member cannot sweep a mined commitment by itself."""
+    text = f"{_name(channel_id.hex())} was closed by a commitment that this node does not know"
+    do = "start the host and all members, and keep their records until the coins are back"
+    do += "; if none has its records, run `assent channel recover`" if is_lost else ""
+    return ChannelFinding("channel-unplaced", WARNING, f"{text}, and {sats(unplaced_sats)} may be ours", do)
+
+
+def standstill(minutes: int) -> ChannelFinding:
+    """Return the finding that a member's newest block is old while a deadline is near."""
+    text = f"a deadline is near and the newest block is {minutes} minutes old, so the view of the chain may be stuck"
+    do = "compare the height with another source; if it agrees, wait"
+    return ChannelFinding("channel-view-weak", WARNING, text, do)
 
 
 def _no_log() -> ChannelFinding:

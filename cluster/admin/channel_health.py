@@ -14,8 +14,22 @@ from cluster.admin.channel_figures import (
     spare,
     spare_for_updates,
 )
-from cluster.admin.channel_findings import with_findings
-from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
+from cluster.admin.channel_findings import (
+    HANDED_OVER,
+    NEAR_BLOCKS,
+    UNKNOWN,
+    loss,
+    standstill,
+    unplaced,
+    with_findings,
+)
+from cluster.admin.channel_replies import (
+    ChannelDeadline,
+    ChannelFinding,
+    ChannelHealth,
+    LateDuty,
+    MemberHeard,
+)
 from cluster.channels.orders import NOT_READY
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Now
@@ -26,7 +40,6 @@ from cluster.node.channels.outlook import Outlook
 from cluster.node.node import Node
 from cluster.peers.heartbeats import HIDDEN_AFTER_MS
 from lightning.claim_fees import Pricing
-from lightning.duties import is_agreed_coin
 from lightning.log.capacity import is_small
 from lightning.log.state import Channel, State
 from lightning.views import ClaimKind
@@ -40,6 +53,12 @@ STARTING_MS = 120_000
 SILENT_AFTER_MS = 150_000
 """Idle members exchange their states once a minute."""
 
+STILL_MINUTES, STILL_BLOCKS = 90, NEAR_BLOCKS + 24
+"""The age of the newest block that is a warning this near to a deadline. By chance it comes once in two months.
+
+A later deadline can wait for the four hours, or 24 blocks, after which the backend counts as stalled.
+"""
+
 _JUSTICE = {ClaimKind.JUSTICE, ClaimKind.SECOND_JUSTICE}
 _OF_ANY_AMOUNT = {ClaimKind.ANCHOR, ClaimKind.JUSTICE}
 
@@ -48,6 +67,9 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
     """Return the figures and findings of one of the node's channel wallets."""
     assert node.channels is not None  # it holds the member
     membership, gate, addresses = member.membership, member.judging.gate, node.channels.addresses
+    if _has_left(member):
+        name, group = membership.wallet.charter.name, membership.group
+        return ChannelHealth(name, group.t, group.w, 0, findings=(HANDED_OVER,))
     group, outlook, hearing = (
         membership.group,
         member.claiming.look(),
@@ -69,7 +91,7 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
         membership.wallet.charter.name,
         group.t,
         group.w,
-        0 if _has_left(member) else len(live),
+        len(live),
         members=members,
         spare_for_updates=spare_for_updates(members, group, membership.state, unspent),
         spare_for_exits=spare(members, group.t),
@@ -88,31 +110,48 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
         is_handing_over=membership.state.retiring is not None,
         warnings=member.warnings,
     )
-    lacks_policy = not (_has_left(member) or (profile and profile.channel_rules))
+    lacks_policy = not (profile and profile.channel_rules)
     # A host that had the log would have passed it on at once.
-    has_only_notes = membership.certificate is None and bool(member.hosts.kept.notes)
-    return with_findings(health, lacks_policy=lacks_policy, lacks_log=has_only_notes and hearing.has_host())
+    lacks_log = membership.certificate is None and bool(member.hosts.kept.notes) and hearing.has_host()
+    also = *_coin_findings(member, live), *_standstill(member, judge, health, now)
+    return with_findings(health, lacks_policy=lacks_policy, lacks_log=lacks_log, also=also)
+
+
+def _coin_findings(member: Member, live: list[Channel]) -> Iterator[ChannelFinding]:
+    """Yield the findings about coins that are lost, or that this member cannot account for."""
+    is_lost, coins = member.membership.continuity.is_lost, member.judging.gate.on_chain
+    yield from (loss(*each) for each in member.stakes.lost_sats().items())
+    for channel in live:
+        if not is_small(1_000 * (unplaced_sats := member.stakes.unplaced_sats(channel))):
+            yield unplaced(channel.id, unplaced_sats, is_lost=is_lost)
+    # A wallet with a channel keeps coins for its exit, and paying out is how an owner gives up a wallet.
+    if is_lost and not live and (coins is None or not is_small(1_000 * coins.balance_sats)):
+        yield UNKNOWN
+
+
+def _standstill(member: Member, judge: Judge, health: ChannelHealth, now: Now) -> Iterator[ChannelFinding]:
+    """Yield a warning if blocks may be passing unseen. Members that share a backend cannot tell each other."""
+    report = member.judging.gate.proven or judge.chain_report
+    if report is None or member.membership.group.network == "regtest":  # its blocks are mined on demand
+        return
+    minutes = (now.wall_ms - report.tip_ms) // 60_000
+    if minutes >= STILL_MINUTES and any(deadline.blocks <= STILL_BLOCKS for deadline in health.deadlines):
+        yield standstill(minutes)
 
 
 def _has_left(member: Member) -> bool:
-    """Return True if the log has gone on with later members. One that has lost records is in an earlier epoch."""
+    """Return True if the log has passed to later members. One that has lost records is in an earlier epoch."""
     state, group = member.membership.state, member.membership.group
     earlier = takewhile(lambda epoch: epoch != group.epoch, (each.epoch for each in group.sharings))
-    return state.retiring is None and state.epoch not in {group.epoch, *earlier}
+    # One that stays is rebuilt with its new share at once, and one that leaves is never shown `resume`.
+    return state.epoch not in {group.epoch, *earlier}
 
 
 def _is_at_stake(member: Member, outlook: Outlook | None, channel: Channel) -> bool:
-    """Return True if a channel has coins of ours, also where this member cannot take them by itself."""
-    membership = member.membership
-    if member.judging.gate.holds_coins(channel):
+    """Return True if a channel has coins of ours, or a payment whose preimage is still to come."""
+    if member.stakes.holds_coins(channel):
         return True
-    is_only_noted = membership.continuity.is_lost and membership.newest.channel(channel.id) is None
-    if outlook is None or not outlook.covers(channel.id):
-        return is_only_noted
-    trace = outlook.sight.traces[channel.id]
-    if trace.closing is None:
-        return is_only_noted and (is_agreed_coin(trace) or trace.has_gap)
-    return any(_accepted_expiries(membership.state, outlook, channel))
+    return outlook is not None and any(_accepted_expiries(member.membership.state, outlook, channel))
 
 
 def _accepted_expiries(state: State, outlook: Outlook, channel: Channel) -> Iterator[int]:
@@ -231,7 +270,9 @@ class _Watched:
         """Yield each exit and claim that blocks have passed over."""
         channel, tip = self._channel, self._tip
         held = self._member.claiming.chain_work().held.get(channel.id, ())
-        signed = [item.height for item in held if item.kind is None and item.height]
+        # A close that was stored without a view of the chain has no height.
+        undated = min(self._member.stakes.undated_exits.get(channel.id, tip), self._exit_height or tip)
+        signed = [item.height or undated for item in held if item.kind is None]
         if not self._is_spent and signed and self._member.claiming.has_commitment(channel.id):
             yield from late_duty(channel, "exit", tip - max(signed), is_signed=True)
         elif self._exit_height is not None:

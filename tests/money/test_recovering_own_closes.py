@@ -97,7 +97,7 @@ def test_a_commitment_without_an_output_of_the_peer_is_found_among_other_books()
 
 @longer
 def test_members_of_release_12_see_no_such_coins_and_the_command_says_so(purse, monkeypatch):
-    monkeypatch.setattr(Standing, "_unplaced_sats", lambda standing: 0)
+    monkeypatch.setattr(Standing, "unplaced_sats", lambda standing: 0)
     close_and_lose_all(purse.cluster)
     [lost] = purse("channel", "recover", "--yes", "--wait", "0s", *PASS)["channels"]
     assert "release 12" in lost["trouble"]

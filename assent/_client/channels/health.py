@@ -21,7 +21,7 @@ from cluster.admin.channel_figures import (
     spare,
     spare_for_updates,
 )
-from cluster.admin.channel_findings import with_findings
+from cluster.admin.channel_findings import UNKNOWN, with_findings
 from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
 from cluster.channels.addresses import newer_addresses, standing
 from cluster.channels.group import group_of
@@ -32,6 +32,7 @@ from cluster.errors import NoQuorum, PeerError, Refused, StateError, one_line
 from cluster.process.device_connection import ClientConnection
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
+from lightning.duties import our_commitment
 from lightning.group import Group
 from lightning.log.capacity import is_small
 from lightning.log.state import Channel, Stage
@@ -73,7 +74,8 @@ def without_host(wallet: Wallet, last: ChannelHealth | None) -> ChannelHealth:
     group, channels = group_of(wallet), 1 if last is None else last.channels
     needs_host = "" if last is None else last.needs_host
     return with_findings(
-        ChannelHealth(wallet.charter.name, group.t, group.w, channels, has_host=False, needs_host=needs_host)
+        ChannelHealth(wallet.charter.name, group.t, group.w, channels, has_host=False, needs_host=needs_host),
+        also=[UNKNOWN] if last is not None and UNKNOWN in last.findings else [],
     )
 
 
@@ -114,15 +116,25 @@ def health_of(
         has_view=bool(status.tip) if len(status.awake) > group.f else None,
     )
     lost = sum(text.startswith(LOST_RECORDS) for text in troubles.values())
-    return with_findings(health, lacks_log=status.certificate is None and lost > group.n - group.t)
+    lacks_log = status.certificate is None and lost > group.n - group.t
+    # A wallet with a channel keeps coins for its exit, and paying out is how an owner gives up a wallet.
+    is_empty = coins_sats is not None and is_small(1_000 * sum(coins_sats))
+    return with_findings(health, lacks_log=lacks_log, also=[UNKNOWN] if lacks_log and not is_empty else [])
 
 
 def _holds_coins(channel: Channel, view: ChannelView) -> bool:
     if view.closing_height:
-        return view.waiting_sats > 0
+        return view.waiting_sats > 0 or _is_unplaced(channel, view)
     # The count must last while the host is away, and a funding confirms without it.
     is_coming = bool(channel.ours) and (channel.proposal.we_fund or view.funding_height > 0)
     return channel.stage is Stage.FUNDED or (channel.stage is Stage.FUNDING and is_coming)
+
+
+def _is_unplaced(channel: Channel, view: ChannelView) -> bool:
+    """Return True if the members may not know the mined commitment, and so see nothing to sweep."""
+    if view.ending is not Ending.OURS or view.returned_sats or channel.terms is None:
+        return False
+    return our_commitment(channel, view.closing_txid or b"") is None
 
 
 def _needs_host(group: Group, roster: Roster, status: Status) -> str | None:

@@ -51,6 +51,8 @@ class ChannelChanges:
         if not is_handed_over(self._board, membership.wallet.first_charter):
             return UNFINISHED
         group, state = membership.group, membership.state
+        if not state.height and membership.channels:
+            return "this member has lost its records, and may need `assent channel recover`"
         if not state.height:
             return "this member knows of no channel that it has ever had"
         if state.rules < RECOVERY_RULES and (older := self._maybe_older(wallet_id)):

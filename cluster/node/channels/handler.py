@@ -102,7 +102,7 @@ class ChannelHandler:
         """Return False if the wallet has no channel that holds coins, or soon may."""
         member = self.members.get(wallet_id)
         # The member's own view decides, or a host that stops the log would block changes of the roster for good.
-        return member is not None and any(map(member.judging.gate.holds_coins, member.membership.channels))
+        return member is not None and any(map(member.stakes.holds_coins, member.membership.channels))
 
     def backup_items(self, wallet_id: bytes) -> list[bytes]:
         """Return what a wallet's backup must hold of its channels."""

@@ -33,6 +33,7 @@ from cluster.node.channels.preimages import PreimageOpener
 from cluster.node.channels.retiring import Retiring
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.node.channels.signing import ChannelSigner
+from cluster.node.channels.stakes import Stakes
 from cluster.node.signing import SigningHandler
 from cluster.records.log import Body
 from cluster.records.past import RecordLog
@@ -103,6 +104,7 @@ class Member:
         self.coming_back = ComingBack(membership, secrets, judge)
         self.follower.listeners.append(self.coming_back.certified)
         self.judging = Judging(membership, judge, self.claiming.view)
+        self.stakes = Stakes(membership, self.claiming, self.judging.gate)
         self.hosts = Hosts(membership, secrets, judge, self.judging)
         self._mainnet = MainnetRules(membership, standing, lambda: self.chain.claimed() if self.chain else {})
         self.preimages = PreimageOpener(
@@ -148,6 +150,7 @@ class Member:
         self.hosts.follow(turn)
         self.claiming.remember(turn)
         self.closes.tick(turn)
+        self.stakes.tick(turn)
         membership, fault, on_chain = self.membership, self.membership.fault(), self.claiming.report(turn.now)
         for text in (text for text in on_chain.warnings if text not in self.warnings):
             turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, AT_RISK))

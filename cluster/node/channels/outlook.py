@@ -74,6 +74,14 @@ class Outlook:
         standing = self._standings.get(channel_id)
         return None if standing is None else standing.view(is_lost=self._membership.continuity.is_lost)
 
+    def unplaced_sats(self, channel_id: bytes) -> int:
+        """Return what may be ours on a mined commitment that the member cannot place."""
+        return self._standings[channel_id].unplaced_sats() if self.covers(channel_id) else 0
+
+    def losses(self, channel_id: bytes) -> Mapping[Outpoint, int]:
+        """Return the amount of each output that the peer has taken after our deadline."""
+        return self._standings[channel_id].losses() if self.covers(channel_id) else {}
+
     def pricings(self, channel_id: bytes) -> Sequence[Pricing]:
         """Return the channel's duties with their fees."""
         return self._pricings.get(channel_id, ())

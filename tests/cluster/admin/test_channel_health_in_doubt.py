@@ -67,7 +67,7 @@ def test_after_the_loss_of_all_records_an_open_channel_is_critical_until_its_coi
         cluster.wait(lambda: cluster.blocks.mempool)
         assert found(health(cluster))["exits-stopped"] == "critical"
         cluster.mine()
-    assert set(found(health(cluster)).values()) == {"info"}
+    assert [code for code, severity in found(health(cluster)).items() if severity != "info"] == ["unknown"]
 
 
 @pytest.mark.slow
@@ -85,11 +85,6 @@ def test_a_member_that_loses_its_log_after_a_change_of_members_has_not_left():
     cluster.restart("new")
     assert cluster.member("new").membership.state.height == 0
     assert health(cluster, "new").channels == 1
-
-    old = cluster.member("node3").membership
-    assert not channel_health._has_left(cluster.member("node3"))
-    later = SimpleNamespace(state=cluster.state_at("node0"), group=old.group)
-    assert channel_health._has_left(SimpleNamespace(membership=later))
 
 
 def closed_with_an_accepted_htlc(msat):
