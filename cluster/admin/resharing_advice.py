@@ -36,7 +36,7 @@ _HOLDS = {
     ),
     "unfit": (
         "{node} can join channel wallet {wallet} only as a computer that stays on, with an anchor and a chain backend "
-        "or oracles; see `assent doctor` there"
+        "or oracles; there, run `assent chain use URL --node` if it has neither, and restart it"
     ),
     "locked": "unlock {node}, so that it can do its part",
 }

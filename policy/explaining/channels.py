@@ -12,6 +12,7 @@ _SENTENCES = (
     "No outsider has reviewed the cryptography of channels.",
     "A channel holds at most {max}, and this wallet funds at most {funding}.",
     "The cap on the sum of all channels is {total}. On mainnet, no channel opens without one.",
+    "Except for one channel's size, this node counts its part of each cap: all in a 2-of-3, two thirds in a 3-of-4.",
     "Channels to this wallet may be opened by: {accept}.",
     "After a forced close, the peer's coins wait at least {peer_delay}, and ours at most {our_delay}.",
     "A peer may demand a reserve of at most {reserve}, and a commitment pays at most {commitment_rate}.",

@@ -218,6 +218,7 @@ def test_the_explanation_names_every_limit():
     profile = shipped("channels")
     text = " ".join(sentence.text for sentence in explain_profile(profile) if sentence.part == "Channels")
     assert all(words in text for words in profile.channels.words().values())
+    assert "its part of each cap" in text
 
 
 def node_with(name):

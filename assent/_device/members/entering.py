@@ -12,6 +12,7 @@ from assent._device.joining.prepare import begin_setup, setup_datadir
 from assent._device.members.codes import CodeReader, compare
 from assent._device.members.line import Line, listening, relayed
 from assent._device.members.new_device import EnterOptions, NewDevice
+from assent._device.members.starting_policies import profile_in
 from assent._device.processes import in_background, stop_device
 from assent.events import Event, Progress
 from cluster.errors import PeerError, Refused
@@ -72,6 +73,7 @@ class Applicant:
     is_proposed: bool
     address: str
     limit: str = ""
+    has_channel_policy: bool = False
 
 
 def applicant_at(datadir: DataDir) -> Applicant | None:
@@ -98,6 +100,7 @@ def applicant_at(datadir: DataDir) -> Applicant | None:
         pending.proposal is not None,
         address,
         LIMIT if isinstance(plan, NodePlan) else "",
+        isinstance(plan, NodePlan) and any(profile_in(policy).channel_rules for policy in plan.policies),
     )
 
 

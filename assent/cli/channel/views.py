@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from assent._client.channels.events import blocks_words
 from assent._client.channels.listing import ChannelInfo, ChannelList
 from assent.cli.output import Output
+from cluster.channels.reports import LOST_RECORDS
 from cluster.channels.requests import Phase
 from lightning.views import Ending
 from policy.profile.wording import sats
@@ -28,8 +29,15 @@ def print_channel(output: Output, channel: ChannelInfo) -> None:
 
 def print_list(output: Output, listing: ChannelList) -> None:
     """Print a channel wallet with its channels as a command's result."""
-    rows = [row for channel in listing.channels for row in _rows(channel)] or ["no channels"]
+    rows = [row for channel in listing.channels for row in _rows(channel)] or [_no_channels(listing)]
     output.give(listing, output.amounts("\n".join((*_wallet_lines(listing), "", *rows))))
+
+
+def _no_channels(listing: ChannelList) -> str:
+    lost = sum(member.trouble.startswith(LOST_RECORDS) for member in listing.members)
+    if lost <= len(listing.members) - listing.threshold:
+        return "no channels"
+    return "the host knows no channels; if all records are lost, `assent channel recover` follows those of the backup"
 
 
 def _wallet_lines(listing: ChannelList) -> Iterator[str]:

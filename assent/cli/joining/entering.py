@@ -35,6 +35,11 @@ _NODE_STOPPED = (
     "This node is NOT RUNNING, and the change cannot finish without it; start it with `assent run`. "
 )
 
+_NEEDS_CHAIN = (
+    "To get its share of a channel wallet, this node needs a chain backend or oracles. Run `assent chain use URL "
+    "--node` here, and then `assent stop` and `assent run --background`."
+)
+
 _PHONES = """
 A phone cannot reach this coordinator until the change counts. If the change needs a phone's approval, carry it by file:
   1. On the node that proposed it, run `assent member export members.json`.
@@ -113,6 +118,8 @@ def _show(output: Output, applicant: Applicant) -> None:
         f"\n{running}This device is a member once the owners have approved and any delay has passed; then "
         f"{_FIRST_COMMAND[read_config(datadir).role]}. Until then, `assent join` shows this again."
     )
+    if applicant.has_channel_policy and not read_config(datadir).chain:
+        output.talk(_NEEDS_CHAIN)
     if applicant.address:
         output.talk(_phone_steps(datadir))
     if not applicant.is_proposed:

@@ -94,7 +94,11 @@ class Membership:
         """Return why this member gives no acknowledgement, verdict or opening now, or None. It still signs claims."""
         if self.state.epoch != self.group.epoch:
             # An old member opens nothing once it has the certificate of `members`, and a new one nothing before.
-            return Refusal(NOT_READY, "the wallet's channels are in the hands of other members than this one")
+            reason = "the wallet's channels are in the hands of other members than this one"
+            # A recovered member starts from the first state, whose members may long have been replaced.
+            if self.certificate is None and self.continuity.is_lost and (lost := self.continuity.fault()):
+                reason = lost.reason
+            return Refusal(NOT_READY, reason)
         return self.continuity.fault()
 
     @property
