@@ -14,6 +14,7 @@ from coincurve import PublicKey
 from worlds.btcd import FAUCET, Btcd, program
 from worlds.core_double import CoreDouble
 from worlds.electrumx import ElectrumX, server
+from worlds.waiting import polls
 
 from chain.electrum import Electrum
 from chain.wire import TextConnection
@@ -67,12 +68,10 @@ def network(tmp_path_factory):
 
 def sync_until(book, source, condition):
     """Sync repeatedly, because the server learns of a block a few seconds late."""
-    for _ in range(600):
+    for _ in polls("the server never showed it", pause_s=0.2):
         follow(book, source, (0, 0), 0, lambda done, of: None)
         if condition():
             return
-        time.sleep(0.2)
-    raise AssertionError("the server never showed it")
 
 
 def test_a_block_costs_a_few_requests(network, tmp_path):

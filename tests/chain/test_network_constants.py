@@ -1,12 +1,12 @@
 """The constants of each network, against btcd on that network. It has no peers, and listens on loopback."""
 
-import time
 from contextlib import closing
 
 import pytest
 from coincurve import PublicKey
 from worlds.btcd import Btcd, program
 from worlds.socks import proxy
+from worlds.waiting import polls
 
 from chain.connection import PORTS, PeerConnection
 from chain.headers import Headers
@@ -31,8 +31,7 @@ def test_magic_genesis_block_addresses_and_port(network, tmp_path):
         if network is not Network.MAINNET:  # which starts later: test_real_headers.py
             assert Headers(tmp_path / "headers", network).hash_at(0).hex() == node("getblockhash", 0)
         assert node("validateaddress", wallet.address(WalletPath(0, 0)))["isvalid"]
-        for _ in range(600):  # btcd asks our proxy for that peer at the network's default port
+        for _ in polls(pause_s=0.05):  # btcd asks our proxy for that peer at the network's default port
             if tor.asked:
                 break
-            time.sleep(0.05)
         assert tor.asked[0] == f"{ONION}:{PORTS[network]}"

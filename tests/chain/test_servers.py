@@ -13,6 +13,7 @@ from coincurve import PublicKey
 from worlds.btcd import Btcd, program
 from worlds.core_double import COOKIE, CoreDouble
 from worlds.electrumx import ElectrumX, server
+from worlds.waiting import polls
 
 from chain.agreeing import CrossChecked
 from chain.source import ChainFault, Disagreement, NotTaken, Source
@@ -73,14 +74,12 @@ def book(tmp_path: Path) -> Iterator[WalletDb]:
 def caught_up(source: Source, core: CoreDouble) -> None:
     """Wait for the backend to catch up; an Electrum server learns of a block a moment late."""
     wanted = core.node("getblockcount")
-    for _ in range(200):
+    for _ in polls("it never heard of the newest block"):
         try:
             if source.follow().height == wanted:
                 return
         except ChainFault:
             pass
-        time.sleep(0.1)
-    raise AssertionError("it never heard of the newest block")
 
 
 def heights(book: WalletDb, source: Source) -> list[int]:

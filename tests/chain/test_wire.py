@@ -17,6 +17,7 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.x509.oid import NameOID
+from worlds.waiting import PATIENCE_S
 
 from chain.electrum import Electrum
 from chain.source import ChainFault
@@ -65,7 +66,7 @@ def test_only_the_certificate_that_was_named_is_taken(certified: tuple[ssl.SSLCo
     context, pin = certified
     with served(lambda line: line.sendall(b"hello\n"), context) as port:
         line = TextConnection("127.0.0.1", port, secure=True, pinned=pin)
-        assert line.receive(time.monotonic() + 5) == b"hello"
+        assert line.receive(time.monotonic() + PATIENCE_S) == b"hello"
         line.close()
         with pytest.raises(ChainFault, match=pin.hex()):
             TextConnection("127.0.0.1", port, secure=True, pinned=bytes(32))

@@ -1,7 +1,7 @@
 """Fuzzing: every parser of external input rejects malformed bytes quickly, and only with its documented errors.
 
-Hypothesis mutates valid input. `ASSENT_FUZZ_S` sets the seconds spent on each parser (default 3, about half a
-minute in all), and `ASSENT_FUZZ_SEED` sets the random seed.
+Hypothesis mutates valid input. `ASSENT_FUZZ_ROUNDS` sets the rounds of 100 inputs for each parser (default 5),
+and `ASSENT_FUZZ_SEED` sets the random seed.
 """
 
 from __future__ import annotations
@@ -9,7 +9,6 @@ from __future__ import annotations
 import base64
 import json
 import os
-import time
 from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass
@@ -23,8 +22,10 @@ from hypothesis import strategies as st
 from nacl.bindings import crypto_scalarmult_base as public_of
 from profiles.shipped import CONFIGS
 from signers.lone_signer import LoneSigner
+from worlds.call_counts import at_most_calls
 from worlds.spends import payment
 from worlds.vss_double import blob, item, number
+from worlds.waiting import polls
 from worlds.world import World
 
 from assent._client.psbt_text import decode_psbt
@@ -53,13 +54,13 @@ from taproot import Payment, PsbtRefused, build_psbt, read_spend, same_wallet, w
 
 pytestmark = pytest.mark.patient
 
-SECONDS = float(os.environ.get("ASSENT_FUZZ_S", "3"))
+ROUNDS = int(os.environ.get("ASSENT_FUZZ_ROUNDS", "5"))
 FIRST = int(os.environ.get("ASSENT_FUZZ_SEED", "1"))
-SLOW_S = 3.0
-"""The most CPU time that a parser may spend on any input within its size limit."""
+MAX_CALLS = 10_000_000
+"""The most function calls that a parser may make for any input within its size limit."""
 
 ROUND = 100
-"""The number of attempts between checks of the clock."""
+"""The number of attempts with one seed."""
 
 NASTY = (
     b"\0",
@@ -349,18 +350,16 @@ DOORS: dict[str, Callable[[], Parser]] = {
 }
 
 
-def for_a_while(check: Callable[[bytes], None], good: tuple[bytes, ...]) -> int:
-    """Fuzz one parser until its time is up, and return the number of attempts."""
-    end, tries = time.monotonic() + SECONDS, 0
-    while time.monotonic() < end:
+def fuzz(check: Callable[[bytes], None], good: tuple[bytes, ...]) -> int:
+    """Fuzz one parser, and return the number of attempts."""
+    for tries in range(0, ROUNDS * ROUND, ROUND):
         tried = given(malformed(good))(check)
         plain = settings(
             max_examples=ROUND, deadline=None, database=None, derandomize=False,
             suppress_health_check=list(HealthCheck),
         )  # fmt: skip
         seed(FIRST * 1_000_000 + tries)(plain(tried))()
-        tries += ROUND
-    return tries
+    return ROUNDS * ROUND
 
 
 @pytest.mark.slow
@@ -378,15 +377,14 @@ def test_a_reader_answers_malformed_bytes_with_its_own_error(
 
     def check(data: bytes) -> None:
         nonlocal refused
-        begun = time.thread_time()
-        try:
-            door.read(data)
-        except door.errors as error:
-            refused += 1
-            assert len(str(error)) < 4_000
-        assert time.thread_time() - begun < SLOW_S
+        with at_most_calls(MAX_CALLS):
+            try:
+                door.read(data)
+            except door.errors as error:
+                refused += 1
+                assert len(str(error)) < 4_000
 
-    tries = for_a_while(check, door.good)
+    tries = fuzz(check, door.good)
     print(f"\n{name}: {tries} tries, {refused} refused")
     assert refused > tries / 4
 
@@ -413,16 +411,13 @@ def test_frames_of_any_number_and_size_leave_the_door_open() -> None:
             assert frame.peer == public_of(member)
 
     try:
-        tries = for_a_while(check, (bytes(64), b"letter" + bytes(64), bytes(2000)))
-        assert endpoint.counters.malformed > 50, tries
-        end = time.monotonic() + 15
-        heard = False
-        while not heard:
-            assert time.monotonic() < end
+        tries = fuzz(check, (bytes(64), b"letter" + bytes(64), bytes(2000)))
+        for _ in polls(pause_s=0.01):
             with suppress(zmq.Again):
                 message_signer.send_multipart([b"honest", bytes(64)], zmq.DONTWAIT)
-            heard = any(frame.letter == b"honest" for frame in endpoint.receive())
-            time.sleep(0.01)
+            if any(frame.letter == b"honest" for frame in endpoint.receive()):
+                break
+        assert endpoint.counters.malformed > 50, tries
     finally:
         context.destroy(0)
         endpoint.close()

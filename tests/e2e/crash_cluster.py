@@ -18,6 +18,7 @@ from e2e.crash_launcher import Moment
 from e2e.overheard import Overheard
 from e2e.owners import Owners
 from worlds.bitcoin_rules import core_accepts, prevouts
+from worlds.waiting import PATIENCE_S, polls
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.messages.codec import open_message
@@ -155,7 +156,7 @@ class CrashCluster(Overheard, Owners):
 
     def follow(self, process: subprocess.Popen[bytes], each: Callable[[], None] = lambda: None) -> Done:
         """Wait for a command to exit, restarting killed processes and calling `each` meanwhile."""
-        deadline = time.monotonic() + 110
+        deadline = time.monotonic() + PATIENCE_S
         while process.poll() is None:
             if time.monotonic() > deadline:
                 process.kill()
@@ -213,11 +214,10 @@ class CrashCluster(Overheard, Owners):
 
     def await_wallet(self, wallet: str, descriptor: object) -> None:
         """Wait until every party has the complete wallet with this descriptor."""
-        deadline = time.monotonic() + 20
         for name in (*self.nodes, COORDINATOR):
-            while (found := self.shown(name, wallet))["stage"] != "complete":
-                assert time.monotonic() < deadline, (name, wallet, found["stage"])
-                time.sleep(0.05)
+            for _ in polls(f"{wallet} is not complete at {name}", pause_s=0.05):
+                if (found := self.shown(name, wallet))["stage"] == "complete":
+                    break
             assert found["descriptor"] == descriptor, (name, wallet)
 
     # Inspection.

@@ -15,18 +15,19 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from e2e import warm
+from worlds.waiting import PATIENCE_S, eventually
 
 PROGRAM = [sys.executable, "-c", "from assent.__main__ import main; main()"]
-PATIENCE_S = 90.0
 SIZE = (80, 200)
 
 
 def await_raw(terminal: int) -> None:
     """Wait until the terminal is in raw mode. A program discards earlier input when it switches, after its prompt."""
-    end = time.monotonic() + PATIENCE_S
-    while termios.tcgetattr(terminal)[tty.LFLAG] & termios.ICANON:
-        assert time.monotonic() < end, "it does not wait for a key"
-        time.sleep(0.01)
+    eventually(
+        lambda: not termios.tcgetattr(terminal)[tty.LFLAG] & termios.ICANON,
+        "it does not wait for a key",
+        pause_s=0.01,
+    )
 
 
 class Terminal:

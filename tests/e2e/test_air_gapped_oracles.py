@@ -66,7 +66,7 @@ def test_it_waits_without_statements_and_asks_for_the_number_above_a_tenth(safe)
     backend = f"{{kind: electrum, url: 'tcp://127.0.0.1:{port}'}}"
     keys = [becomes_oracle(devices, name, backend) for name in ("phone", "home")]
     adopts(devices, signer_policy(*reversed(keys)))
-    until(lambda: is_stating(devices, "home") and is_stating(devices, "phone"), 60)
+    until(lambda: is_stating(devices, "home") and is_stating(devices, "phone"))
     at_home(safe, "pay", FRIEND, "6btc", "--fee", "2sat/vB", "--offline", "--wait", "0s", exit_code=5)
     request = newest_payment(safe)["request_id"]
     at_home(safe, "approve", request, "--yes", "--number", request_number(bytes.fromhex(request)))
@@ -91,7 +91,7 @@ def test_it_waits_without_statements_and_asks_for_the_number_above_a_tenth(safe)
             data = bundle.read()
         return all(key in data for key in keys)
 
-    until(has_both_statements, 40)
+    until(has_both_statements)
     at = safe.reads("sign")
     at.see("The oracles home, office say, as of block")
     at.see("confirmed and unspent: 1 of 1")

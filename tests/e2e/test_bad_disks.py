@@ -16,6 +16,7 @@ from pathlib import Path
 import pytest
 from e2e.bad_disks import MIB, can_mount, failing_disk, fill, grow, limit_files, small_disk
 from e2e.crash_cluster import NETWORK, CrashCluster, audit, profiles
+from worlds.waiting import PATIENCE_S
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.storage.datadir import DataDir
@@ -51,7 +52,7 @@ def height(cluster: CrashCluster, name: str) -> int:
 def stops_and_says_why(cluster: CrashCluster, name: str, *reasons: str) -> None:
     """Assert that the process exited with the storage exit code and one line that says what failed."""
     process = cluster.running.pop(name)
-    assert process.wait(timeout=60) == 3, cluster.log(name)
+    assert process.wait(timeout=PATIENCE_S) == 3, cluster.log(name)
     assert process.stdout is not None
     process.stdout.close()
     *_, last = cluster.log(name).splitlines()

@@ -21,6 +21,7 @@ from subprocess import TimeoutExpired
 import pytest
 from e2e.crash_cluster import DEATH_S, CrashCluster, audit, profiles
 from e2e.crash_launcher import Moment
+from worlds.waiting import PATIENCE_S
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.errors import StateError
@@ -259,12 +260,14 @@ def asked(cluster, name, label):
 
 def dies_signing(cluster, label, name, moment):
     """Sign a payment with a crash planned, restart the victim, and return True if the crash happened."""
+    doomed = cluster.running[name]
     sign(cluster, "w", label, (name, moment))
     deadline = time.monotonic() + 20  # the last record may come after the client has gone
     while cluster.plan(name).exists() and time.monotonic() < deadline:
         time.sleep(0.02)
     reached = not cluster.disarm(name)
-    time.sleep(0.1)
+    if reached:
+        doomed.wait(PATIENCE_S)
     cluster.revive()
     return reached
 
@@ -319,7 +322,7 @@ def test_a_kill_while_starting_is_only_a_later_start(cluster: CrashCluster, name
         cluster.arm(name, moment)
         with suppress(StateError):  # it may die before or after it was ready
             cluster.start(name)
-        assert cluster.running[name].wait(timeout=20) == -signal.SIGKILL, moment
+        assert cluster.running[name].wait(timeout=PATIENCE_S) == -signal.SIGKILL, moment
         cluster.revive()
     done = cluster.keygen("w", 3)
     cluster.await_wallet("w", done.need()["descriptor"])

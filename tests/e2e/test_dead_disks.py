@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import shutil
 import subprocess
-import time
 from collections.abc import Iterator, Mapping
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -13,6 +13,7 @@ from e2e.crash_cluster import PROFILE
 from e2e.seed_phrases import seed_phrase
 from e2e.warm import WarmCluster
 from worlds.vss_double import VssDouble, vss_double
+from worlds.waiting import PATIENCE_S, polls
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.records.log import Record
@@ -47,14 +48,12 @@ class Stored(WarmCluster):
         return self.store_is(name, behind=0)
 
     def store_is(self, name: str, **wanted: object) -> Mapping[str, object]:
-        end = time.monotonic() + 20
-        while True:
+        for _ in polls(lambda: self.ask(name, {"do": "status"}), pause_s=0.05):
             store = self.ask(name, {"do": "status"})["state_store"]
             assert isinstance(store, dict)
             if all(store[key] == value for key, value in wanted.items()):
-                return store
-            assert time.monotonic() < end, store
-            time.sleep(0.05)
+                break
+        return store
 
     def brought_back(self, name: str, where: str) -> Mapping[str, object]:
         """Delete a node's disk and return the result of `assent recover --from-store`."""
@@ -64,35 +63,31 @@ class Stored(WarmCluster):
         return self.run(name, *typed, passphrase=True).need()
 
     def heads_are(self, name: str, **wanted: object) -> Mapping[str, object]:
-        end = time.monotonic() + 30
-        while True:
+        for _ in polls(lambda: self.ask(name, {"do": "status"}), pause_s=0.05):
             heads = self.ask(name, {"do": "status"})["heads"]
             assert isinstance(heads, dict)
             if all(heads[key] == value for key, value in wanted.items()):
-                return heads
-            assert time.monotonic() < end, heads
-            time.sleep(0.05)
+                break
+        return heads
 
     def has_told(self, name: str) -> None:
         """Wait until the peers know this node's current log height."""
-        end, records = time.monotonic() + 30, self.ask(name, {"do": "status"})["records"]
+        records = self.ask(name, {"do": "status"})["records"]
         for other in set(self.nodes) - {name}:
-            while not any(
-                peer["name"] == name and (peer.get("records") or 0) >= records
-                for peer in self.heads_are(other)["peers"]
-            ):
-                assert time.monotonic() < end, self.heads_are(other)
-                time.sleep(0.1)
+            for _ in polls(partial(self.heads_are, other)):
+                if any(
+                    peer["name"] == name and (peer.get("records") or 0) >= records
+                    for peer in self.heads_are(other)["peers"]
+                ):
+                    break
 
     def quarantine_of(self, name: str) -> dict[str, int]:
-        end = time.monotonic() + 30
-        while True:
+        for _ in polls(lambda: self.ask(name, {"do": "status"}), pause_s=0.05):
             heads = self.heads_are(name)
             found = heads["quarantine"]
             if isinstance(found, dict):
-                return found
-            assert time.monotonic() < end, heads
-            time.sleep(0.05)
+                break
+        return found
 
     def pay(self, label: str) -> Done:
         from cluster.wallets.backup import read_backup
@@ -108,7 +103,9 @@ class Stored(WarmCluster):
 
     def refuses_to_start(self, name: str) -> tuple[int, str]:
         typed = self.words(name, "node", "run", passphrase=True)
-        done = subprocess.run(typed, capture_output=True, timeout=60, stdin=subprocess.DEVNULL, check=False)
+        done = subprocess.run(
+            typed, capture_output=True, timeout=PATIENCE_S, stdin=subprocess.DEVNULL, check=False
+        )
         return done.returncode, done.stderr.decode()
 
     def records(self, name: str) -> list[Record]:

@@ -8,13 +8,13 @@ from __future__ import annotations
 import shutil
 import subprocess
 import sys
-import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
+from worlds.waiting import PATIENCE_S, eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from bench.flood import flood, flooder_words
@@ -57,18 +57,12 @@ def traffic(cluster: CrashCluster) -> Mapping[str, int]:
 
 def await_line(cluster: CrashCluster, node: str) -> None:
     """Wait until a node is connected to the coordinator."""
-    deadline = time.monotonic() + 60
-    while "connected" not in str(cluster.ask(node, {"do": "status"})["links"]):
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
+    eventually(lambda: "connected" in str(cluster.ask(node, {"do": "status"})["links"]))
 
 
 def await_hanging_up(pid: int) -> None:
     """Wait until the coordinator has closed most unauthenticated connections."""
-    deadline = time.monotonic() + 60
-    while len(list(Path(f"/proc/{pid}/fd").iterdir())) >= STRANGERS / 2:
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
+    eventually(lambda: len(list(Path(f"/proc/{pid}/fd").iterdir())) < STRANGERS / 2)
 
 
 @contextmanager
@@ -86,7 +80,7 @@ def strangers(cluster: CrashCluster, kind: str) -> Iterator[None]:
             yield
         finally:
             process.stdin.close()
-            process.wait(10)
+            process.wait(PATIENCE_S)
 
 
 def test_thousands_of_strangers_cost_nobody_anything(cluster: CrashCluster) -> None:

@@ -17,6 +17,7 @@ from e2e.tour import free_port
 from websockets.sync.client import connect
 from worlds.phones import until
 from worlds.push_service import PushService, push_service
+from worlds.waiting import PATIENCE_S
 
 from assent.cli.commands import run
 from assent.demo.local_cluster import COORDINATOR
@@ -102,7 +103,7 @@ def subscribe(cluster: WithPhone, service: PushService) -> None:
     with connect(f"ws://127.0.0.1:{cluster.door}/push") as line:
         line.send(answer_to(line.recv(), coordinator, keys_of(cluster, "phone").identity()))
         line.send(json.dumps({"endpoint": f"{service.origin}/phone", "keys": {}}))
-        assert line.recv(timeout=30).startswith(DONE)
+        assert line.recv(timeout=PATIENCE_S).startswith(DONE)
 
 
 def test_a_gateway_for_others_wants_a_certificate(enrolled: Path, tmp_path: Path) -> None:

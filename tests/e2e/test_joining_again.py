@@ -9,7 +9,7 @@ import pytest
 from e2e.joined import QUICK, Devices, SyncedWallet, root_of
 from e2e.tour import free_port
 from msgspec.structs import replace
-from worlds.served import eventually
+from worlds.waiting import eventually
 
 from cluster.wallets.backup import read_backup, write_backup
 

@@ -10,8 +10,8 @@ from pathlib import Path
 import pytest
 from e2e.overheard import Overheard
 from e2e.test_one_client_at_once import POLICY, asked, written
-from worlds.served import eventually
 from worlds.spends import STRANGER, payment
+from worlds.waiting import eventually
 
 from assent._client.closing import close_requests
 from assent._client.records import wallets_of_client

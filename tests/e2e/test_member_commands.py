@@ -7,7 +7,8 @@ import pytest
 from e2e.terminals import Terminal
 from e2e.test_worst_day import PLACE, approve_rescue, free_port, scan
 from worlds.bitcoin_rules import core_accepts
-from worlds.served import PASSPHRASE, ServedCluster, eventually
+from worlds.served import PASSPHRASE, ServedCluster
+from worlds.waiting import eventually
 
 from assent._client.boards import barred_parties
 from assent.demo.local_cluster import CLIENT, COORDINATOR

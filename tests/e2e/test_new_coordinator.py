@@ -6,12 +6,12 @@ from __future__ import annotations
 
 import json
 import shutil
-import time
 from pathlib import Path
 
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, audit, profiles
 from e2e.seed_phrases import seed_phrase
+from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.messages.codec import open_inner
@@ -41,10 +41,11 @@ def test_a_new_coordinator_with_an_empty_database_ends_the_same_request(
         assert cluster.keygen("vault", 2).code == 0
         cluster.stop("phone", "offline")
         process = cluster.begin(CLIENT, "sign", str(cluster.payment("vault", "a")), "--timeout", "100s")
-        deadline = time.monotonic() + 60
-        while not any("request" in line for line in cluster.trace("home").read_text().splitlines()):
-            assert time.monotonic() < deadline, cluster.log("home")
-            time.sleep(0.05)
+        eventually(
+            lambda: any("request" in line for line in cluster.trace("home").read_text().splitlines()),
+            lambda: cluster.log("home"),
+            pause_s=0.05,
+        )
         words = seed_phrase(cluster, COORDINATOR)
         cluster.stop(COORDINATOR, kill=True)
         shutil.rmtree(cluster.datadir(COORDINATOR))
@@ -86,10 +87,11 @@ def test_a_spare_coordinator_ends_what_the_first_began(tmp_path: Path) -> None:
         psbt = cluster.payment("vault", "a")
         cluster.stop("phone", "offline")
         process = cluster.begin(CLIENT, "sign", str(psbt), "--timeout", "100s")
-        deadline = time.monotonic() + 60
-        while not any("request" in line for line in cluster.trace("home").read_text().splitlines()):
-            assert time.monotonic() < deadline, cluster.log("home")
-            time.sleep(0.05)
+        eventually(
+            lambda: any("request" in line for line in cluster.trace("home").read_text().splitlines()),
+            lambda: cluster.log("home"),
+            pause_s=0.05,
+        )
         cluster.stop(COORDINATOR, kill=True)
         cluster.start("phone", "offline")
         done = cluster.finish(process)

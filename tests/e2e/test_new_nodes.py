@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 import shutil
-import time
 from collections.abc import Callable, Iterator
 from datetime import date, timedelta
 from pathlib import Path
@@ -14,6 +13,7 @@ import pytest
 from e2e.joined import ASKED, COMMON, FRIEND, OWN, QUICK, Devices, SyncedWallet, root_of
 from e2e.terminals import Person, Terminal
 from e2e.tour import free_port
+from worlds.waiting import polls
 
 from assent._client.boards import known_members
 from assent._device.processes import parties_of
@@ -123,17 +123,14 @@ class Owner:
         return Node(root_of(self.devices, name)).policies()[0].digest
 
 
-def until(is_so: Callable[[], object], patience_s: float = 120) -> None:
-    deadline = time.monotonic() + patience_s
-    while True:
+def until(is_so: Callable[[], object]) -> None:
+    errors: list[ClusterError] = []
+    for _ in polls(lambda: errors[-1:], pause_s=0.3):
         try:
             if is_so():
                 return
-        except ClusterError:
-            if time.monotonic() > deadline:
-                raise
-        assert time.monotonic() < deadline
-        time.sleep(0.3)
+        except ClusterError as error:
+            errors.append(error)
 
 
 def past_spares(at: Terminal, pattern: str) -> re.Match[str]:

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 import shutil
 import sqlite3
-import time
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
+from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.records.journal import ComplaintRecord, note
@@ -43,11 +44,11 @@ def passed_over(cluster: CrashCluster, name: str) -> int:
 
 
 def await_snapshots(cluster: CrashCluster, *names: str) -> None:
-    deadline = time.monotonic() + 60
     for name in names:
-        while not any("snapshot" in event.get("record", ()) for event in cluster.events(name)):
-            assert time.monotonic() < deadline, cluster.log(name)
-            time.sleep(0.1)
+        eventually(
+            lambda name=name: any("snapshot" in event.get("record", ()) for event in cluster.events(name)),
+            partial(cluster.log, name),
+        )
 
 
 def test_a_long_past_is_put_away_and_nothing_is_forgotten(enrolled: Path, tmp_path: Path) -> None:
@@ -102,10 +103,11 @@ def test_what_was_altered_before_a_snapshot_is_found_and_nothing_is_signed(
             records.execute("UPDATE record SET body = ? WHERE height = ?", (OTHER.body, last))
             records.execute(trigger)
         cluster.start("home")
-        deadline = time.monotonic() + 30
-        while not cluster.run("home", "status").need()["heads"]["quarantine"]:
-            assert time.monotonic() < deadline, cluster.log("home")
-            time.sleep(0.2)
+        eventually(
+            lambda: cluster.run("home", "status").need()["heads"]["quarantine"],
+            lambda: cluster.log("home"),
+            pause_s=0.2,
+        )
         assert f"record {last} does not follow" in cluster.log("home")
         cluster.stop("phone")
         refused = cluster.run(

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -10,6 +9,7 @@ import pytest
 from e2e.tour import free_port
 from e2e.warm import WarmCluster
 from worlds.spends import STRANGER, payment
+from worlds.waiting import polls
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.wallets.backup import read_backup
@@ -54,9 +54,9 @@ def written(cluster: LocalCluster, label: str, script: bytes | None) -> str:
 
 def asked(cluster: LocalCluster, node: str, count: int) -> list:
     """Wait until this many requests are pending at a node, and return them."""
-    until = time.monotonic() + 20
-    while len(waiting := cluster.pending(node)) < count and time.monotonic() < until:
-        time.sleep(0.1)
+    for _ in polls():
+        if len(waiting := cluster.pending(node)) >= count:
+            break
     assert len(waiting) == count
     return waiting
 

@@ -15,8 +15,8 @@ import yaml
 from e2e.warm import Warm, WarmCluster, run
 from worlds.btcd import FAUCET, MINER, Btcd, program
 from worlds.core_double import COOKIE, CoreDouble
-from worlds.desks import eventually
 from worlds.ports import free_port
+from worlds.waiting import PATIENCE_S, eventually
 
 from assent._device.program import program as assent
 from assent.demo.local_cluster import CLIENT, COORDINATOR
@@ -106,7 +106,7 @@ def test_a_standalone_oracle_keeps_its_key_and_options(standalone: Standalone, b
     assert pasted == {f"oracle-{ready['key'][:8]}": ready["key"]}
     assert standalone.refusal() == "datadir-in-use"
     assert standalone("stop") == {"stopped": ["oracle"]}
-    assert standalone.process.wait(20) == 0
+    assert standalone.process.wait(PATIENCE_S) == 0
     assert (standalone("status")["error"]["code"], standalone("stop")["error"]["code"]) == (
         "not-running",
         "not-running",
@@ -116,7 +116,7 @@ def test_a_standalone_oracle_keeps_its_key_and_options(standalone: Standalone, b
     assert standalone.start("--from", "400") == ready
     assert standalone.attests(tip)["first"] == 400
     standalone.process.send_signal(signal.SIGINT)
-    assert standalone.process.wait(20) == 130
+    assert standalone.process.wait(PATIENCE_S) == 130
 
     new = standalone.passphrase.with_name("new")
     new.touch(0o600)
@@ -308,7 +308,7 @@ def test_nodes_without_a_backend_judge_by_oracles(standalone: Standalone, btcd: 
 
         # The coordinator finds a restarted oracle again, and the follower goes through a reorganisation.
         standalone("stop")
-        standalone.process.wait(20)
+        standalone.process.wait(PATIENCE_S)
         standalone.start()
         btcd.undo(btcd("getblockcount"))
         mine(2)

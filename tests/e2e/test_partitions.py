@@ -13,18 +13,23 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass, field
+from functools import partial
+from itertools import takewhile
 from pathlib import Path
 
 import pytest
+import zmq
 from e2e.chaos_proxy import ChaosProxy
 from e2e.crash_cluster import CrashCluster, audit, profiles
 from e2e.namespaces import BRIDGE_ADDRESS, Cables, cables, can_make
 from worlds.ports import free_port
+from worlds.waiting import eventually
 
 from assent.demo.local_cluster import COORDINATOR
 from cluster.messages.codec import Message, open_message
 from cluster.messages.kinds import Kind
 from cluster.messages.transcripts import read_transcript
+from cluster.transport.profile import DEALER_OPTIONS
 
 pytestmark = pytest.mark.slow
 
@@ -112,14 +117,13 @@ def wrote(cluster: CrashCluster, name: str, what: str, kind: str) -> int:
     return sum(kind in event.get(what, ()) for event in cluster.events(name))
 
 
-def wait_for(what: Callable[[], bool], seconds: float = 20) -> None:
-    end = time.monotonic() + seconds
-    while not what():
-        assert time.monotonic() < end
-        time.sleep(0.01)
+wait_for = partial(eventually, pause_s=0.01)
 
 
 def test_after_healing_the_next_signature_comes_within_two_heartbeats(network: Network) -> None:
+    """Heartbeats are counted as they are sent, which takes a connection. The options bound the wait for one."""
+    assert DEALER_OPTIONS[zmq.RECONNECT_IVL_MAX] <= 1000 * HEARTBEAT_S
+    assert 0 < DEALER_OPTIONS[zmq.CONNECT_TIMEOUT] <= 1000 * HEARTBEAT_S
     network.ask()()
     for parties, seconds in ((("home",), 1.0), (("home", "phone"), 12.0)):
         network.cut(*parties)
@@ -127,11 +131,13 @@ def test_after_healing_the_next_signature_comes_within_two_heartbeats(network: N
         time.sleep(seconds)
         before = wrote(network.cluster, COORDINATOR, "record", "final")
         network.heal(*parties)
-        healed = time.monotonic()
+        healed = len(network.cluster.events("home"))
         wait_for(lambda before=before: wrote(network.cluster, COORDINATOR, "record", "final") > before)  # type: ignore[misc]
-        taken = time.monotonic() - healed
-        print(f"\n{parties} away for {seconds} s: the next signature {taken:.1f} s after")
-        assert taken < 2 * HEARTBEAT_S
+        since = network.cluster.events("home")[healed:]
+        unsigned = takewhile(lambda event: "signed" not in event.get("record", ()), since)
+        heartbeats = sum(event.get("letter") == "HELLO" for event in unsigned)
+        print(f"\n{parties} away for {seconds} s: home signed after {heartbeats} heartbeats")
+        assert heartbeats <= 2
         signed()
 
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
 from e2e.warm import WarmCluster
 from worlds.spends import STRANGER, payment
+from worlds.waiting import polls
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.wallets.backup import read_backup
@@ -35,13 +35,12 @@ PEOPLE = {"ann": ("treasurer",), "bob": ("treasurer", "board")}
 
 def look(cluster: LocalCluster, name: str, words: tuple[str, ...] = ("requests",)) -> Mapping[str, object]:
     """Wait until an approver sees one request or policy change, and return it."""
-    for _ in range(30):
+    for _ in polls("nothing was listed", pause_s=0.2):
         found = cluster.run(name, *words, passphrase=True).need()[words[-1]]
         assert isinstance(found, list)
         if found:
-            return dict(found[0])
-        time.sleep(0.2)
-    raise AssertionError("nothing was listed")
+            break
+    return dict(found[0])
 
 
 def check_a_prefix_of_two_shown_ids_is_refused(cluster: LocalCluster, request_id: str) -> None:

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import shutil
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
 from typing import cast
 
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
+from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.storage.datadir import DataDir
@@ -49,13 +49,6 @@ def heads(cluster: CrashCluster, name: str) -> dict[str, object]:
     return cast("dict[str, object]", cluster.ask(name, {"do": "status"})["heads"])
 
 
-def until(holds: Callable[[], bool], seconds: float = 30) -> None:
-    deadline = time.monotonic() + seconds
-    while not holds():
-        assert time.monotonic() < deadline
-        time.sleep(0.1)
-
-
 def signed(cluster: CrashCluster, label: str) -> bool:
     psbt = cluster.payment("vault", label)
     done = cluster.run(CLIENT, "sign", str(psbt), "--wallet", "vault", "--timeout", "20s", passphrase=True)
@@ -81,13 +74,13 @@ def test_a_whole_disk_put_back_is_quarantined_until_its_owner_ends_it(
     cluster.stop("home", kill=True)
     copy(cluster, "home", tmp_path / "saved")
     cluster.start("home")
-    until(lambda: heads(cluster, "home")["settled"] is True)
+    eventually(lambda: heads(cluster, "home")["settled"] is True)
     assert signed(cluster, "two")
-    until(lambda: knows_of(cluster, "phone", "home") == records(cluster, "home"))
+    eventually(lambda: knows_of(cluster, "phone", "home") == records(cluster, "home"))
     cluster.stop("home", kill=True)
     put_back(cluster, "home", tmp_path / "saved")
     cluster.start("home")
-    until(lambda: heads(cluster, "home")["quarantine"] is not None)
+    eventually(lambda: heads(cluster, "home")["quarantine"] is not None)
     kept = cast("dict[str, object]", heads(cluster, "home")["quarantine"])
     assert kept["seen_by"] in {"phone", "offline"}
     assert cast("int", kept["records_here"]) < cast("int", kept["records_seen"])
@@ -97,12 +90,12 @@ def test_a_whole_disk_put_back_is_quarantined_until_its_owner_ends_it(
     cluster.stop("offline")
     assert not signed(cluster, "three"), "one of two is in quarantine"
     cluster.start("offline")
-    until(lambda: heads(cluster, "offline")["settled"] is True)
+    eventually(lambda: heads(cluster, "offline")["settled"] is True)
     assert cluster.run("home", "quarantine", "end", "--yes", passphrase=True).need()["lineage"] != 0
     assert heads(cluster, "home")["settled"] is True
     cluster.stop("home")
     cluster.start("home")
-    until(lambda: heads(cluster, "home")["settled"] is True)
+    eventually(lambda: heads(cluster, "home")["settled"] is True)
 
 
 def test_with_an_anchor_elsewhere_a_node_starts_alone_and_an_older_disk_does_not(
@@ -116,7 +109,7 @@ def test_with_an_anchor_elsewhere_a_node_starts_alone_and_an_older_disk_does_not
         file.write(f"anchor: {anchor}\n")
     cluster.stop("home")
     cluster.start("home")
-    until(lambda: heads(cluster, "home")["settled"] is True)
+    eventually(lambda: heads(cluster, "home")["settled"] is True)
     cluster.make_wallet("vault", 2)
     assert anchor.exists()  # from the first commit after the peers have confirmed the records
     assert signed(cluster, "one")
@@ -124,7 +117,7 @@ def test_with_an_anchor_elsewhere_a_node_starts_alone_and_an_older_disk_does_not
     copy(cluster, "home", tmp_path / "saved")
     cluster.stop("offline")
     cluster.start("home")
-    until(lambda: heads(cluster, "home")["settled"] is True, 10)
+    eventually(lambda: heads(cluster, "home")["settled"] is True)
     assert heads(cluster, "home")["anchor"] == "intact at this start"
     assert signed(cluster, "two"), "alone with one peer"
     newest = records(cluster, "home")

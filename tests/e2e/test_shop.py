@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import json
 import re
-import time
 import urllib.error
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from e2e.joined import ASKED, COMMON, FRIEND, OWN, QUICK, Devices, root_of
-from e2e.terminals import PATIENCE_S, Person
+from e2e.terminals import Person
 from e2e.tour import free_port
 from worlds.btcd import FAUCET, Btcd, program
+from worlds.waiting import eventually
 
 import assent
 
@@ -54,14 +54,6 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
         finally:
             devices.run("till", "stop")
             devices.close()
-
-
-def eventually(attempt: Callable[[], Any]) -> Any:
-    end = time.monotonic() + PATIENCE_S
-    while not (result := attempt()):
-        assert time.monotonic() < end
-        time.sleep(0.2)
-    return result
 
 
 def test_the_set_up_goes_on_to_the_till(shop: Shop) -> None:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
+from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.keys.seed import Keys, Seed
@@ -70,10 +71,7 @@ def connect(cluster: CrashCluster, secret_key: bytes) -> NodeEndpoint:
 
 
 def until(endpoint: NodeEndpoint, *states: LinkState) -> LinkState:
-    deadline = time.monotonic() + 10
-    while endpoint.state not in states:
-        assert time.monotonic() < deadline, endpoint.state
-        time.sleep(0.02)
+    eventually(lambda: endpoint.state in states, lambda: endpoint.state, pause_s=0.02)
     return endpoint.state
 
 
@@ -135,10 +133,10 @@ def test_a_known_key_with_an_unknown_identity_changes_nothing(cluster: CrashClus
                 expires_at_ms=system_clock().wall_ms + 60_000,
             )
             assert endpoint.send(message.letter, message.signature)
-        deadline = time.monotonic() + 10
-        while sum(one["count"] for one in status(cluster, COORDINATOR)["complaints"]) < len(said):
-            assert time.monotonic() < deadline
-            time.sleep(0.05)
+        eventually(
+            lambda: sum(one["count"] for one in status(cluster, COORDINATOR)["complaints"]) >= len(said),
+            pause_s=0.05,
+        )
         assert endpoint.receive() == []
     finally:
         endpoint.close()

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
@@ -11,6 +10,7 @@ import pytest
 from e2e.joined import FRIEND, Devices
 from e2e.terminals import Terminal
 from worlds.ports import free_port
+from worlds.waiting import eventually
 
 pytestmark = pytest.mark.slow
 
@@ -44,9 +44,10 @@ def test_refusing_an_interrupted_payment_frees_its_coins(three_devices: Devices)
 
     for name in ("home", "phone"):
         assert three_devices.run(name, "refuse", request_id).returncode == 0
-    deadline = time.monotonic() + 60
-    while "failed" not in three_devices.run("home", "payments", "--json").stdout:
-        assert time.monotonic() < deadline, "the wallet service did not notice the refusals"
-        time.sleep(0.5)
+    eventually(
+        lambda: "failed" in three_devices.run("home", "payments", "--json").stdout,
+        "the wallet service did not notice the refusals",
+        pause_s=0.5,
+    )
     paid = pay("0.001")
     assert paid.end() == 0, paid.screen

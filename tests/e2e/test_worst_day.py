@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import shutil
-import time
 from collections.abc import Mapping
 from pathlib import Path
 
@@ -13,6 +12,7 @@ from e2e.tour import free_port
 from e2e.warm import WarmCluster
 from worlds.bitcoin_rules import core_accepts
 from worlds.spends import STRANGER, payment, scanned
+from worlds.waiting import polls
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, Done, LocalCluster
 from cluster.process.party import unseal_seed
@@ -72,12 +72,10 @@ def frozen(cluster: LocalCluster, name: str) -> str:
 def approve_rescue(cluster: LocalCluster, *names: str, code: int = 0) -> None:
     """Make each owner review and approve the pending rescue, expecting this exit code."""
     for name in names:
-        for _ in range(200):
+        for _ in polls((cluster.root / f"{name}.log").read_text):
             found = [entry for entry in cluster.pending(name) if entry["kind"] == "request"]
             if found:
                 break
-            time.sleep(0.1)
-        assert found, (cluster.root / f"{name}.log").read_text(encoding="utf-8")[-2_000:]
         assert found[0]["sent_sats"] == 300_000 - int(str(found[0]["fee_sats"]))
         done = cluster.run(name, "approve", str(found[0]["id"]), "--yes", passphrase=True)
         assert done.code == code, done
@@ -259,11 +257,10 @@ def test_a_disk_dies_the_rest_signs_and_words_with_a_peers_copy_bring_the_node_b
         cluster.start("phone")
         profile = cluster.root / "phone.policy.yaml"
         cluster.run("phone", "policy", "set", str(profile), passphrase=True).need()
-        for _ in range(30):  # its peers vouch for it first
+        for _ in polls(pause_s=1):  # its peers vouch for it first
             drill = cluster.run(CLIENT, "drill", "--backup", str(copy), passphrase=True)
             if "rollback-unproven" not in str(drill.facts):
                 break
-            time.sleep(1)
         assert drill.facts["nodes"] == dict.fromkeys(NODES, "signs"), drill  # the same share
         height, lineage = read_anchor(cluster, "phone", anchor)
         assert (height > 5, lineage > 0) == (True, True), "another lineage, and the anchor follows it"

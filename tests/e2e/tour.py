@@ -12,12 +12,12 @@ import re
 import signal
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from worlds.ports import free_port
+from worlds.waiting import eventually
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 
@@ -144,10 +144,8 @@ class Tour:
     def _wait_ready(self, text: str) -> None:
         """Wait until each process that the block started has logged that it is ready."""
         for log in re.findall(r"> (\S+\.log) 2>&1 &", text):
-            end = time.monotonic() + 120
-            while "ready " not in (self.home / log).read_text():
-                assert time.monotonic() < end, f"{log}: {(self.home / log).read_text()}"
-                time.sleep(0.05)
+            read = (self.home / log).read_text
+            eventually(lambda read=read: "ready " in read(), read, pause_s=0.05)
 
 
 def json_of(done: subprocess.CompletedProcess[str]) -> dict[str, object]:

@@ -5,6 +5,7 @@ from e2e.joined import ASKED, OWN, QUICK, Devices
 from e2e.test_joining_failed_key import GOES, typed
 from e2e.tour import free_port
 from worlds.phone_owner import PhoneOwner
+from worlds.waiting import PATIENCE_S
 
 pytestmark = pytest.mark.slow
 
@@ -44,7 +45,7 @@ def test_phone_follows_the_second_try(tmp_path):
             again[name] = devices.begin(name, command, *QUICK)
             again[name].answer("Passphrase: ", f"the passphrase of {name}")
         address = again["home"].see(r"\n(bcrt1\w+)\n", 75)[1]
-        assert on_phone.result(30)["address"] == address
+        assert on_phone.result(PATIENCE_S)["address"] == address
         # The abandoned first attempt must not keep the share unlocked.
         owner.until(lambda: not phone._running._vault.is_open)
     finally:

@@ -15,7 +15,7 @@ import pytest
 from worlds.certificates import certificate
 from worlds.http_api import Answer, ApiClient, PaperApi
 from worlds.paper_money import Pocket
-from worlds.served import eventually
+from worlds.waiting import eventually
 
 from assent.http import app, connections, handlers
 from cluster.errors import ConfigError
@@ -122,7 +122,7 @@ def test_a_caller_that_does_not_read_loses_its_export(
     monkeypatch.setattr(handlers, "csv_lines", endless)
     monkeypatch.setattr(connections, "_READ_REPLY_S", 0.2)
     connect(api.port, head(client, "GET", "export.csv"))
-    eventually(lambda: ended, 20)
+    eventually(lambda: ended)
 
 
 def test_idle_connections_give_way_and_one_token_cannot_take_all(

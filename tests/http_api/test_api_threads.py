@@ -10,7 +10,8 @@ from dataclasses import replace
 import pytest
 from worlds.http_api import ApiClient, PaperApi
 from worlds.paper_money import Pocket
-from worlds.served import FRIEND, eventually
+from worlds.served import FRIEND
+from worlds.waiting import eventually
 
 from assent._client.payments import paging
 from assent._client.tokens import revoke_token

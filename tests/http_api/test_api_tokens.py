@@ -12,6 +12,7 @@ import pytest
 from worlds.http_api import Answer, ApiClient, PaperApi
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket
+from worlds.waiting import PATIENCE_S
 
 from assent._client.tokens import revoke_token
 from assent.http import app
@@ -53,10 +54,10 @@ def test_a_request_that_began_before_the_revocation_changes_nothing(
 ) -> None:
     body, is_admitted, check_scope = json.dumps({"key": "late"}).encode(), Event(), app._check_scope
     monkeypatch.setattr(app, "_check_scope", lambda *given: (check_scope(*given), is_admitted.set()))
-    with closing(HTTPConnection("127.0.0.1", api.port, timeout=60)) as connection:
+    with closing(HTTPConnection("127.0.0.1", api.port, timeout=PATIENCE_S)) as connection:
         headers = {"authorization": f"Bearer {client.token}", "content-length": str(len(body))}
         connection.request("POST", client.path("addresses"), None, headers)
-        assert is_admitted.wait(60)
+        assert is_admitted.wait(PATIENCE_S)
         revoke_token(api.datadir, client.token)
         head = api.log_head()
         connection.send(body)

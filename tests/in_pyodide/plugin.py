@@ -4,11 +4,9 @@ from __future__ import annotations
 
 import os
 import sys
-import time
 from types import ModuleType, SimpleNamespace
 
 import coincurve
-import js
 import pytest
 import wallycore
 import yaml
@@ -64,7 +62,6 @@ def pytest_configure() -> None:
     settings.load_profile("pyodide")
     # Files that import the kernel have other tests too. A test that uses it, and is not named above, fails.
     sys.modules["pbk"] = ModuleType("pbk")
-    time.thread_time = lambda: js.process.cpuUsage().user / 1e6
     coincurve.PrivateKey = PrivateKey
     yaml.SafeLoader = SafeLoader
     for name, value in vars(more_wally).items():

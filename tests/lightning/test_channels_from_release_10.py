@@ -4,8 +4,9 @@ import os
 
 import pytest
 from worlds.channel_cluster import DEPTH, WALLET, _configure, channel_cluster
-from worlds.lnd import PATIENCE_S, Lnd
+from worlds.lnd import Lnd
 from worlds.mixed_channels import mixed
+from worlds.waiting import PATIENCE_S
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 

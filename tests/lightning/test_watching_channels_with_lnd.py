@@ -8,6 +8,7 @@ import pytest
 from worlds.channel_cluster import WALLET, channel_cluster
 from worlds.lnd import Lnd
 from worlds.prometheus import values_in
+from worlds.waiting import PATIENCE_S
 
 from assent.cli.commands import run
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
@@ -33,7 +34,7 @@ def metrics(world, name):
 
 def text_of(world, name, *words, passphrase=False):
     command = [word for word in world.cluster.words(name, *words, passphrase=passphrase) if word != "--json"]
-    return subprocess.run(command, capture_output=True, text=True, timeout=60, check=False).stdout
+    return subprocess.run(command, capture_output=True, text=True, timeout=PATIENCE_S, check=False).stdout
 
 
 def test_the_client_and_a_member_show_a_channel_and_its_log_passes_the_audit(btcd, tmp_path, capsys):

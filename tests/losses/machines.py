@@ -9,13 +9,11 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from losses.kinds import Kind
+from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import qr_parts, read_backup
-
-SETTLED_S = 60.0
-"""How long nodes may take to vouch for each other."""
 
 
 @dataclass
@@ -118,7 +116,4 @@ class Machines:
 
     def waits(self, holds: Callable[[], object]) -> None:
         """Wait until something holds."""
-        end = time.monotonic() + SETTLED_S
-        while not holds():
-            assert time.monotonic() < end, {name: (self.heads(name), self.log(name)) for name in self.running}
-            time.sleep(0.1)
+        eventually(holds, lambda: {name: (self.heads(name), self.log(name)) for name in self.running})

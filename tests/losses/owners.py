@@ -20,6 +20,7 @@ from e2e.terminals import Terminal
 from losses.clock.sitecustomize import BEHIND_NS
 from losses.set_ups import Made, Owner
 from pages.typed_commands import found
+from worlds.waiting import PATIENCE_S
 
 from assent.demo.chain_server import ChainServer
 from assent.demo.regtest import RegtestChain
@@ -27,7 +28,6 @@ from taproot import Network, address_to_script
 
 HOUR_S = 3_600
 DAY_S = 24 * HOUR_S
-PATIENCE_S = 120.0
 WAITS = 5
 """The exit code of a command whose work is not finished yet."""
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
 from e2e.warm import WarmCluster
 from worlds.btcd import MINER, Btcd, program
+from worlds.waiting import polls
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 
@@ -32,12 +32,11 @@ tiers:
 
 def chain_of(cluster: LocalCluster, name: str, height: int) -> Mapping[str, object]:
     """Wait until a node knows the block, and return its chain status."""
-    for _ in range(150):
+    for _ in polls(lambda: f"{name} never heard of block {height}", pause_s=0.2):
         said = cluster.run(name, "status").need().get("chain")
         if isinstance(said, dict) and said["height"] >= height:
-            return said
-        time.sleep(0.2)
-    raise AssertionError(f"{name} never heard of block {height}")
+            break
+    return said
 
 
 def test_rules_about_the_chain_work_where_a_node_has_a_source(tmp_path: Path) -> None:

@@ -106,7 +106,7 @@ class Solo:
             time.sleep(1)
             return [shown["stage"] for shown in self.result(name, "member", "list")["resharings"]] == [stage]
 
-        self.old.until(is_reached, 120)
+        self.old.until(is_reached)
 
     @property
     def parcels(self):
@@ -196,7 +196,7 @@ def test_a_new_phone_spends_a_coin_from_before_the_loss(browser, host, tmp_path,
         phone.press("Continue")
         phone.sees("Send this payment?")
         phone.press("Send")
-        [txid] = solo.old.until(lambda: btcd("getrawmempool"), 120)
+        [txid] = solo.old.until(lambda: btcd("getrawmempool"))
         btcd.mine(1)
 
         # Only home and the new phone were on, so this key-path signature has the phone's part in it.
@@ -253,16 +253,15 @@ def test_a_phone_approves_the_first_devices_successor_and_gets_its_share_through
         owner.does(owner.phone.lock)
         solo.set_clocks(behind_ms=0)
         solo.world.behind_ms = 0
-        owner.until(lambda: solo.result("offline", "member", "list")["changes"][0]["signed"], 120)
+        owner.until(lambda: solo.result("offline", "member", "list")["changes"][0]["signed"])
         approves_by_file()
 
-        owner.until(lambda: devices.run("attic", "member", "list").returncode == 0, 120)
+        owner.until(lambda: devices.run("attic", "member", "list").returncode == 0)
         link = solo.result("attic", "phone", "link")["link"]
         owner.does(lambda: owner.phone.move(link, owner.secret))
         owner.until(
             lambda: (
                 asks(owner.secret, do="deal") == {} and asks(do="members")["resharings"][0]["stage"] == "done"
             ),
-            120,
         )
         solo.reaches("done", "attic")

@@ -54,7 +54,7 @@ def test_the_owner_enters_the_rule_and_sees_why_the_phone_asks(browser, host, tm
         chain.see("In another terminal")
         backend = f"{{kind: electrum, url: 'tcp://127.0.0.1:{port}'}}"
         keys = [becomes_oracle(devices, name, backend) for name in ("home", "offline")]
-        until(lambda: is_stating(devices, "home") and is_stating(devices, "offline"), 60)
+        until(lambda: is_stating(devices, "home") and is_stating(devices, "offline"))
         phone.reads("Connected")
         phone.faults()  # the gateway was away during the restart
 

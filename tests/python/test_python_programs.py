@@ -14,7 +14,8 @@ import pytest
 from e2e.tour import REPOSITORY
 from worlds.btcd import FAUCET, Btcd, program
 from worlds.ports import free_port
-from worlds.served import FRIEND, PASSPHRASE, STRANGER, ServedCluster, ServedWallet, eventually
+from worlds.served import FRIEND, PASSPHRASE, STRANGER, ServedCluster, ServedWallet
+from worlds.waiting import eventually
 
 import assent
 from assent._client.tokens import TokenOrder, create_token

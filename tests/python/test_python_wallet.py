@@ -15,6 +15,7 @@ from worlds.paper_money import Pocket, a_home
 from worlds.provider import Provider
 from worlds.served import STRANGER
 from worlds.spends import payment
+from worlds.waiting import PATIENCE_S
 
 import assent
 from chain.source import ChainTx
@@ -257,7 +258,7 @@ def test_closing_ends_a_watch_that_has_lost_the_backend(pocket):
     )
     with ThreadPoolExecutor(1) as pool:
         watching = pool.submit(list, wallet.watch(every_s=3600))
-        has_reported = lost.wait(60)
+        has_reported = lost.wait(PATIENCE_S)
         wallet.close()
-        watching.result(60)
+        watching.result(PATIENCE_S)
     assert has_reported

@@ -15,7 +15,8 @@ import pytest
 import yaml
 from worlds.http_api import new_token
 from worlds.prometheus import REPOSITORY, Prometheus, free_port, program, promtool, running_prometheus
-from worlds.served import FRIEND, PASSPHRASE, STRANGER, ServedCluster, ServedWallet, eventually
+from worlds.served import FRIEND, PASSPHRASE, STRANGER, ServedCluster, ServedWallet
+from worlds.waiting import eventually
 
 from assent._client.service_config import service_file
 from assent._device.monitoring import device_parties, health

@@ -8,7 +8,8 @@ import pytest
 from worlds.oracles import DEEP
 from worlds.policed import FRIENDS
 from worlds.prometheus import values_in
-from worlds.served import PASSPHRASE, ServedCluster, eventually
+from worlds.served import PASSPHRASE, ServedCluster
+from worlds.waiting import eventually
 
 from assent.cli.oracle_status import node_lines
 from assent.demo.local_cluster import COORDINATOR

@@ -22,7 +22,8 @@ from standardwebhooks import Webhook
 from worlds.btcd import Btcd
 from worlds.ports import free_port
 from worlds.receiver import receiving
-from worlds.served import FRIEND, PASSPHRASE, STRANGER, ServedCluster, ServedWallet, eventually
+from worlds.served import FRIEND, PASSPHRASE, STRANGER, ServedCluster, ServedWallet
+from worlds.waiting import eventually
 
 from assent._client.fees import Fee
 from assent._client.payments.authority import Authority

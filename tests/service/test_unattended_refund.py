@@ -6,8 +6,9 @@ import time
 
 import pytest
 from worlds.provider import Provider
-from worlds.served import ServedWallet, eventually
+from worlds.served import ServedWallet
 from worlds.swaps import invoice
+from worlds.waiting import eventually
 
 pytestmark = pytest.mark.slow
 

@@ -21,7 +21,8 @@ from worlds.btcd import Btcd
 from worlds.http_api import ApiClient, new_token
 from worlds.ports import free_port
 from worlds.receiver import Receiver, receiving
-from worlds.served import PASSPHRASE, ServedCluster, ServedWallet, eventually
+from worlds.served import PASSPHRASE, ServedCluster, ServedWallet
+from worlds.waiting import eventually
 from worlds.withdrawals import Exchange, sats_of, script_of
 
 from assent._client.service_config import service_file

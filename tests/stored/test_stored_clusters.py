@@ -11,14 +11,12 @@ from stored.archives import releases
 from stored.differences import differences
 from stored.stored_cluster import StoredCluster, opened
 from worlds.spends import payment
+from worlds.waiting import PATIENCE_S
 
 from assent.demo.local_cluster import CLIENT
 from cluster.devices.asked import ClientRequest
 
 pytestmark = pytest.mark.slow
-
-SETTLED_S = 30.0
-"""How long nodes may take to vouch for each other after a start."""
 
 
 @pytest.mark.parametrize("archive", releases("release-{}.tar.gz"))
@@ -35,7 +33,7 @@ def test_what_was_stored_opens(archive, tmp_path):
 def nodes_know_the_same(cluster: StoredCluster) -> None:
     """Compare wallets, policies, pending changes, freezes, requests, budgets, members and grants."""
     for node in cluster.nodes:
-        ends = time.monotonic() + SETTLED_S
+        ends = time.monotonic() + PATIENCE_S
         while changed := differences(cluster.facts["status"][node], cluster.told(node, "status")):
             assert time.monotonic() < ends, (node, changed)
         budgets = cluster.told(node, "policy", "show", "--budgets")

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import tracemalloc
 from hashlib import sha256
-from time import thread_time
 
 import pytest
 from signers.lone_signer import LoneSigner
+from worlds.call_counts import at_most_calls
 from worlds.psbt_mutations import Mutation, compact, draft, random_mutations, structured_mutations
 
 from taproot import (
@@ -48,12 +48,11 @@ MUTATIONS = [(version, one) for version in (0, 2) for one in structured_mutation
 @pytest.mark.parametrize(("version", "mutation"), MUTATIONS, ids=[f"v{v} {m.name}" for v, m in MUTATIONS])
 def test_each_lie_is_refused_by_its_name(version: int, mutation: Mutation) -> None:
     assert mutation.psbt != good_psbt(version)
-    started = thread_time()
-    with pytest.raises(PsbtRefused) as refused:
-        read_spend(mutation.psbt, WALLET)
-    assert refused.value.code in mutation.codes, str(refused.value)
-    assert refused.value.code in REFUSALS
-    assert thread_time() - started < 2
+    with at_most_calls(2_000_000):
+        with pytest.raises(PsbtRefused) as refused:
+            read_spend(mutation.psbt, WALLET)
+        assert refused.value.code in mutation.codes, str(refused.value)
+        assert refused.value.code in REFUSALS
     assert str(refused.value).isprintable()
     assert len(str(refused.value)) < 400
 
@@ -135,9 +134,8 @@ def test_the_largest_psbt_is_read_or_refused_in_time(filling: bytes) -> None:
         stuffed.inputs[0].fields[filling[:-4] + i.to_bytes(4, "big")] = value
     psbt = stuffed.write()
     assert len(psbt) <= 512 * 1024
-    started = thread_time()
-    outcome(psbt)
-    assert thread_time() - started < 5
+    with at_most_calls(5_000_000):
+        outcome(psbt)
 
 
 @pytest.mark.parametrize("outputs", [1, 54_000])
@@ -153,9 +151,8 @@ def test_a_previous_transaction_of_half_a_megabyte_is_read_in_time(outputs: int)
     one.fields[b"\x00"] = grown
     one.outpoint = sha256(sha256(grown).digest()).digest() + bytes(4)
     psbt = told.write()
-    started = thread_time()
-    assert isinstance(outcome(psbt), Spend)
-    assert thread_time() - started < 5
+    with at_most_calls(30_000_000):
+        assert isinstance(outcome(psbt), Spend)
 
 
 def test_unknown_fields_are_kept_and_harmless() -> None:

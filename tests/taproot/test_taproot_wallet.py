@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import tracemalloc
-from time import thread_time
 
 import pytest
 import wallycore
 from btclib_wallet import descriptors
 from signers.lone_signer import LoneSigner
+from worlds.call_counts import at_most_calls
 
 from curve import Point, TweakContext
 from taproot import (
@@ -105,9 +105,8 @@ def test_whoever_moves_the_gap_ahead_costs_neither_memory_nor_time() -> None:
     tracemalloc.start()
     for next_change in range(0, 7_000, 1_000):
         assert wallet.find(stranger, next_change=next_change) is None
-    started = thread_time()
-    assert wallet.find(stranger, next_change=50_000_000) is None
-    assert thread_time() - started < 5
+    with at_most_calls(5_000_000):
+        assert wallet.find(stranger, next_change=50_000_000) is None
     kept, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
     assert kept < 32 << 20

@@ -4,9 +4,9 @@ import json
 
 import pytest
 from worlds.btcd import MINER
-from worlds.desks import eventually
 from worlds.paper_money import Pocket, a_home
 from worlds.spends import payment
+from worlds.waiting import eventually
 
 from assent.ui import acts, own_service, treasurer
 from assent.ui.dashboard import Dashboard

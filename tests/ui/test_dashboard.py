@@ -8,7 +8,8 @@ import pytest
 from e2e.joined import FRIEND
 from handset.browser import Browser, missing
 from worlds.btcd import MINER, program
-from worlds.desks import a_company, eventually
+from worlds.desks import a_company
+from worlds.waiting import eventually
 
 pytestmark = [
     pytest.mark.slow,

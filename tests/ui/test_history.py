@@ -10,6 +10,7 @@ from types import SimpleNamespace
 
 import pytest
 from hypothesis import given, strategies
+from worlds.waiting import PATIENCE_S
 
 from assent._client.books.cells import csv_line, escape
 from assent._client.export import COLUMNS, Period
@@ -205,8 +206,8 @@ def test_requests_do_not_pile_up_behind_a_slow_first_device(monkeypatch):
     with ThreadPoolExecutor() as pool:
         try:
             pool.submit(history.balances, "savings", "after", None)
-            assert is_asked.wait(30)
-            assert pool.submit(history.balances, "savings", "later", None).result(30)["is_old"]
+            assert is_asked.wait(PATIENCE_S)
+            assert pool.submit(history.balances, "savings", "later", None).result(PATIENCE_S)["is_old"]
             assert pool.submit(history.balances, "other", "", None).exception(30).code == "service-busy"
         finally:
             may_answer.set()

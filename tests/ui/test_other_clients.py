@@ -4,7 +4,7 @@ import pytest
 from money.test_several_clients import home, pair  # noqa: F401
 from ui.test_acts import Page
 from worlds.btcd import MINER
-from worlds.desks import eventually
+from worlds.waiting import eventually
 
 from cluster.storage.datadir import DataDir
 

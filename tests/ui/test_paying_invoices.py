@@ -5,7 +5,7 @@ from handset.reports import CONFIRMED
 from money.test_invoices import fresh, home, mined, pocket, provider, shop  # noqa: F401
 from msgspec.structs import replace
 from ui.test_acts import Page
-from worlds.desks import eventually
+from worlds.waiting import eventually
 
 from assent._client.payment_state.model import InvoiceStage
 from assent._client.payments.results import InvoiceProgress

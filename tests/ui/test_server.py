@@ -9,7 +9,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 import pytest
-from worlds.desks import call, eventually
+from worlds.desks import call
+from worlds.waiting import eventually
 
 from assent.ui.access import LINK_LIFE_S, SESSION_IDLE_S, Access
 from assent.ui.opening import Opener

@@ -5,6 +5,7 @@ import subprocess
 import sys
 
 import pytest
+from worlds.waiting import PATIENCE_S
 
 # A dashboard with a request that never ends, in a thread that Python's exit would wait for.
 STUCK = """
@@ -32,6 +33,6 @@ def test_ctrl_c_ends_a_dashboard_whose_request_hangs(is_confirming):
             if is_confirming:
                 assert "for the payment that you confirmed" in process.stdout.readline()
                 process.send_signal(signal.SIGINT)
-            assert process.wait(30) == (-signal.SIGINT if is_confirming else 0)
+            assert process.wait(PATIENCE_S) == (-signal.SIGINT if is_confirming else 0)
         finally:
             process.kill()

@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 from handset.browser import Browser, missing
-from worlds.desks import eventually
+from worlds.waiting import eventually
 
 from assent.ui.server import DashboardServer, page_files
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -12,8 +11,9 @@ from typing import Any
 from e2e.tour import REPOSITORY
 from e2e.warm import WarmCluster
 from worlds.btcd import FAUCET, Btcd
-from worlds.lnd import PATIENCE_S, Lnd, confirm, until
+from worlds.lnd import Lnd, confirm, until
 from worlds.ports import free_port
+from worlds.waiting import PATIENCE_S, eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, Done
 from cluster.admin.pending import CopyAwaited, WalletProposed
@@ -142,15 +142,12 @@ class ChannelCluster:
 
     def until(self, what: str, look: Callable[[], Any], pause_s: float = 0.1) -> Any:
         """Return the first true result of `look`, or fail with the host's account and the end of each log."""
-        deadline = time.monotonic() + PATIENCE_S
-        while not (found := look()):
-            if time.monotonic() > deadline:
-                logs = [f"{log}:\n{log.read_text()[-1500:]}" for log in self.cluster.root.glob("*.log")]
-                raise AssertionError(
-                    "\n".join([f"waited in vain until {what}", str(self.run("list")), *logs])
-                )
-            time.sleep(pause_s)
-        return found
+
+        def report() -> str:
+            logs = [f"{log}:\n{log.read_text()[-1500:]}" for log in self.cluster.root.glob("*.log")]
+            return "\n".join([f"waited until {what}", str(self.run("list")), *logs])
+
+        return eventually(look, report, pause_s=pause_s)
 
     def reaches(self, channel: Mapping[str, Any], **fields: object) -> Mapping[str, Any]:
         """Wait until the channel has these fields, and return it."""

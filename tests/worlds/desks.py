@@ -5,25 +5,17 @@ from __future__ import annotations
 import http.client
 import json
 import re
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any
 
 from e2e.joined import ASKED, OWN, QUICK, Devices
-from e2e.terminals import PATIENCE_S, Person
+from e2e.terminals import Person
 from worlds.btcd import FAUCET, Btcd
+from worlds.waiting import PATIENCE_S, eventually
 
 LINK = r"(http://127\.0\.0\.1:(\d+)/#t=([\w-]+))\r?\n"
-
-
-def eventually(attempt: Callable[[], Any]) -> Any:
-    end = time.monotonic() + PATIENCE_S
-    while not (result := attempt()):
-        assert time.monotonic() < end
-        time.sleep(0.2)
-    return result
 
 
 def call(port: int, path: str, body: object = None, **headers: str | None) -> tuple[int, Any, Any]:

@@ -5,12 +5,12 @@ from __future__ import annotations
 import os
 import socket
 import subprocess
-import time
 from pathlib import Path
 from typing import Self
 
 from worlds.btcd import free_port, program
 from worlds.core_double import CoreDouble
+from worlds.waiting import PATIENCE_S, polls
 
 
 def server() -> Path:
@@ -45,14 +45,14 @@ class ElectrumX:
             )
 
     def __enter__(self) -> Self:
-        for _ in range(300):
+        for _ in polls(lambda: self.log.read_text()[-2000:]):
             try:
                 socket.create_connection(("127.0.0.1", self.port), 1).close()
-                return self
+                break
             except OSError:
-                time.sleep(0.1)
-        raise AssertionError(self.log.read_text()[-2000:])
+                continue
+        return self
 
     def __exit__(self, *what: object) -> None:
         self.process.terminate()
-        self.process.wait(30)
+        self.process.wait(PATIENCE_S)

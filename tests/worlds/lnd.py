@@ -12,7 +12,6 @@ import os
 import re
 import signal
 import subprocess
-import time
 from collections.abc import Callable, Generator, Iterator, Sequence
 from contextlib import closing, contextmanager
 from hashlib import sha256
@@ -20,9 +19,7 @@ from pathlib import Path
 from typing import Any, Self, TypeVar
 
 from worlds.btcd import Btcd, free_port, peers, trusting
-
-PATIENCE_S = 200
-"""Long enough for a busy machine, and shorter than the timeout for hung tests."""
+from worlds.waiting import PATIENCE_S, polls
 
 TAPROOT = "--protocol.simple-taproot-chans"
 
@@ -64,15 +61,14 @@ def program() -> Path:
 
 def until(what: str, look: Callable[[], Found]) -> Found:
     """Poll `look` and return its first true result, retrying after `LndError` and `OSError`."""
-    end, trouble = time.monotonic() + PATIENCE_S, None
-    while time.monotonic() < end:
+    errors: list[Exception] = []
+    for _ in polls(lambda: f"waited until {what}; last error: {errors[-1:]}"):
         try:
             if found := look():
-                return found
+                break
         except (LndError, OSError) as error:
-            trouble = error
-        time.sleep(0.1)
-    raise AssertionError(f"waited in vain until {what}") from trouble
+            errors[:] = [error]
+    return found
 
 
 def txid_of(field: str) -> str:
@@ -321,11 +317,8 @@ class Lnd:
 
     def _is_up(self) -> bool:
         if self.process.poll() is not None:
-            # lnd binds late, and another test may have taken a port that was free.
             said = self.log.read_text(errors="replace")
-            if "address already in use" not in said:
-                raise AssertionError(f"lnd did not start:\n{said[-2000:]}")
-            self._start()
+            raise AssertionError(f"lnd did not start:\n{said[-2000:]}")
         return bool(self("GET", "/v1/state")["state"] == "SERVER_ACTIVE")
 
     def __enter__(self) -> Self:

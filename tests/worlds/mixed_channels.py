@@ -6,7 +6,7 @@ from functools import partial
 
 from e2e.warm import Warm
 from worlds.channel_cluster import AnchoredCluster
-from worlds.lnd import PATIENCE_S
+from worlds.waiting import PATIENCE_S
 
 
 @dataclass

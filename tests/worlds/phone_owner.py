@@ -13,6 +13,7 @@ from contextlib import suppress
 from profiles.shipped import texts
 from websockets.asyncio.client import connect
 from websockets.exceptions import WebSocketException
+from worlds.waiting import eventually
 
 from cluster.errors import PeerError
 from cluster.joining.set_ups import READY_NAMES
@@ -130,12 +131,8 @@ class PhoneOwner:
     def asks(self, request: dict, *, proven: bool = False):
         return self.does(lambda: self.phone.ask(request, self.secret if proven else None))
 
-    def until(self, ready: Callable[[], object], seconds: float = 60):
-        end = time.monotonic() + seconds
-        while not (found := ready()):
-            assert time.monotonic() < end, "it did not happen in time"
-            time.sleep(0.05)
-        return found
+    def until(self, ready: Callable[[], object]):
+        return eventually(ready, pause_s=0.05)
 
     def closes(self) -> SocketWorld:
         """Stop the phone abruptly, as closing the page does, and return a new world with its stored data."""

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable
+from functools import partial
 
 from nacl.signing import SigningKey
 from websockets.sync.client import ClientConnection, connect
+from worlds.waiting import eventually
 
 from cluster.joining.gateway import answer_to
 
@@ -46,8 +46,4 @@ def enter(port: int, key: Key = PHONE, path: str = "/letters") -> ClientConnecti
     return line
 
 
-def until(ready: Callable[[], object], seconds: float = 15) -> None:
-    end = time.monotonic() + seconds
-    while not ready():
-        assert time.monotonic() < end, "it did not happen in time"
-        time.sleep(0.005)
+until = partial(eventually, pause_s=0.005)

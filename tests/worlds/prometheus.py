@@ -15,6 +15,7 @@ from urllib.request import ProxyHandler, build_opener
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
+from worlds.waiting import PATIENCE_S
 
 REPOSITORY = Path(__file__).resolve().parents[2]
 
@@ -55,7 +56,7 @@ class Prometheus:
     def get(self, path: str, **query: str) -> dict:
         """Return the data of an API call. An invalid query raises HTTPError."""
         url = f"http://127.0.0.1:{self._port}/api/v1/{path}?{urlencode(query)}"
-        with build_opener(ProxyHandler({})).open(url, timeout=30) as response:
+        with build_opener(ProxyHandler({})).open(url, timeout=PATIENCE_S) as response:
             return json.load(response)["data"]
 
     def is_ready(self) -> bool:

@@ -4,17 +4,16 @@ from __future__ import annotations
 
 import json
 import re
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any
 
 from e2e.tour import REPOSITORY
 from e2e.warm import WarmCluster
 from worlds.btcd import MINER, Btcd
 from worlds.client_wallet import client_wallet
+from worlds.waiting import eventually
 
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
@@ -32,15 +31,6 @@ STRANGER = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
 """Every node asks its owner before it pays this address."""
 
 PASSPHRASE = "the passphrase of this device"
-
-
-def eventually(condition: Callable[[], Any], timeout_s: float = 90) -> Any:
-    """Return the first true value of `condition()`, or fail."""
-    deadline = time.monotonic() + timeout_s
-    while not (value := condition()):
-        assert time.monotonic() < deadline, "it did not happen"
-        time.sleep(0.1)
-    return value
 
 
 @dataclass

@@ -15,6 +15,7 @@ from pathlib import Path
 import pytest
 from e2e.terminals import await_raw
 from mnemonic import Mnemonic
+from worlds.waiting import PATIENCE_S
 
 from assent.cli.commands import run
 from assent.cli.output import words_table
@@ -42,7 +43,7 @@ def converse(
         signal.signal(signal.SIGINT, signal.SIG_DFL)
         os.chdir(home)
         os.execv(command[0], command)
-    shown, heard, end = b"", 0, time.monotonic() + 30
+    shown, heard, end = b"", 0, time.monotonic() + PATIENCE_S
     while time.monotonic() < end:
         if not select.select([terminal], [], [], 1)[0]:
             continue

@@ -21,6 +21,7 @@ from types import SimpleNamespace
 
 import pytest
 from worlds.ports import free_port
+from worlds.waiting import PATIENCE_S
 
 from assent._device.joining.device import Device
 from assent._device.roster import accept_roster, build_roster
@@ -129,7 +130,7 @@ def check_starts_and_stops(words: list[str], datadir: DataDir, env: dict[str, st
             assert process_at(datadir.control_socket)
         finally:
             process.terminate()
-        assert process.wait(60) == 0
+        assert process.wait(PATIENCE_S) == 0
     assert not process_at(datadir.control_socket)
 
 
@@ -179,7 +180,7 @@ def test_the_metrics_unit_has_no_passphrase_and_listens_on_loopback(install: Ins
             assert f"127.0.0.1:{port}" in process.stderr.readline().decode()
         finally:
             process.terminate()
-        assert process.wait(60) == 0
+        assert process.wait(PATIENCE_S) == 0
 
 
 @needs_systemd

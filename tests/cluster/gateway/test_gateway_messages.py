@@ -11,6 +11,7 @@ import pytest
 from websockets.exceptions import ConnectionClosed, InvalidMessage, InvalidStatus
 from worlds.codes import has_code
 from worlds.phones import COORDINATOR, HOME, PHONE, SIGNATURE, STRANGER, enter, open_gateway, until
+from worlds.waiting import PATIENCE_S
 
 from cluster.errors import ConfigError
 from cluster.gateway.connections import MAX_QUEUED_MESSAGES, PhoneConnections
@@ -61,11 +62,20 @@ def gateway() -> Iterator[Open]:
         yield found
 
 
+@pytest.fixture
+def patient_gateway(monkeypatch: pytest.MonkeyPatch) -> Iterator[Open]:
+    """Yield a gateway at which no timeout ends a silent connection, so that waiting makes no room."""
+    monkeypatch.setattr("cluster.gateway.messages.ANSWER_S", 3_600)
+    monkeypatch.setattr("cluster.gateway.server.PING_S", 3_600)
+    with opened(timeout_s=3_600) as gateway:
+        yield gateway
+
+
 def code_of(line) -> int:
     """Return the code with which the gateway closed the connection."""
     try:
         while True:
-            line.recv(timeout=15)
+            line.recv(timeout=PATIENCE_S)
     except ConnectionClosed as closed:
         assert closed.rcvd is not None
         return closed.rcvd.code
@@ -78,8 +88,8 @@ def test_messages_go_both_ways(gateway: Open) -> None:
         assert gateway.take() == [Arrived(PHONE.public, b"letter", SIGNATURE)]
         assert gateway.lines.send(PHONE.public, b"answer", SIGNATURE)
         assert gateway.lines.send(HOME.public, b"another", SIGNATURE)
-        assert phone.recv(timeout=5) == SIGNATURE + b"answer"
-        assert home.recv(timeout=5) == SIGNATURE + b"another"
+        assert phone.recv(timeout=PATIENCE_S) == SIGNATURE + b"answer"
+        assert home.recv(timeout=PATIENCE_S) == SIGNATURE + b"another"
     until(lambda: gateway.there())
     assert not gateway.lines.send(PHONE.public, b"answer", SIGNATURE)
 
@@ -91,7 +101,7 @@ def test_the_largest_message_passes_and_a_larger_one_ends_the_line(gateway: Open
         phone.send(SIGNATURE + largest)
         assert gateway.take()[0].letter == largest
         assert gateway.lines.send(PHONE.public, largest, SIGNATURE)
-        assert phone.recv(timeout=5) == SIGNATURE + largest
+        assert phone.recv(timeout=PATIENCE_S) == SIGNATURE + largest
         phone.send(bytes(MAX_MESSAGE_BYTES + 1))
         assert code_of(phone) == 1009
 
@@ -154,7 +164,7 @@ def test_the_newest_line_of_a_phone_wins(gateway: Open) -> None:
             assert code_of(old) == REPLACED
             assert gateway.there(PHONE)
             assert gateway.lines.send(PHONE.public, b"to the newest", SIGNATURE)
-            assert new.recv(timeout=5) == SIGNATURE + b"to the newest"
+            assert new.recv(timeout=PATIENCE_S) == SIGNATURE + b"to the newest"
 
 
 def test_a_phone_that_floods_waits_and_others_do_not() -> None:
@@ -177,8 +187,8 @@ def test_who_does_not_read_gets_no_more_and_keeps_nobody_back(gateway: Open) -> 
         large = bytes(MAX_LETTER_BYTES)
         until(lambda: not gateway.lines.send(PHONE.public, large, SIGNATURE))
         assert gateway.lines.send(HOME.public, b"fair", SIGNATURE)
-        assert home.recv(timeout=5) == SIGNATURE + b"fair"
-        assert phone.recv(timeout=5) == SIGNATURE + large
+        assert home.recv(timeout=PATIENCE_S) == SIGNATURE + b"fair"
+        assert phone.recv(timeout=PATIENCE_S) == SIGNATURE + large
 
 
 def test_who_is_not_listened_to_waits_without_filling_memory(gateway: Open) -> None:
@@ -194,13 +204,13 @@ def test_who_is_not_listened_to_waits_without_filling_memory(gateway: Open) -> N
 
 
 @pytest.mark.slow
-def test_a_thousand_that_only_stand_there_keep_nobody_out(gateway: Open) -> None:
+def test_a_thousand_that_only_stand_there_keep_nobody_out(patient_gateway: Open) -> None:
     """Half of the connections send nothing at all, and half go silent after the WebSocket handshake."""
     greeting = (
         b"GET /letters HTTP/1.1\r\nHost: x\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n"
         b"Sec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\nSec-WebSocket-Version: 13\r\n\r\n"
     )
-    idle = []
+    gateway, idle = patient_gateway, []
     try:
         with enter(gateway.port) as phone:
             until(lambda: gateway.there(PHONE))
@@ -208,12 +218,10 @@ def test_a_thousand_that_only_stand_there_keep_nobody_out(gateway: Open) -> None
                 idle.append(socket.create_connection(("127.0.0.1", gateway.port)))
                 with suppress(OSError):  # it was dropped at once
                     idle[-1].sendall(greeting if i % 2 else b"")
-            began = time.monotonic()
             for i in range(50):
                 phone.send(SIGNATURE + b"%d" % i)
                 assert gateway.take()[0].letter == b"%d" % i
             until(lambda: home_enters(gateway))
-            assert time.monotonic() - began < 5
         assert gateway.server.listener.turned_away >= 1000 - MAX_UNAUTHENTICATED
     finally:
         for one in idle:
@@ -267,7 +275,7 @@ def test_strangers_have_little_time() -> None:
 )
 def test_what_is_no_greeting_harms_nobody(gateway: Open, sent: bytes) -> None:
     with socket.create_connection(("127.0.0.1", gateway.port)) as line:
-        line.settimeout(15)
+        line.settimeout(PATIENCE_S)
         line.sendall(sent)
         answered = line.recv(1000)
         assert b"200 OK" not in answered

@@ -16,6 +16,7 @@ import pytest
 from websockets.sync.client import connect
 from worlds.certificates import certificate
 from worlds.codes import has_code
+from worlds.waiting import PATIENCE_S
 
 from assent._device.gateway import gateway_address
 from assent._device.page_files import page_folder, publish_page
@@ -57,7 +58,7 @@ def got(line: http.client.HTTPConnection, path: str, **headers: str) -> tuple[in
 def test_a_browser_gets_the_files_and_nothing_else(page: Path, tmp_path: Path) -> None:
     (tmp_path / "secret").write_text("not for you")
     with GatewayServer("127.0.0.1", 0, handlers={}, get=Page(page).get) as gateway:
-        line = http.client.HTTPConnection("127.0.0.1", gateway.port, timeout=10)
+        line = http.client.HTTPConnection("127.0.0.1", gateway.port, timeout=PATIENCE_S)
         status, headers, body = got(line, "/")
         assert (status, body) == (200, (page / "index.html").read_bytes())
         assert headers["Content-Type"].startswith("text/html")
@@ -88,7 +89,9 @@ def test_what_browsers_do_not_take_fills_no_memory() -> None:
     ):
         said = []
         for _ in range(6):
-            line = lines.enter_context(socket.create_connection(("127.0.0.1", gateway.port), timeout=10))
+            line = lines.enter_context(
+                socket.create_connection(("127.0.0.1", gateway.port), timeout=PATIENCE_S)
+            )
             line.sendall(ask)
             said.append(line.recv(12))
         assert said == [b"HTTP/1.1 200"] * 4 + [b"HTTP/1.1 503"] * 2
@@ -139,7 +142,7 @@ def test_what_else_lies_there_stays(page: Path, tmp_path: Path) -> None:
 
 
 def shown_by(port: int) -> str:
-    return ssl.get_server_certificate(("localhost", port), timeout=10).strip()
+    return ssl.get_server_certificate(("localhost", port), timeout=PATIENCE_S).strip()
 
 
 def test_a_renewed_certificate_is_taken_up(page: Path, tmp_path: Path) -> None:
@@ -154,7 +157,9 @@ def test_a_renewed_certificate_is_taken_up(page: Path, tmp_path: Path) -> None:
         with connect(f"wss://localhost:{gateway.port}/letters", ssl=trust) as line:
             assert line.recv() == b"hello"
         assert (
-            got(http.client.HTTPSConnection("localhost", gateway.port, context=trust, timeout=10), "/")[0]
+            got(
+                http.client.HTTPSConnection("localhost", gateway.port, context=trust, timeout=PATIENCE_S), "/"
+            )[0]
             == 200
         )
 

@@ -6,6 +6,7 @@ import pytest
 from websockets.exceptions import ConnectionClosed
 from worlds.pairings import fresh_invitation, meet, seat, table, three
 from worlds.phones import open_gateway
+from worlds.waiting import PATIENCE_S
 
 from cluster.gateway.pairing import PairingEndpoint
 from cluster.gateway.server import GatewayServer
@@ -16,7 +17,7 @@ from cluster.joining.participant import read_server_reply
 def code_after(line, said: bytes | str) -> int:
     line.send(said)
     with pytest.raises(ConnectionClosed) as closed:
-        line.recv(timeout=10)
+        line.recv(timeout=PATIENCE_S)
     assert closed.value.rcvd is not None
     return closed.value.rcvd.code
 
@@ -34,7 +35,7 @@ def test_a_phone_sits_with_ordinary_devices() -> None:
 
         def ask(message: bytes) -> bytes:
             line.send(seal.question(message, os.urandom(24)))
-            answer = seal.read_answer(line.recv(timeout=10))
+            answer = seal.read_answer(line.recv(timeout=PATIENCE_S))
             assert answer is not None
             return answer
 

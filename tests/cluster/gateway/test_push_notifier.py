@@ -11,6 +11,7 @@ import pytest
 from websockets.exceptions import ConnectionClosed
 from worlds.phones import COORDINATOR, HOME, PHONE, STRANGER, enter, until
 from worlds.push_service import PushService, push_service
+from worlds.waiting import PATIENCE_S
 
 from cluster.errors import StateError
 from cluster.gateway.calls import CallEndpoint
@@ -48,7 +49,7 @@ def said_to(port: int, key, text: str | bytes) -> bytes | int:
         with enter(port, key, "/push") as line:
             try:
                 line.send(text)
-                return line.recv(timeout=10)
+                return line.recv(timeout=PATIENCE_S)
             except ConnectionClosed as closed:
                 return closed.rcvd.code
 

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from typing import Any
 
 import msgspec
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
+from worlds.call_counts import at_most_calls
 from worlds.evil import signed_by
 from worlds.hostile import NASTY, decodes, mutated
 from worlds.losing import lose
@@ -48,7 +48,7 @@ from cluster.requests.subject import read_once
 from cluster.roster.roster import digest
 from cluster.wallets.wallet import Wallet
 
-SLOW_S = 2.0
+MAX_CALLS = 500_000
 RARE = {
     Kind.INSTRUCTION,
     *(kind for kind in Kind if kind >= Kind.ORACLE_OFFER),
@@ -243,9 +243,8 @@ class Stage:
         machine = world.seats[addressee].machine
         assert machine is not None
         before = len(signed_by(world, addressee))
-        start = time.perf_counter()
-        step = machine.receive(seat.identity.public, message, signature, world.now, world.entropy())
-        assert time.perf_counter() - start < SLOW_S
+        with at_most_calls(MAX_CALLS):
+            step = machine.receive(seat.identity.public, message, signature, world.now, world.entropy())
         world.perform(addressee, step)
         assert len(signed_by(world, addressee)) == before
 

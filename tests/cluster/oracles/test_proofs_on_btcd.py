@@ -7,9 +7,9 @@ from functools import partial
 
 import pytest
 from worlds.btcd import FAUCET, Btcd, program
-from worlds.desks import eventually
 from worlds.followed import FollowedWorld
 from worlds.oracles import oracle_secret
+from worlds.waiting import eventually
 
 from bench.blocks import Blocks
 from cluster.process import chain_watch

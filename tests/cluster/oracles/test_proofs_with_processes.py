@@ -5,7 +5,7 @@ import shutil
 import pytest
 from e2e.warm import WarmCluster
 from worlds.btcd import MINER, Btcd, program
-from worlds.desks import eventually
+from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.process.party import unseal_seed

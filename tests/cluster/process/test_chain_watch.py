@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 from pathlib import Path
 from types import SimpleNamespace
@@ -10,8 +9,8 @@ from typing import Any
 
 import pytest
 from coincurve import PublicKey
-from worlds.desks import eventually
 from worlds.paper_chain import PaperChain
+from worlds.waiting import eventually, polls
 
 from chain.source import Tip
 from cluster.judge.chain_report import ChainReport
@@ -45,12 +44,11 @@ class Watching:
 
     def news(self) -> ChainReport:
         """Return the watcher's next report."""
-        for _ in range(500):
+        for _ in polls(lambda: f"nothing was heard: {self.watch.trouble}", pause_s=0.01):
             news = self.watch.news()
             if news is not None:
-                return news
-            time.sleep(0.01)
-        raise AssertionError(f"nothing was heard: {self.watch.trouble}")
+                break
+        return news
 
     def spend(self, which: int) -> bytes:
         """Mine a block that spends one of the coins."""
@@ -149,8 +147,7 @@ def test_nothing_is_told_while_another_command_reads_blocks_again(
 def test_a_fault_of_any_kind_is_shown_and_outlived(watching: Watching) -> None:
     watching.news()
     follow, watching.chain.follow = watching.chain.follow, lambda: 1 // 0
-    while not watching.watch.trouble:
-        time.sleep(0.01)
+    eventually(lambda: watching.watch.trouble, pause_s=0.01)
     assert "ZeroDivisionError" in watching.watch.trouble
     watching.chain.follow = follow
     watching.chain.mine([])

@@ -7,11 +7,13 @@ import stat
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
 import zmq
 from worlds.codes import has_code
+from worlds.waiting import PATIENCE_S, eventually
 
 from cluster.errors import (
     ClusterError,
@@ -157,7 +159,7 @@ def test_an_answer_may_come_later(path: Path) -> None:
         put_off[0].answer({"n": 0})
         put_off[1].answer({"n": 1})
         for thread in threads:
-            thread.join(5)
+            thread.join(PATIENCE_S)
     assert sorted(map(str, replies)) == ["{'n': 0}", "{'n': 1}"]
     with pytest.raises(ValueError, match="already has a result"):
         put_off[0].answer({})
@@ -327,9 +329,4 @@ def test_a_reply_that_makes_no_sense(path: Path, line: bytes) -> None:
         thread.join()
 
 
-def _until(ready: Callable[[], bool]) -> None:
-    for _ in range(5000):
-        if ready():
-            return
-        threading.Event().wait(0.001)
-    raise AssertionError("it did not happen in time")
+_until = partial(eventually, pause_s=0.001)

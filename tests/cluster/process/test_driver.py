@@ -10,6 +10,7 @@ from pathlib import Path
 import pytest
 import zmq
 from nacl.bindings import crypto_scalarmult_base as public_of
+from worlds.waiting import PATIENCE_S
 
 from cluster.errors import StateError, StorageFault
 from cluster.machine.step import ApprovalPrompt, Now, Outgoing, Step
@@ -261,7 +262,7 @@ def test_real_sockets_and_a_real_store(tmp_path: Path) -> None:
 
     thread = threading.Thread(target=serve)
     thread.start()
-    assert listening.wait(5)
+    assert listening.wait(PATIENCE_S)
     node = Script(Step(store=(record("boot"),), send=(send(b"a"), send(b"b"))), answers=False)
     links = NodeLinks({YOU: NodeEndpoint(address[0], public_of(server), home)})
     with Store.create(tmp_path / "node.sqlite3") as store:
@@ -270,7 +271,7 @@ def test_real_sockets_and_a_real_store(tmp_path: Path) -> None:
     assert links.connected() == (YOU,)
     assert not links.send(OTHER, b"x", SIGNATURE)
     stop[0].stop()
-    thread.join(5)
+    thread.join(PATIENCE_S)
     links.close()
     assert coordinator.heard == [b"a", b"b"]
     with Store.open(tmp_path / "coordinator.sqlite3") as store:

@@ -1,13 +1,14 @@
 """A member's real sockets: whom they admit and reach, and what a port that is taken does."""
 
 import socket
-import time
 from contextlib import ExitStack, closing
+from functools import partial
 
 import pytest
 from nacl.bindings import crypto_scalarmult_base as public_of
 from worlds.channels import Cluster
 from worlds.ports import free_port
+from worlds.waiting import eventually
 
 from cluster.process.config import Config
 from cluster.process.member_sockets import RETRY_S, MemberSockets
@@ -21,12 +22,7 @@ HOME, OFFICE, CLOUD = (bytes([n]) * 32 for n in (1, 2, 3))
 SIGNATURE = b"s" * 64
 
 
-def until(look):
-    end = time.monotonic() + 60
-    while not (found := look()):
-        assert time.monotonic() < end
-        time.sleep(0.005)
-    return found
+until = partial(eventually, pause_s=0.005)
 
 
 def fellows(**endpoints):

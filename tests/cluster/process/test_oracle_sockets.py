@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import select
 import socket
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, suppress
 
@@ -14,6 +13,7 @@ from msgspec import msgpack
 from msgspec.structs import replace
 from worlds import socks
 from worlds.ports import free_port
+from worlds.waiting import polls
 
 from cluster.errors import ConfigError
 from cluster.machine.step import Now
@@ -71,9 +71,9 @@ class Bench:
         return self.links.status()[0]["trouble"]
 
     def until(self, condition) -> None:
-        end = time.monotonic() + 20
-        while not condition():
-            assert time.monotonic() < end
+        for _ in polls(pause_s=0):
+            if condition():
+                return
             sockets = [
                 *([self.server.socket] if self.server else []),
                 *(self.links.pollables() if self.links else []),

@@ -2,13 +2,13 @@
 
 import select
 import socket
-import time
 from contextlib import ExitStack, closing, suppress
 
 import pytest
 from worlds.bolt_peers import key_of
 from worlds.ports import free_port
 from worlds.socks import proxy
+from worlds.waiting import polls
 
 from cluster.host.ports import Connected, Disconnect, Disconnected, Received, Send, Unreachable
 from cluster.process import peer_links
@@ -64,9 +64,9 @@ class Net:
             side.events += side.links.events()
 
     def until(self, condition):
-        deadline = time.monotonic() + 120
-        while not (value := condition()):
-            assert time.monotonic() < deadline, [side.events[-3:] for side in self.sides]
+        for _ in polls(lambda: [side.events[-3:] for side in self.sides], pause_s=0):
+            if value := condition():
+                break
             poller = select.poll()
             for descriptor in (descriptor for side in self.sides for descriptor in side.links.pollables()):
                 poller.register(descriptor, select.POLLIN)

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import subprocess
 import sys
-import time
 from collections.abc import Callable
 from pathlib import Path
 
@@ -13,6 +12,7 @@ import pytest
 import yaml
 from hypothesis import example, given
 from hypothesis import strategies as st
+from worlds.call_counts import at_most_calls
 
 from cluster.errors import ConfigError
 from cluster.settings.files import (
@@ -144,10 +144,8 @@ BAD_YAML: list[tuple[str, int, str]] = [
 
 @pytest.mark.parametrize(("text", "line", "words"), BAD_YAML, ids=range(len(BAD_YAML)))
 def test_bad_yaml(text: str, line: int, words: str) -> None:
-    started = time.monotonic()
-    with pytest.raises(SettingsError) as caught:
+    with at_most_calls(10_000_000), pytest.raises(SettingsError) as caught:
         parse_settings(text, FILE)
-    assert time.monotonic() - started < 10
     assert words in str(caught.value)
     assert_one_line(caught.value, line)
 

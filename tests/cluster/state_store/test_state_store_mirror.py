@@ -13,6 +13,7 @@ from worlds.evil_http import evil_http
 from worlds.mirrored import SEALER, WRITER, copied, put_back, records, write
 from worlds.state_stores import KINDS, vss_client
 from worlds.vss_double import VssDouble, fields, vss_double
+from worlds.waiting import polls
 
 from cluster.errors import StateError
 from cluster.process.committing import NoMirror
@@ -94,12 +95,11 @@ class Loop:
         self.mirror.offer(of, height)
         self.mirror.attend(self.store)
 
-    def until(self, holds: Callable[[], bool], timeout_s: float = 20.0) -> None:
-        end = time.monotonic() + timeout_s
-        while not holds():
-            assert time.monotonic() < end, self.facts()
+    def until(self, holds: Callable[[], bool]) -> None:
+        for _ in polls(self.facts, pause_s=0.005):
+            if holds():
+                return
             self.mirror.attend(self.store)
-            time.sleep(0.005)
 
     def in_step(self) -> None:
         self.until(lambda: self.facts()["behind"] == 0)

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
+from worlds.call_counts import at_most_calls
 from worlds.codes import has_code
 
 from cluster.errors import StateError, StorageFault
@@ -468,10 +469,8 @@ def test_many_records_open_in_reasonable_time(path: Path) -> None:
         for start in range(0, 20_000, 5_000):
             store.append([Record("verdict", WALLET, bytes(300))] * 5_000)
             assert store.height == start + 5_000
-    started = time.perf_counter()
-    with Store.open(path) as store:
+    with at_most_calls(100 * 20_000), Store.open(path) as store:
         assert store.height == 20_000
-    assert time.perf_counter() - started < 5  # it takes about 0.2 s; this only catches quadratic behaviour
 
 
 def test_a_chain_is_read_from_any_height_and_knows_where_it_stood(filled: Path) -> None:

@@ -11,11 +11,11 @@ import resource
 from collections import Counter
 from copy import deepcopy
 from dataclasses import dataclass, field
-from time import perf_counter
 
 import pytest
 import wallycore
 from signers.lone_signer import funding_tx
+from worlds.call_counts import at_most_calls
 from worlds.evil import EvilCoordinator, signed_by
 from worlds.policed import PolicedWorld
 from worlds.psbt_mutations import Draft, Output, draft, random_mutations, structured_mutations
@@ -210,17 +210,18 @@ def test_a_random_mutation_is_refused_or_keeps_the_policy(version: int, inputs: 
     seen: Counter[str] = Counter()
     before = _peak_bytes()
     for mutated in random_mutations(psbt, seed=10 * version + inputs, count=-(-RANDOM_IN_ALL // len(SHAPES))):
-        started = perf_counter()
-        answer = siege.ask(mutated)
-        if isinstance(answer, Subject):
-            check_against_policy(siege, mutated, siege.sign(answer))
-            seen["signed"] += 1
-        else:
-            assert answer.decision is Decision.REFUSE
-            assert answer.codes
-            assert all(code in REFUSALS or code.startswith("policy-") for code in answer.codes), answer.codes
-            seen["by the policy" if answer.codes[0].startswith("policy-") else "unread"] += 1
-        assert perf_counter() - started < 5
+        with at_most_calls(5_000_000):
+            answer = siege.ask(mutated)
+            if isinstance(answer, Subject):
+                check_against_policy(siege, mutated, siege.sign(answer))
+                seen["signed"] += 1
+            else:
+                assert answer.decision is Decision.REFUSE
+                assert answer.codes
+                assert all(code in REFUSALS or code.startswith("policy-") for code in answer.codes), (
+                    answer.codes
+                )
+                seen["by the policy" if answer.codes[0].startswith("policy-") else "unread"] += 1
     assert min(seen["signed"], seen["by the policy"], seen["unread"]) > 0, seen
     assert _peak_bytes() - before < 256 << 20
 

@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack
+from functools import partial
 
 import pytest
 import zmq
 from nacl.bindings import crypto_scalarmult_base as public_of
 from worlds.socks import Proxy, proxy
+from worlds.waiting import eventually
 
 from cluster.transport import CoordinatorEndpoint, NodeEndpoint, listening_at
 from cluster.transport.connector import LinkState
@@ -21,11 +22,7 @@ NAME = f"{'a2' * 28}.onion"
 ONION = f"tcp://{NAME}:7711"
 
 
-def until(ready: Callable[[], object], seconds: float = 20) -> None:
-    end = time.monotonic() + seconds
-    while not ready():
-        assert time.monotonic() < end, "it did not happen in time"
-        time.sleep(0.005)
+until = partial(eventually, pause_s=0.005)
 
 
 @pytest.fixture

@@ -3,7 +3,7 @@ from __future__ import annotations
 import os
 import socket
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, suppress
 from functools import partial
 
@@ -11,6 +11,7 @@ import pytest
 import zmq
 from nacl.bindings import crypto_scalarmult_base as public_of
 from worlds.codes import has_code
+from worlds.waiting import PATIENCE_S, eventually
 
 from cluster.errors import ConfigError
 from cluster.transport import (
@@ -40,11 +41,7 @@ LOOPBACK = "tcp://127.0.0.1:*"
 ALWAYS = Allowance(1e9, 1e9, 1e12, 1e12)
 
 
-def until(ready: Callable[[], object], seconds: float = 15) -> None:
-    end = time.monotonic() + seconds
-    while not ready():
-        assert time.monotonic() < end, "it did not happen in time"
-        time.sleep(0.001)
+until = partial(eventually, pause_s=0.001)  # some states of a connection last only milliseconds
 
 
 class Net:
@@ -363,6 +360,8 @@ def test_a_flood_meets_the_bucket_and_others_are_heard(net: Net) -> None:
 def test_a_flood_is_hung_up_on_and_must_wait(net: Net, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(listener, "FLOODER_WAITS_S", 0.4)
     coordinator = net.coordinator(allowance=Allowance(0.001, 10, 1e12, 1e12))
+    now_s = 1.0
+    monkeypatch.setattr(coordinator._allowed, "_clock", lambda: now_s)
     loud, quiet = net.raw(coordinator.address, RECONNECT_IVL=1), net.node(coordinator.address, PHONE)
     until(quiet.connected)
 
@@ -381,6 +380,7 @@ def test_a_flood_is_hung_up_on_and_must_wait(net: Net, monkeypatch: pytest.Monke
     handshakes = coordinator._zap.accepted
     time.sleep(0.2)
     assert coordinator._zap.accepted == handshakes  # it connects, and is told to retry later
+    now_s += 0.5
     until(lambda: coordinator._zap.accepted > handshakes)
     assert not coordinator._allowed.is_put_off(public_of(HOME))
 
@@ -389,10 +389,11 @@ def test_who_is_put_off_comes_back_by_itself(net: Net) -> None:
     coordinator, node = net.pair()
     node.send(b"hello", SIGNATURE)
     take(coordinator)
-    coordinator._allowed.put_off(public_of(HOME), 0.3)
+    coordinator._allowed.put_off(public_of(HOME), PATIENCE_S)
     shut_down_connection(next(iter(net.descriptors(coordinator))))
     until(lambda: not node.connected())
     assert node.state is LinkState.CONNECTING  # and not REFUSED, which would be final for its socket
+    coordinator._allowed.put_off(public_of(HOME), 0.3)
     until(node.connected)
     until(lambda: node.send(b"again", SIGNATURE))
     assert [frame.letter for frame in take(coordinator)] == [b"again"]
@@ -407,7 +408,7 @@ def test_only_so_many_strangers_stand_at_the_gateway(net: Net) -> None:
     knocking = [socket.create_connection((host, int(port))) for _ in range(MAX_UNAUTHENTICATED + 40)]
     until(lambda: coordinator._admission.turned_away >= 40)
     assert coordinator._admission.unknown <= MAX_UNAUTHENTICATED
-    knocking[0].settimeout(5)
+    knocking[0].settimeout(PATIENCE_S)
     assert knocking[0].recv(100)[:1] in {b"\xff", b""}  # the first was greeted and then disconnected
     assert node.send(b"still here", SIGNATURE)
     assert [frame.letter for frame in take(coordinator)] == [b"still here"]
@@ -503,7 +504,7 @@ def test_sending_never_waits(net: Net) -> None:
     deaf.send_multipart([b"hello", SIGNATURE])
     take(coordinator)
     large = bytes(500_000)
-    until(lambda: not coordinator.send(public_of(HOME), large, SIGNATURE), 20)
+    until(lambda: not coordinator.send(public_of(HOME), large, SIGNATURE))
     with pytest.raises(zmq.ZMQError) as caught:
         coordinator._socket.send_multipart([b"nobody", b"x", SIGNATURE], zmq.DONTWAIT)
     assert caught.value.errno == zmq.EHOSTUNREACH  # ROUTER_MANDATORY
@@ -525,11 +526,11 @@ def test_close_is_quick_and_harmless_twice(net: Net) -> None:
     coordinator, node = net.pair()
     for i in range(30):
         node.send(b"%d" % i, SIGNATURE)
-    started = time.monotonic()
+    # With any other value, closing waits for the messages that are still queued.
+    assert node._socket.getsockopt(zmq.LINGER) == coordinator._socket.getsockopt(zmq.LINGER) == 0
     for _ in range(2):
         node.close()
         coordinator.close()
-    assert time.monotonic() - started < 10
 
 
 # The profile.

@@ -1,6 +1,5 @@
 """A node's thread follows a forced close through each kind of chain backend, and a real mempool takes its claims."""
 
-import time
 from contextlib import closing
 from types import SimpleNamespace
 
@@ -11,6 +10,7 @@ from worlds.channel_chain import OUR_DELAY, SATS, Parties, Watchers
 from worlds.core_double import CoreDouble, Fault
 from worlds.electrumx import ElectrumX, server
 from worlds.ports import free_port
+from worlds.waiting import polls
 
 from chain.branches import proven_transaction
 from cluster.node.channels.shared_chain import Branches
@@ -69,12 +69,10 @@ class Watched:
         self.watch.close()
 
     def until(self, condition):
-        for _ in range(3_000):
+        for _ in polls(lambda: self.watch.trouble, pause_s=0.05):
             self.watch.exchange([(self.wallet, member.claiming) for member in self.world.members])
             if condition():
                 return
-            time.sleep(0.05)
-        raise AssertionError(self.watch.trouble)
 
     def mine(self, blocks):
         self.btcd.mine(blocks)

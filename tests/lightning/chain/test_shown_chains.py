@@ -7,6 +7,7 @@ from msgspec.structs import replace
 from worlds.channel_chain import SATS, Parties
 from worlds.mined_chain import deposit
 from worlds.oracle_members import Served, in_block
+from worlds.waiting import PATIENCE_S
 
 from chain import forks
 from chain.forks import Fork
@@ -156,6 +157,6 @@ def test_a_fellow_that_floods_the_prover_keeps_no_other_waiting(shown, chain):
             for _ in range(50):
                 prover.ask(shown.asked)
             prover.ask(Asked(b"b", b"", None, shown.asked.query))
-        answered = [prover.answered.get(timeout=60) for _ in range(5)]
+        answered = [prover.answered.get(timeout=PATIENCE_S) for _ in range(5)]
     assert [asked.fellow for asked, _ in answered] == [b"a", b"b", b"a", b"a", b"a"]
     assert answered[1][1] == shown.answer

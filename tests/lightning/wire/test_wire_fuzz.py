@@ -1,10 +1,9 @@
 """Fuzzing of what a Lightning peer can send: it is accepted or raises WireError, and nothing else.
 
-`ASSENT_FUZZ_S` sets the seconds of CPU spent on each target (default 0.2), and `ASSENT_FUZZ_SEED` the seed.
+`ASSENT_FUZZ_ROUNDS` sets the rounds of inputs for each target (default 5), and `ASSENT_FUZZ_SEED` the seed.
 """
 
 import os
-import time
 from collections import Counter
 from functools import cache
 from random import Random
@@ -18,7 +17,7 @@ from lightning.wire.session import Session
 
 pytestmark = pytest.mark.patient
 
-SECONDS = float(os.environ.get("ASSENT_FUZZ_S", "0.2"))
+ROUNDS = int(os.environ.get("ASSENT_FUZZ_ROUNDS", "5"))
 SEED = int(os.environ.get("ASSENT_FUZZ_SEED", "1"))
 EDGES = (b"\0", b"\xfc", b"\xfd", b"\xfe", b"\xff", b"\xff" * 9, bytes(33), b"\xfd\x00\x01")
 
@@ -80,10 +79,12 @@ def _connection(random):
     assert called.peer in {None, key_of("peer").point().to_bytes()}
 
 
-@pytest.mark.parametrize("target", [_message, _plaintext, _connection])
-def test_mutated_input_is_accepted_or_refused_cleanly(target):
-    random, outcomes, end_s = Random(SEED), Counter(), time.process_time() + SECONDS
-    while outcomes.total() < 100 or time.process_time() < end_s:
+@pytest.mark.parametrize(
+    ("target", "inputs_per_round"), [(_message, 500), (_plaintext, 40), (_connection, 40)]
+)
+def test_mutated_input_is_accepted_or_refused_cleanly(target, inputs_per_round):
+    random, outcomes = Random(SEED), Counter()
+    for _ in range(ROUNDS * inputs_per_round):
         try:
             target(random)
             outcomes["passed"] += 1
