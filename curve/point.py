@@ -98,15 +98,9 @@ class Point:
         return next((point for point in terms if point._key is not None), Point.INFINITY)
 
     def add_generator_times(self, scalar: Scalar) -> "Point":
-        """Return self + scalar · G, using a single library call."""
-        if not scalar:
-            return self
-        if self._key is None:
-            return scalar * Point.GENERATOR
-        key = ffi.new(PUBKEY, self._key[0])
-        if not succeeded(lib.secp256k1_ec_pubkey_tweak_add(context, key, scalar.to_bytes())):
-            return Point.INFINITY  # the only possible failure with a valid scalar
-        return Point(key)
+        """Return self + scalar · G."""
+        # The library's table for G makes this faster than its `ec_pubkey_tweak_add`, which doubles 128 times.
+        return self + scalar * Point.GENERATOR
 
     def __add__(self, other: "Point") -> "Point":
         if not isinstance(other, Point):
