@@ -8,6 +8,7 @@ because code of another release could import cleanly and then misbehave.
 
 from __future__ import annotations
 
+import os
 import sys
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
@@ -26,7 +27,7 @@ class LateImports:
     def __init__(self, root: Path, packages: Iterable[str]) -> None:
         """Note the inode, size and modification time of each source file of `packages` under `root`."""
         self._packages = frozenset(packages)
-        files = (file for package in self._packages for file in (root / package).rglob("*.py"))
+        files = (file for package in self._packages for file in _source_files(root / package))
         self._stamps = frozenset(map(_stamp, files))
 
     @contextmanager
@@ -49,14 +50,21 @@ class LateImports:
     def find_spec(self, name: str, path: Sequence[str] | None, target: object = None) -> None:
         """Raise ImportError if an Assent module has changed on disk. Otherwise let the usual finders import it."""
         spec = PathFinder.find_spec(name, path) if name.partition(".")[0] in self._packages else None
-        if spec is not None and spec.origin is not None and _stamp(Path(spec.origin)) not in self._stamps:
+        if spec is not None and spec.origin is not None and _stamp(spec.origin) not in self._stamps:
             raise ImportError(f"{spec.origin} has changed")
 
 
-def _stamp(file: Path) -> tuple[int, int, int] | None:
+def _source_files(package: Path) -> Iterator[str]:
+    # Every start of a process waits for this, and `Path.rglob` takes several times as long.
+    for folder, subfolders, names in os.walk(package):
+        subfolders[:] = [name for name in subfolders if name != "__pycache__"]
+        yield from (f"{folder}/{name}" for name in names if name.endswith(".py"))
+
+
+def _stamp(file: str) -> tuple[int, int, int] | None:
     """Return a file's inode, size and modification time, or None if it cannot be read."""
     try:
-        status = file.stat()
+        status = os.stat(file)
     except OSError:
         return None
     return status.st_ino, status.st_size, status.st_mtime_ns
