@@ -5,6 +5,7 @@ from __future__ import annotations
 import ast
 from collections import defaultdict
 from collections.abc import Iterator
+from functools import cache
 from pathlib import Path
 from typing import TypeGuard
 
@@ -41,10 +42,12 @@ def all_codes() -> set[str]:
     return {kind.code for kind in _error_classes().values()}.union(*specific_codes().values())
 
 
+@cache
 def specific_codes() -> dict[str, set[str]]:
     """Return the literal codes in the source, by the class of `cluster.errors` that carries them."""
     files = [file for package in ("assent", "cluster") for file in sorted((_ROOT / package).rglob("*.py"))]
-    nodes = [node for file in files for node in ast.walk(ast.parse(file.read_bytes()))]
+    every = (node for file in files for node in ast.walk(ast.parse(file.read_bytes())))
+    nodes = [node for node in every if isinstance(node, ast.ClassDef) or getattr(node, "keywords", None)]
     classes = [node for node in nodes if isinstance(node, ast.ClassDef) and node.bases]
     bases = {node.name: ast.unparse(node.bases[0]) for node in classes}
     codes: dict[str, set[str]] = defaultdict(set)
@@ -57,7 +60,7 @@ def specific_codes() -> dict[str, set[str]]:
 
 def _codes_in(node: ast.AST) -> Iterator[tuple[list[str], str]]:
     """Yield each literal code that a call or class sets, with the names that may be its error class."""
-    if isinstance(node, ast.Call):
+    if isinstance(node, ast.Call) and _keyword_codes(node):
         callee = node.args[0] if ast.unparse(node.func) == "partial" else node.func
         names = [part.id for part in ast.walk(callee) if isinstance(part, ast.Name)]
         yield from ((names, code) for code in _keyword_codes(node))
@@ -85,6 +88,7 @@ def _public_class(name: str, bases: dict[str, str]) -> str:
     return name
 
 
+@cache
 def _error_classes() -> dict[str, type[errors.ClusterError]]:
     return {name: value for name, value in vars(errors).items() if _is_error_class(value)}
 
