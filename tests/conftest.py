@@ -1,6 +1,6 @@
 """Fixtures that all tests share, and the order in which test files run.
 
-`ASSENT_HYPOTHESIS` selects the Hypothesis profile: default, ci (the same examples every time) or long.
+`ASSENT_HYPOTHESIS` selects the Hypothesis profile: ci (the same examples every time), random or long.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 import faulthandler
 import gc
 import os
+import signal
 from collections.abc import Iterator
 from pathlib import Path
 from zlib import crc32
@@ -15,26 +16,30 @@ from zlib import crc32
 import pytest
 from e2e.terminals import Person
 from hypothesis import HealthCheck, settings
-from worlds import once
+from hypothesis.internal.conjecture import providers
+from worlds import once, shared
 from worlds.ports import free_port
 
 from cluster.roster.roster import WORDS_MEMORY_BYTES
 
-pytest_plugins = ["worlds.skipped", "worlds.last_error"]
+pytest_plugins = ["tiers.selection", "tiers.summary", "worlds.last_error"]
 
 HERE = Path(__file__).parent
 WAITING = {"chain", "e2e", "lightning", "losses", "money", "phone", "stored"}
 LONGEST = {
     "test_crashes", "test_phone_in_hand", "test_simulator", "test_tour", "test_losses",
-    "test_payments_with_lnd", "test_bad_day_with_lnd",
+    "test_payments_with_lnd", "test_bad_day_with_lnd", "test_new_nodes", "test_stored_devices",
 }  # fmt: skip
 
 EVERYWHERE = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)
 
-settings.register_profile("default", EVERYWHERE, max_examples=50)
+settings.register_profile("random", EVERYWHERE, max_examples=50)
 settings.register_profile("ci", EVERYWHERE, max_examples=50, derandomize=True)
 settings.register_profile("long", EVERYWHERE, max_examples=2000)
-settings.load_profile(os.environ.get("ASSENT_HYPOTHESIS", "default"))
+settings.load_profile(os.environ.get("ASSENT_HYPOTHESIS", "ci"))
+if settings.default.derandomize:
+    # Hypothesis also draws the constants of all loaded modules, which depend on what a worker has run before.
+    providers.is_local_module_file = lambda _: False
 
 
 @pytest.fixture(autouse=True)
@@ -62,9 +67,14 @@ def _local_clusters_keep_their_ports() -> Iterator[None]:
 
 
 @pytest.fixture(scope="session", autouse=True)
-def _cache_pure_work() -> Iterator[None]:
+def _cache_pure_work(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """Cache repeated pure work. This is a fixture because the benchmarks share the harnesses and must not cache."""
     with pytest.MonkeyPatch.context() as patch:
+        own = tmp_path_factory.getbasetemp()
+        patch.setattr(
+            shared, "folder", (own.parent if "PYTEST_XDIST_WORKER" in os.environ else own) / "results"
+        )
+        shared.folder.mkdir(exist_ok=True)
         for share in (once.addresses, once.signatures, once.texts, once.commands):
             share(patch)
         patch.setattr(Person, "is_warm", True)
@@ -90,6 +100,11 @@ def real_words() -> Iterator[None]:
 def pytest_configure() -> None:
     """Run the garbage collector less often: collection creates a million objects and little garbage."""
     gc.set_threshold(50_000)
+
+
+def pytest_sessionstart() -> None:
+    """Handle Ctrl-C also in a background job, which inherits an ignored SIGINT and would pass that on to commands."""
+    signal.signal(signal.SIGINT, signal.default_int_handler)
 
 
 def pytest_collection_finish() -> None:

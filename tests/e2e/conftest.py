@@ -16,6 +16,7 @@ from e2e import stretched
 from e2e.crash_cluster import CrashCluster, profiles
 from e2e.joined import Devices, SyncedWallet
 from e2e.tour import REPOSITORY
+from tiers import probes
 
 from assent.demo.regtest import RegtestChain
 
@@ -82,5 +83,7 @@ def _install_wheel(folder: Path) -> None:
     for package in Path(sysconfig.get_path("purelib")).iterdir():
         if "assent" not in package.name and not (packages / package.name).exists():
             (packages / package.name).symlink_to(package)
+    if probes.is_measuring():
+        probes.compile_guarded(packages)
     shutil.copy(stretched.__file__, packages)
     (packages / "stretched.pth").write_text(f"import stretched; stretched.share({str(folder)!r})\n")

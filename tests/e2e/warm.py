@@ -173,6 +173,7 @@ def _seated(terminal: Connection) -> None:
         os.login_tty(os.dup(terminal.fileno()))
     sys.stdin = os.fdopen(0, closefd=False)
     signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(signal.SIGHUP, signal.SIG_DFL)  # ignored under nohup
 
 
 def _share(folder: Path) -> None:

@@ -2,16 +2,12 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
-from functools import cache
-
 import pytest
-from profiles.shipped import CONFIGS, ENTERPRISE, NAMES, PERSONAL, file_of, shipped
+from profiles.shipped import CONFIGS, ENTERPRISE, NAMES, NOW_MS, PERSONAL, file_of, shipped, surveyed
 
 from assent.cli.commands import run
 from cluster.node.tickets import MAX_REQUEST_LIFE_MS
 from policy.exposure.answers import Need
-from policy.exposure.survey import Survey, survey
 from policy.judging.facts import WalletFacts
 from policy.linting.locks import lint_node_losses
 from policy.linting.membership import Signer
@@ -22,7 +18,7 @@ from policy.trying.golden import reasons_for, run_cases
 from policy.verdict import Outcome
 
 BTC = 100_000_000
-NOW_MS = int(datetime(2027, 1, 4, 11, tzinfo=UTC).timestamp()) * 1000
+
 ANYONE = "a stranger"
 SET_UPS = ("solo", "couple", "couple-spare", "company", "drawer")
 """What `assent start` gives the devices."""
@@ -96,13 +92,6 @@ def test_the_command_says_so_too(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 # The sets.
-
-
-@cache
-def surveyed(roles: tuple[str, ...]) -> Survey:
-    """Who can sign what, computed once."""
-    profiles = {role: shipped(file_of(role)) for role in roles}
-    return survey(profiles, threshold=threshold(roles), now_ms=NOW_MS)
 
 
 @pytest.mark.slow

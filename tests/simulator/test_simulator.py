@@ -28,8 +28,7 @@ from cluster.peers.heartbeats import BeatHandler
 from cluster.peers.lives import TWO_LIVES, Doubt, Lives
 
 ROOT = Path(__file__).resolve().parents[2]
-SEEDS = seeds_of(os.environ.get("ASSENT_SIM_SEEDS", "1-12"))
-AT_ONCE = 20
+SEEDS = [seed for span in os.environ.get("ASSENT_SIM_SEEDS", "1-12").split(",") for seed in seeds_of(span)]
 LOOK_FOR = range(1, 25)
 """A planted bug is found within these seeds."""
 
@@ -38,13 +37,12 @@ unbroken = lru_cache(64)(run_seed)
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("first", range(SEEDS.start, SEEDS.stop, AT_ONCE))
-def test_the_audit_finds_nothing_against_the_honest(first: int) -> None:
-    for seed in range(first, min(first + AT_ONCE, SEEDS.stop)):
-        outcome = unbroken(seed)
-        assert outcome.faulty == "", f"make simulate SEEDS={seed}"
-        assert outcome.requests >= least_requests(seed)
-        assert outcome.faults.total() >= FAULTS
+@pytest.mark.parametrize("seed", SEEDS)
+def test_the_audit_finds_nothing_against_the_honest(seed: int) -> None:
+    outcome = unbroken(seed)
+    assert outcome.faulty == "", f"make simulate SEEDS={seed}"
+    assert outcome.requests >= least_requests(seed)
+    assert outcome.faults.total() >= FAULTS
 
 
 @pytest.mark.slow

@@ -2,6 +2,7 @@
 
 from msgspec.structs import replace
 from profiles.shipped import texts
+from worlds.books import dealt_book
 from worlds.channel_log import OUR_LIMITS, Peer
 from worlds.evil import EvilCoordinator
 from worlds.nested import fresh
@@ -28,7 +29,6 @@ from curve import Point
 from frost.nested import sum_nonces
 from lightning.bolt3 import funding_script
 from lightning.book import MIN_BITS, BookHeader, Purpose, dealer_message
-from lightning.dealing import Book, deal
 from lightning.log import sessions, validator
 from lightning.log.certificates import certificate_of
 from lightning.log.state import Proposal, State
@@ -44,15 +44,6 @@ EXIT_SATS = 45_718
 
 PEER_ID = Point.GENERATOR.to_bytes()
 _PATH = WalletPath(0, 0)
-_BOOKS = {}
-"""Worlds of one shape have the same keys, so they share the books, which take most of their time."""
-
-
-def _book(key, dealer, serial):
-    if (name := (key, dealer.public, serial)) not in _BOOKS:
-        data = deal("regtest", key, MIN_BITS, dealer.public, dealer.sign, fresh())
-        _BOOKS[name] = Book.read(data, "regtest", key)
-    return _BOOKS[name]
 
 
 class GateWorld(PolicedWorld):
@@ -182,7 +173,9 @@ class GateWorld(PolicedWorld):
 
     def begin(self, judges=None, dealer="client", **changes):
         """Enter a new channel into the log, and let its peer accept it."""
-        self.book = _book(self.group.key, self.seats[dealer].identity, len(self.state.used_indexes))
+        self.book = dealt_book(
+            "regtest", self.group.key, self.seats[dealer].identity, len(self.state.used_indexes)
+        )[1]
         self.opening = proposal = self.proposal(book=self.book.header, **changes)
         verdicts = tuple(self.order(name, self.ask(proposal)).verdict for name in judges or self.node_names)
         self.commit(Open(proposal, verdicts, self._named(0)))

@@ -3,11 +3,14 @@
 `World.open()` gives a funded channel. `world.state` is the newest certified state.
 """
 
-from functools import cache
+from functools import cache, partial
+from random import Random
+from types import SimpleNamespace
 
 from msgspec.structs import replace
 from nacl.signing import SigningKey
-from worlds.channel_signers import deal_book
+from worlds.books import dealt_book
+from worlds.channel_signers import DEALER
 from worlds.nested import Peer as Cosigner
 from worlds.nested import fresh, number, scalar, share_key
 
@@ -18,7 +21,6 @@ from lightning.bolt3 import closing, commitment, funding_script, shachain
 from lightning.bolt3.scripts import factor
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.book import Lock, Purpose
-from lightning.dealing import Book
 from lightning.group import Group
 from lightning.keys import basepoints, closing_script, revealed_point
 from lightning.log import mutual, promises, queries, sessions, validator
@@ -62,14 +64,16 @@ def tag_of(action, *args, **kwargs):
 @cache
 def wallet_of(t, n, f):
     """Return a group, its shares and its members' identity keys, made once for each process."""
-    shares, keys = share_key(t, n), [SigningKey(fresh()) for _ in range(n)]
+    same_in_every_worker = partial(Random(f"{t} {n} {f}").getrandbits, 255)
+    shares, keys = share_key(t, n, same_in_every_worker), [SigningKey(fresh()) for _ in range(n)]
     key, members = shares[0].key.thresh_pk.to_bytes(), tuple(bytes(key.verify_key) for key in keys)
     return Group("regtest", b"w" * 16, key, fresh(), t, f, members), shares, keys
 
 
 @cache
-def book_of(group, _serial):
-    return Book.read(deal_book(group.key), group.network, group.key)
+def book_of(group, serial):
+    dealer = SimpleNamespace(public=bytes(DEALER.verify_key), sign=lambda msg: DEALER.sign(msg).signature)
+    return dealt_book(group.network, group.key, dealer, serial)[1]
 
 
 class Member:

@@ -6,6 +6,7 @@ from unittest.mock import patch
 
 from msgspec.structs import replace
 from worlds import channel_log
+from worlds.books import dealt_book
 from worlds.channel_log import PEER_SCRIPT, checked
 from worlds.nested import fresh
 from worlds.policed import FRIENDS, PolicedWorld
@@ -26,7 +27,6 @@ from cluster.records.log import Anchored, Head
 from cluster.wallets.channel_wallet import spec_for_channels
 from cluster.wallets.scheme_table import SCHEMES
 from frost.nested import sum_nonces
-from lightning.dealing import Book, deal
 from lightning.log import mutual, sessions
 from lightning.log.state import State
 from lightning.signing import combine_funding
@@ -119,7 +119,7 @@ def made(t, n, kind=Nodes):
         lambda: all(nodes.node(n).keygen.wallets[wallet.wallet_id].may_receive for n in nodes.node_names)
     )
     key, client = wallet.public.key.key.public_key, nodes.seats["client"].identity
-    book = Book.read(deal(kind.network, key, 9, client.public, client.sign, fresh(), None), kind.network, key)
+    book = dealt_book(kind.network, key, client)[1]
     return (
         {name: (tuple(seat.disk), seat.anchor) for name, seat in nodes.seats.items()},
         nodes.now,

@@ -8,6 +8,7 @@ from itertools import count
 
 from msgspec.structs import replace
 from worlds.bolt_peer import BoltPeer
+from worlds.books import dealt_book
 from worlds.channel_members import HOST, OTHER, TIP, Nodes, made
 from worlds.nested import fresh
 from worlds.wire import Envelope
@@ -43,7 +44,7 @@ from cluster.requests.subject import describe
 from curve import SecretScalar, schnorr_verify
 from lightning.bolt3 import funding_script
 from lightning.bolt3.tx import Input, Output, Tx
-from lightning.dealing import Book, deal
+from lightning.dealing import Book
 from lightning.gossip.graph import Graph
 from lightning.keys import basepoints
 from lightning.log.certificates import check_certified, ends_in
@@ -63,10 +64,8 @@ _ABOUT_CHANNELS = Kind.CHANNEL_ORDERS, Kind.CHANNEL_REPLIES
 
 
 @cache
-def book_file(key, _serial, network="regtest", dealer_name="client"):
-    dealer = TestIdentity(dealer_name)
-    data = deal(network, key, 9, dealer.public, dealer.sign, fresh(), None)
-    return data, Book.read(data, network, key)
+def book_file(key, serial, network="regtest", dealer_name="client"):
+    return dealt_book(network, key, TestIdentity(dealer_name), serial)
 
 
 def _status_in(payload):

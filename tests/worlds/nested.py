@@ -40,9 +40,9 @@ def quorums(t, n, *, larger=False):
     return [ids for size in range(t, (n if larger else t) + 1) for ids in combinations(range(n), size)]
 
 
-def share_key(t, n):
+def share_key(t, n, draw=number):
     """Return the Shamir shares of a new key."""
-    coefficients = [number() for _ in range(t)]
+    coefficients = [draw() for _ in range(t)]
     secrets = [scalar(sum(c * x**power for power, c in enumerate(coefficients))) for x in range(n + 1)]
     points = [secret.point().to_bytes() for secret in secrets]
     key = validate_threshold_info(ThresholdInfo(t, points[0], tuple(points[1:])))

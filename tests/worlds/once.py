@@ -8,6 +8,7 @@ from types import SimpleNamespace
 
 import pytest
 from nacl.pwhash import argon2id
+from worlds import shared
 from worlds.world import TestIdentity
 
 from cluster.messages import codec
@@ -22,20 +23,29 @@ MOST_MESSAGE_BYTES = 8_192
 
 
 def addresses(patch: pytest.MonkeyPatch) -> None:
-    """Share derived addresses among all machines that have the same wallet."""
+    """Share derived addresses among all machines that have the same wallet, and a full search among workers."""
     known: dict[object, dict[WalletPath, Child]] = {}
-    begin = _Derived.__init__
+    begin, find = _Derived.__init__, _Derived.find
 
     def beginning(
         derived: _Derived, key: WalletKey, quorum: tuple[Leaf, ...], recovery: tuple[Leaf, ...]
     ) -> None:
         begin(derived, key, quorum, recovery)
         wallet = (key, quorum, recovery)
-        derived._children = known[wallet] = known.pop(wallet, derived._children)
+        derived._children = known[wallet] = (
+            known.pop(wallet) if wallet in known else shared.load(wallet) or {}
+        )
         while len(known) > 32:
             del known[next(iter(known))]
 
+    def finding(derived: _Derived, script: bytes, spans: tuple[range, ...]) -> WalletPath | None:
+        before, path = len(derived._children), find(derived, script, spans)
+        if len(derived._children) > before + 1_000:
+            shared.store((derived._key, *derived._leaves), dict(derived._children))
+        return path
+
     patch.setattr(_Derived, "__init__", beginning)
+    patch.setattr(_Derived, "find", finding)
     patch.setattr("taproot.keys.bip32_tweak", lru_cache(4_096)(bip32_tweak))
     patch.setattr(descriptors, "branch_scripts", lru_cache(256)(descriptors.branch_scripts))
 

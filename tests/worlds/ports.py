@@ -5,7 +5,6 @@ from __future__ import annotations
 import fcntl
 import os
 import socket
-import tempfile
 from collections.abc import Iterator
 from functools import cache
 from pathlib import Path
@@ -39,5 +38,5 @@ def _reserved() -> Iterator[int]:
 
 
 def lock_file(name: str) -> Path:
-    """Return the path of a lock file that all test runs of this user share."""
-    return Path(tempfile.gettempdir()) / f"assent-{name}-{os.getuid()}"
+    """Return the path of a lock file that all test runs of this user share, whatever their TMPDIR."""
+    return Path("/tmp") / f"assent-{name}-{os.getuid()}"

@@ -11,6 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from profiles.harness import NOW_MS, PROFILE, profile
+from profiles.shipped import surveyed
 
 from assent.cli.policy.lint import read_profiles
 from policy.exposure.answers import Member, ask
@@ -81,7 +82,7 @@ def test_within_a_band_every_amount_gets_the_same_answers(
 @pytest.mark.slow
 @pytest.mark.parametrize(("names", "folder", "t"), SETS)
 def test_quorums_are_the_smallest_that_sign(names: tuple[str, ...], folder: str, t: int) -> None:
-    found = survey(loaded(names, folder), threshold=t, now_ms=NOW_MS)
+    found = surveyed(names)
     for band in found.bands:
         for quorums in (band.alone, band.waiting, band.asked):
             assert all(t <= len(quorum) for quorum in quorums)

@@ -1,0 +1,111 @@
+"""`make test`: run one tier of the tests in parallel workers. Further arguments go to pytest."""
+
+import argparse
+import os
+import shutil
+import signal
+import subprocess
+import sys
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+from tiers import probes, soak
+from tiers.costly import Tier
+from tiers.selection import runs_file
+
+ROOT = Path(__file__).parents[2]
+PYTEST = (sys.executable, "-m", "pytest")
+CORES = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
+MAX_WORKERS = 9
+"""Each worker collects the whole tier and runs clusters of its own, so more would only fill the memory."""
+
+
+def memory_folder():
+    """Return a tmpfs with room, unless the user chose a TMPDIR.
+
+    The tests fsync thousands of commits. They kill only processes, never the machine, so tmpfs gives the same results.
+    """
+    folder = "/dev/shm"
+    if os.environ.get("TMPDIR") or not os.access(folder, os.W_OK):
+        return None
+    fits = shutil.disk_usage(folder).free > 4 << 30 and not os.statvfs(folder).f_flag & os.ST_NOEXEC
+    return folder if fits else None
+
+
+def compile_once(tier, env):
+    """Collect the files that have no byte code yet, a share on each core, so that not every worker compiles them."""
+    tests = ROOT / "tests"
+    caches = Path(sys.pycache_prefix + str(tests)) if sys.pycache_prefix else tests
+    compiled = {file.name.partition(".")[0] for file in caches.rglob("test_*-pytest-*.pyc")}
+    files = sorted(
+        file for file in tests.rglob("test_*.py") if file.stem not in compiled and runs_file(file, tier)
+    )
+    if len(files) > 100:
+        print(f"compiling {len(files)} test files", flush=True)
+        count = min(CORES, MAX_WORKERS)
+        commands = (
+            [*PYTEST, "--collect-only", f"--tier={tier.name}", f"--part={n + 1}/{count}"]
+            for n in range(count)
+        )
+        for process in [
+            subprocess.Popen(command, env=env, stdout=subprocess.DEVNULL) for command in commands
+        ]:
+            process.wait()  # the run itself reports errors
+
+
+def prepare_measuring(folder):
+    """Compile the probes into an emptied folder, and return the variables that make every process use them."""
+    shutil.rmtree(folder, ignore_errors=True)
+    sys.pycache_prefix = str(folder / "pycache")
+    lines = probes.compile_guarded(ROOT)
+    (folder / "probes.txt").write_text("\n".join(lines))
+    return {probes.FOLDER: str(folder), "PYTHONPYCACHEPREFIX": sys.pycache_prefix}
+
+
+def run_to_end(command, env):
+    """Run pytest and outlive it, so that the temporary files are removed also after an interruption."""
+    with subprocess.Popen(command, env=env) as process:
+        signal.signal(signal.SIGINT, signal.SIG_IGN)  # the terminal sends it to pytest too
+        signal.signal(signal.SIGTERM, lambda *_: process.send_signal(signal.SIGINT))
+        return process.wait()
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__, allow_abbrev=False)
+    parser.add_argument("tier")
+    parser.add_argument(
+        "--measure", action="store_true", help="record times and lines in build/measured/TIER"
+    )
+    given, words = parser.parse_known_args()
+    if given.tier not in Tier.__members__:
+        parser.exit(2, f"there is no TIER={given.tier}; choose one of {', '.join(Tier.__members__)}\n")
+    tier = Tier[given.tier]
+    # Tests of real processes wait for half of their time, and the quick tier has few of them.
+    workers = min(CORES + 1 if tier is Tier.quick else 2 * CORES + 1, MAX_WORKERS)
+    # After replacing a crashed worker, xdist can wait for ever, so a crash ends the run.
+    options = [
+        f"--tier={tier.name}",
+        f"-n{workers}",
+        "--dist=loadfile",
+        "--no-loadscope-reorder",
+        "--max-worker-restart=0",
+    ]
+    env = dict(os.environ)
+    env.pop("PYTHONPATH", None)  # it would shadow the installed wheel in the processes that tests start
+    if tier is Tier.soak:
+        env = soak.settings() | env
+        options += ["-o", "faulthandler_timeout=0"]
+    if given.measure:
+        env |= prepare_measuring(ROOT / "build" / "measured" / tier.name)
+        options += ["-p", "tiers.recorder"]
+    with TemporaryDirectory(dir=memory_folder(), ignore_cleanup_errors=True) as scratch:
+        env.setdefault("TMPDIR", scratch)
+        if tier is Tier.quick:
+            env["XDG_CACHE_HOME"] = scratch  # hides the peers from a test that is not measured yet
+        if not any(word.startswith("tests/") for word in words):
+            compile_once(tier, env)
+        return run_to_end([*PYTEST, *options, *words], env)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,49 @@
+"""A pytest plugin that leaves out the tests above a tier, or those of another job."""
+
+from argparse import ArgumentTypeError
+from functools import cache
+from zlib import crc32
+
+import pytest
+from tiers import costly
+from tiers.costly import Tier
+
+
+@cache
+def _listed():
+    return costly.parse(costly.FILE.read_text())
+
+
+def _part(text):
+    number, _, count = text.partition("/")
+    if not (number.isdecimal() and count.isdecimal() and 1 <= int(number) <= int(count)):
+        raise ArgumentTypeError(f"{text!r} is no part; write 2/8 for the second of eight")
+    return int(number), int(count)
+
+
+def pytest_addoption(parser):
+    parser.addoption(
+        "--tier", choices=list(Tier.__members__), default="all", help="set by `make test TIER=...`"
+    )
+    parser.addoption("--part", type=_part, default="1/1", help="2/8 runs the second eighth of the files")
+
+
+def runs_file(path, tier):
+    return _listed().get(path.name, Tier.quick) <= tier
+
+
+def pytest_ignore_collect(collection_path, config):
+    """Do not even import a file of which nothing runs."""
+    if not collection_path.match("test_*.py"):
+        return None
+    number, count = config.option.part
+    is_ours = crc32(collection_path.name.encode()) % count == number - 1
+    return None if is_ours and runs_file(collection_path, Tier[config.option.tier]) else True
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(config, items):
+    tier = Tier[config.option.tier]
+    left_out = {item for item in items if costly.tier_of(item.nodeid, _listed()) > tier}
+    items[:] = [item for item in items if item not in left_out]
+    config.hook.pytest_deselected(items=list(left_out))

@@ -1,0 +1,39 @@
+"""The settings of the tier `soak`. To give one another value, in any tier, set its variable."""
+
+from pathlib import Path
+
+RELEASES = Path(__file__).parents[2] / "build" / "releases"
+"""Where `make releases` installs earlier releases."""
+
+LONG = {
+    "ASSENT_API_EXAMPLES": "1000",  # Schemathesis' requests to each HTTP route
+    "ASSENT_CHANNEL_KILLS": "10",  # kills in each stage with lnd; `all` is about 750, and `all:2/8` an eighth of them
+    "ASSENT_CHANNEL_RECONNECTIONS": "1000",  # by lnd
+    "ASSENT_CHANNEL_SEEDS": "1-200",  # simulated channels
+    "ASSENT_COMPOSE": "1",  # the commands of the Compose file
+    "ASSENT_CRASH_MATRIX": "full",  # a kill of every process at every moment
+    "ASSENT_DAMAGES": "1000",  # damaged record logs
+    "ASSENT_FUZZ_S": "600",
+    "ASSENT_HYPOTHESIS": "long",  # more examples, and new ones in each run
+    "ASSENT_KILL_REQUESTS": "1000",  # signed while processes are killed
+    "ASSENT_LARGE_RECOVERY": "1",  # after many changes of members
+    "ASSENT_LND_PAYMENTS": "all",  # a cut at every message, a whole grant, and closes with open HTLCs
+    "ASSENT_LND_RECOVERY": "all",  # restored and replaced members, a new host, lost records, oracles and monitoring
+    "ASSENT_LOSSES": "all",  # every loss with every kind of wallet and every ready set-up
+    "ASSENT_MEMBER_CHANGES": "all",  # of a channel wallet: twice, after a loss, and with a restart at each stage
+    "ASSENT_PAYER_RESTARTS": "all",  # of the host, at every message of a payment that needs a second route
+    "ASSENT_PAYMENT_HISTORIES": "10000",  # ASSENT_PAYMENT_SEED chooses others
+    "ASSENT_PHONE_NEWCOMER": "1",  # a phone joins a running cluster
+    "ASSENT_PROOFS": "100000",  # altered proofs of blocks and swaps
+    "ASSENT_SIM_SEEDS": "1-5000,100001-102000,200001-202000",  # plain, with roster changes, with changes of nodes
+    "ASSENT_STORIES": "all",  # every set of nodes, scheme and quorum, and a phone's whole life in WebKit
+    "ASSENT_STORM_LETTERS": "100000",  # hostile messages
+    "ASSENT_UPGRADE": "1",  # of the policies of every release's devices
+    "ASSENT_WITHDRAWALS": "1000",  # over HTTP, while each process is killed twice
+}
+
+
+def settings():
+    """Return the long settings, and ASSENT_RELEASE_N for each earlier release that is installed."""
+    installed = (marker.parent for marker in RELEASES.glob("*/ready"))
+    return LONG | {f"ASSENT_RELEASE_{folder.name}": str(folder / ".venv/bin/assent") for folder in installed}
