@@ -13,6 +13,8 @@ jobs:
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 40
+    env:
+      PYTHON: python3.11
     steps:
       - uses: actions/checkout@v5
         with:
