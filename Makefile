@@ -1,12 +1,12 @@
 # `make demo` and `make test` need nothing but Python 3.11-3.13, make and git.
 .DEFAULT_GOAL := help
-.PHONY: help demo test collect test-fast coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate simulate-channels bench lock docs env phone wheel shell clean distclean
+.PHONY: help demo test collect test-fast coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate simulate-channels bench lock docs env env-lean phone wheel shell clean distclean
 
-# The environment is rebuilt when the lock changes, or the part of pyproject.toml above the tools' settings.
-ENV_ID := $(shell { cat requirements.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
+# The environment is rebuilt when a lock changes, or the part of pyproject.toml above the tools' settings.
+ENV_ID := $(shell { cat requirements*.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
+LEAN   := .venv/lean-$(ENV_ID)
 READY  := .venv/ready-$(ENV_ID)
 PY     := .venv/bin/python
-PIP    := $(PY) -m pip install --quiet --disable-pip-version-check --no-input
 # Tests start thousands of processes; without byte code each would compile the whole program.
 unexport PYTHONDONTWRITEBYTECODE
 # The official vectors are not ours to commit (docs/test-inputs.md). A clone without them runs its own, and says so.
@@ -36,25 +36,32 @@ help:
 	@echo "make simulate     SEEDS=1-1000  whole clusters with faults and malicious members, each audited; SEEDS=7 replays one"
 	@echo "make simulate-channels SEEDS=1-1000  a channel against a hostile host, peer and members; SEEDS=7 tells one story"
 	@echo "make bench        CPU against the raw C calls, latency against its lower bound, memory, start"
-	@echo "make lock         resolve the dependencies again into requirements.lock"
+	@echo "make lock         resolve the dependencies again into the three requirements*.lock"
 	@echo "make docs         regenerate the references (commands, config.yaml, errors, policy, messages), man page and units"
 	@echo "make phone        the phone's page in build/phone, from packages of the usual registries (phone/README.md)"
 	@echo "make wheel        the program with the phone's page inside, in dist/"
 	@echo "make shell        the page as the app for iOS and Android carries it (phone/shell/README.md)"
-	@echo "make env          only create the environment (.venv)"
+	@echo "make env          only create the environment (.venv)   (make env-lean: without the tools and the camera)"
 	@echo "make clean        remove caches and what a build left   (make distclean: the environment too)"
 
-# Install only wheels whose hashes are in the lock. Building a source archive would fetch tools that no hash covers.
-$(READY): | requirements.lock
-	@python=$$(sh tools/find-python) && echo "environment: .venv from requirements.lock, half a minute" >&2 && \
-		"$$python" -m venv --clear .venv
-	@$(PIP) --only-binary :all: --require-hashes -r requirements.lock
-	@$(PIP) --no-deps --no-build-isolation -e .
+$(LEAN):
+	@python=$$(sh tools/find-python) && echo "creating .venv with $$python" >&2 && \
+		rm -f .venv/lean-* .venv/ready-* && "$$python" -m venv --clear .venv
+	@$(PY) -m tools.locked requirements.lock
+	@$(PY) -m pip install --quiet --disable-pip-version-check --no-input --no-deps --no-build-isolation -e .
 	@touch $@
+
+# pip can take a half-written package for installed, so an interruption leaves no mark and the next run starts afresh.
+$(READY): | $(LEAN)
+	@rm $(LEAN)
+	@$(PY) -m tools.locked requirements-dev.lock
+	@touch $(LEAN) $@
 
 env: $(READY)
 
-demo: $(READY)
+env-lean: $(LEAN)
+
+demo: $(LEAN)
 	@.venv/bin/assent demo
 
 # After replacing a crashed worker, xdist can wait for ever, so a crash ends the run.
@@ -115,7 +122,7 @@ check: $(READY)
 	@$(PY) -m ruff format --quiet --check . && echo "ruff format: clean"
 	@$(PY) -m mypy
 	@.venv/bin/lint-imports --no-cache
-	@.venv/bin/uv pip install --quiet --python $(PY) --dry-run --offline --no-build-isolation -e '.[dev,demo,vss,http]' && \
+	@.venv/bin/uv pip install --quiet --python $(PY) --dry-run --offline --no-build-isolation -e '.[dev,demo,vss,http,camera]' && \
 		echo "lock: in step with pyproject.toml" || { echo "the lock is out of step: run make lock" >&2; exit 1; }
 
 # Its inputs are fetched and compiled once, then cached.
@@ -146,10 +153,17 @@ simulate-channels: $(READY)
 bench: $(READY)
 	@PYTHONPATH=.:tests $(PY) -m bench
 
+COMPILE := .venv/bin/uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --only-binary :all: \
+	--no-annotate --no-emit-index-url --no-emit-find-links --custom-compile-command "make lock" pyproject.toml
+# uv keeps the versions and hashes that its output file has, so a user's lock starts as a copy of the developers'.
+# hatchling is there to build Assent itself without a download that no hash covers.
+user_lock = cp requirements-dev.lock .venv/new.lock && echo hatchling | \
+	$(COMPILE) - --extra demo --extra http --extra vss $(2) -o .venv/new.lock && mv .venv/new.lock $(1)
+
 lock: $(READY)
-	@.venv/bin/uv pip compile --quiet --universal --python-version 3.11 --all-extras --generate-hashes --only-binary :all: \
-		--no-annotate --no-emit-index-url --no-emit-find-links --custom-compile-command "make lock" \
-		pyproject.toml -o requirements.lock
+	@$(COMPILE) --all-extras -o requirements-dev.lock
+	@$(call user_lock,requirements.lock)
+	@$(call user_lock,requirements-camera.lock,--extra camera)
 
 docs: $(READY)
 	@$(PY) -m policy.explaining.reference > docs/policy.md.new && mv docs/policy.md.new docs/policy.md

@@ -23,7 +23,7 @@ PLATFORM = "pyemscripten_2026_0_wasm32"
 """The Python version and platform tag of the Pyodide release in package.json."""
 
 COMPILED = ("msgspec",)
-"""The packages that need a WebAssembly wheel. Their versions come from requirements.lock."""
+"""The packages that need a WebAssembly wheel. Their versions come from requirements-dev.lock."""
 
 
 class BuildError(Exception):
@@ -83,7 +83,7 @@ def fetched() -> Inputs:
 def wheels(names: tuple[str, ...]) -> Path:
     """Return a directory with the WebAssembly wheels of the named packages."""
     return _cached_directory(
-        "-".join(names), (ROOT / "requirements.lock",), lambda place: _wheels(names, place)
+        "-".join(names), (ROOT / "requirements-dev.lock",), lambda place: _wheels(names, place)
     )
 
 
@@ -127,8 +127,8 @@ def _npm(directory: Path) -> None:
 
 
 def _wheels(names: tuple[str, ...], directory: Path) -> None:
-    """Download the WebAssembly wheels at the versions and hashes in requirements.lock."""
-    lock = (ROOT / "requirements.lock").read_text(encoding="utf-8")
+    """Download the WebAssembly wheels at the versions and hashes in requirements-dev.lock."""
+    lock = (ROOT / "requirements-dev.lock").read_text(encoding="utf-8")
     wanted = [re.search(rf"^{name}==(?:.*\\\n)*.*\n", lock, re.MULTILINE) for name in names]
     listed = directory / "wanted.lock"
     listed.write_text("".join(match[0] for match in wanted if match))

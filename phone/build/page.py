@@ -31,7 +31,7 @@ PURE = (
     "typing-extensions",
     "tzdata",
 )
-"""The pure Python dependencies, copied from the environment that requirements.lock installed."""
+"""The pure Python dependencies, copied from the environment that requirements-dev.lock installed."""
 
 PYODIDE = ("pyodide.mjs", "pyodide.asm.mjs", "pyodide.asm.wasm")
 WALLY = ("wallycore.js", "wallycore.wasm")

@@ -144,7 +144,7 @@ def _import_libraries() -> None:
         import_module("zxingcpp")
     except ImportError:
         raise ConfigError(
-            "reading QR codes needs the `camera` extra; install it from requirements.lock, or use a file or text",
+            "reading QR codes needs the `camera` extra; add it with `make install CAMERA=1`, or use a file or text",
             code="missing-extra",
         ) from None
 
