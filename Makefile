@@ -1,6 +1,6 @@
-# `make demo` and `make test` need nothing but Python 3.11-3.13, make and git.
+# `make demo` and `make test` need nothing but Python 3.11-3.13 (or uv), make and git.
 .DEFAULT_GOAL := help
-.PHONY: help demo test collect test-fast coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate simulate-channels bench lock docs env env-lean phone wheel shell clean distclean
+.PHONY: help demo test collect test-fast coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate simulate-channels bench lock docs env env-lean install phone wheel shell clean distclean
 
 # The environment is rebuilt when a lock changes, or the part of pyproject.toml above the tools' settings.
 ENV_ID := $(shell { cat requirements*.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
@@ -23,6 +23,7 @@ PYTEST_ARGS ?=
 WORKERS ?= $(shell cores=$$(getconf _NPROCESSORS_ONLN) && echo $$((cores * 2 + 1)))
 
 help:
+	@echo "make install      install or upgrade Assent for this user; INTO=DIR, CAMERA=1, WHEEL=FILE (docs/install.md)"
 	@echo "make demo         three nodes, one coordinator and a regtest chain on this machine: keygen, spend, refusal"
 	@echo "make test         the whole test suite; it ends by naming the outside vectors and peers that it lacked"
 	@echo "make test-fast    the same without the tests marked slow"
@@ -60,6 +61,10 @@ $(READY): | $(LEAN)
 env: $(READY)
 
 env-lean: $(LEAN)
+
+install:
+	@python=$$(sh tools/find-python) && "$$python" -m tools.install \
+		$(if $(INTO),--into "$(INTO)") $(if $(CAMERA),--camera "$(CAMERA)") $(if $(WHEEL),--wheel "$(WHEEL)")
 
 demo: $(LEAN)
 	@.venv/bin/assent demo
