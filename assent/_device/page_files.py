@@ -27,7 +27,7 @@ def page_folder(home: Path = HOME) -> Path:
         if (folder / "index.html").is_file():
             return folder
     raise ConfigError(
-        "the phone app is not installed; install a release wheel, which includes it, or run `make phone` in a checkout",
+        "the phone app is not installed; see `assent pages install`, or run `make phone` in a checkout",
         code="phone-app-missing",
     )
 
