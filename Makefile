@@ -1,6 +1,6 @@
 # `make demo` and `make test` need nothing but Python 3.11-3.13 (or uv), make and git.
 .DEFAULT_GOAL := help
-.PHONY: help demo test collect test-fast coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate simulate-channels bench lock docs env env-lean install phone wheel shell clean distclean
+.PHONY: help demo test test-fast tiers releases coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate simulate-channels bench lock docs env env-lean install phone wheel shell clean distclean
 
 # The environment is rebuilt when a lock changes, or the part of pyproject.toml above the tools' settings.
 ENV_ID := $(shell { cat requirements*.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
@@ -19,14 +19,15 @@ endif
 SEEDS ?= 1-100
 PROCESSES ?= 2
 PYTEST_ARGS ?=
-# Tests of real processes wait for half of their time: five workers keep two cores busy.
-WORKERS ?= $(shell cores=$$(getconf _NPROCESSORS_ONLN) && echo $$((cores * 2 + 1)))
+TIER ?= quick
+TEST_OPTIONS = $(if $(WORKERS),-n $(WORKERS)) $(if $(PART),--part $(PART)) $(PYTEST_ARGS)
 
 help:
 	@echo "make install      install or upgrade Assent for this user; INTO=DIR, CAMERA=1, WHEEL=FILE (docs/install.md)"
 	@echo "make demo         three nodes, one coordinator and a regtest chain on this machine: keygen, spend, refusal"
-	@echo "make test         the whole test suite; it ends by naming the outside vectors and peers that it lacked"
-	@echo "make test-fast    the same without the tests marked slow"
+	@echo "make test         the quick tests of every package; TIER=ci, all or soak runs more (CONTRIBUTING.md)"
+	@echo "make tiers        measure every test, sort the tests into tiers, and check the lines that TIER=ci reaches"
+	@echo "make releases     install the earlier releases that TIER=soak upgrades from"
 	@echo "make coverage     the whole test suite with coverage, as a table and in build/coverage/index.html"
 	@echo "make test-chain   wallet tests on a real Bitcoin node, which is built with Go (make peers)"
 	@echo "make test-pyodide vectors and cryptography in the phone's Python   (make test-pyodide-fast: for CI)"
@@ -69,23 +70,34 @@ install:
 demo: $(LEAN)
 	@.venv/bin/assent demo
 
-# After replacing a crashed worker, xdist can wait for ever, so a crash ends the run.
 test: $(READY)
-	@$(PY) -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder --max-worker-restart 0 $(PYTEST_ARGS)
+	@PYTHONPATH=tests $(PY) -m tiers "$(TIER)" $(if $(MEASURE),--measure) $(TEST_OPTIONS)
 
-# Compiles the tests, so that the workers need not each do it.
-collect: $(READY)
-	@$(PY) -m pytest --collect-only > /dev/null || true
+test-fast: test
 
-# These seldom wait, and each worker collects the whole suite: one worker more than there are cores.
-test-fast: $(READY)
-	@$(PY) -m pytest -n $(if $(filter file,$(origin WORKERS)),$$(($$(getconf _NPROCESSORS_ONLN) + 1)),$(WORKERS)) --dist loadfile --no-loadscope-reorder -m "not slow" $(PYTEST_ARGS)
+tiers: $(READY)
+	@PYTHONPATH=tests $(PY) -m tiers all --measure
+	@PYTHONPATH=tests $(PY) -m tiers.sorting
+	@PYTHONPATH=tests $(PY) -m tiers ci --measure
+	@PYTHONPATH=tests $(PY) -m tiers.comparing
+
+COMMIT_2 := 875a154
+COMMIT_6 := bfdb641e
+COMMIT_10 := 6c72a456
+COMMIT_11 := 1de9ff70
+
+releases: $(foreach number,6 10 11 2,build/releases/$(number)/ready)
+
+build/releases/%/ready:
+	@rm -rf $(@D) && mkdir -p $(@D) && git archive $(COMMIT_$*) | tar -x -C $(@D)
+	@PYTHON=$$(sh tools/find-python) $(MAKE) --no-print-directory -C $(@D) $(if $(filter 2,$*),phone,env)
+	@touch $@
 
 # The report is written also when a test fails; the exit code is that of the tests.
 coverage: $(READY)
 	@rm -rf build/coverage && mkdir -p build/coverage
 	@export COVERAGE_FILE="$(CURDIR)/build/coverage/data"; \
-		$(PY) -m coverage run -m pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder $(PYTEST_ARGS); tests=$$?; \
+		PYTHONPATH=tests $(PY) -m coverage run -m tiers all $(TEST_OPTIONS); tests=$$?; \
 		$(PY) -m coverage combine --quiet && $(PY) -m coverage html --quiet && $(PY) -m coverage report && exit $$tests
 
 # REPLACE=1 overwrites the sample of a version that is not released yet.

@@ -4,22 +4,32 @@ on:
   push:
     branches: [main]
   pull_request:
+  workflow_call:
+    inputs:
+      tier: {type: string, required: true}
+      part: {type: string, required: true}
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.ref }}-${{ inputs.part }}
   cancel-in-progress: true
 
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: ${{ inputs.tier == 'soak' && 360 || 90 }}
+    env:
+      PYTHON: python3.11
+      TIER: ${{ inputs.tier }}
+      PART: ${{ inputs.part }}
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
+          # The soak installs earlier releases from the history.
+          fetch-depth: ${{ inputs.tier != 'soak' && 1 || 0 }}
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
@@ -35,5 +45,5 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/assent
-          key: assent-${{ hashFiles('Makefile', 'requirements.lock', 'tests/peers/**', 'phone/build/**', 'phone/native/**') }}
+          key: assent-${{ hashFiles('Makefile', 'requirements*.lock', 'tests/peers/**', 'phone/build/**', 'phone/native/**') }}
       - run: .ci/run

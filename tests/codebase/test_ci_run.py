@@ -10,7 +10,7 @@ import yaml
 ROOT = Path(__file__).parents[2]
 
 
-def run_gate(tmp_path, uid, *, has_sudo):
+def run_gate(tmp_path, uid, *, has_sudo, **variables):
     tools, log = tmp_path / "bin", tmp_path / "calls"
     tools.mkdir()
     for name in ("bash", "env", "dirname"):
@@ -29,7 +29,9 @@ def run_gate(tmp_path, uid, *, has_sudo):
     gate = tmp_path / "clone" / ".ci" / "run"
     gate.parent.mkdir(parents=True)
     shutil.copy(ROOT / ".ci" / "run", gate)
-    subprocess.run([gate], env={"PATH": str(tools), "PYTHON": "python3"}, capture_output=True, check=True)
+    subprocess.run(
+        [gate], env={"PATH": str(tools), "PYTHON": "python3", **variables}, capture_output=True, check=True
+    )
     return log.read_text().splitlines()
 
 
@@ -37,15 +39,38 @@ def run_gate(tmp_path, uid, *, has_sudo):
 def test_packages_are_installed_as_root_or_by_sudo(tmp_path, uid, has_sudo):
     calls = run_gate(tmp_path, uid, has_sudo=has_sudo)
     assert "apt-get -qq install -y --no-install-recommends emscripten" in calls
-    assert calls[-1].endswith(" test-pyodide-fast test")
+    assert "test-pyodide-fast" in calls[-2]
+    assert calls[-1] == "make test TIER=ci"
 
 
 def test_a_user_who_can_install_nothing_still_runs_the_checks_and_tests(tmp_path):
     calls = run_gate(tmp_path, 1001, has_sudo=False)
-    assert calls[-2].endswith("--output-sync check conformance collect")
-    assert calls[-1].endswith("--old-file phone test")
+    assert calls[-2].endswith("--output-sync check conformance")
+    assert calls[-1] == "make test TIER=ci"
+
+
+def test_the_soak_installs_the_earlier_releases(tmp_path):
+    assert run_gate(tmp_path, 0, has_sudo=False, TIER="soak")[-2:] == ["make releases", "make test TIER=soak"]
+
+
+def workflow(name):
+    """Return a workflow's triggers and its one job. YAML reads the key `on` as True."""
+    content = yaml.safe_load((ROOT / ".github" / "workflows" / name).read_text())
+    [job] = content["jobs"].values()
+    return content[True], job
 
 
 def test_the_workflow_ends_with_the_gate():
-    [job] = yaml.safe_load((ROOT / ".github" / "workflows" / "ci.yml").read_text())["jobs"].values()
-    assert job["steps"][-1] == {"run": ".ci/run"}
+    assert workflow("ci.yml")[1]["steps"][-1] == {"run": ".ci/run"}
+
+
+@pytest.mark.parametrize(("name", "tier"), [("nightly.yml", "all"), ("weekly.yml", "soak")])
+def test_the_slow_tiers_run_whole_on_a_schedule(name, tier):
+    triggers, job = workflow(name)
+    parts = job["strategy"]["matrix"]["part"]
+    assert triggers["schedule"]
+    assert (job["uses"], job["with"]) == (
+        "./.github/workflows/ci.yml",
+        {"tier": tier, "part": "${{ matrix.part }}"},
+    )
+    assert parts == [f"{number + 1}/{len(parts)}" for number in range(len(parts))]

@@ -23,7 +23,7 @@ from pages.typed_commands import found
 from worlds import plain_compose
 from worlds.plain_compose import PlainCompose
 from worlds.ports import free_port
-from worlds.served import eventually
+from worlds.waiting import eventually
 
 from assent._client.service_config import parse_service_config
 
@@ -149,7 +149,7 @@ def test_the_set_up_leads_to_a_healthy_cluster_whose_api_answers(compose: PlainC
 
     with running(compose) as processes:
         for name in SERVICES:
-            eventually(lambda name=name: run(*compose.health_check(name)).returncode == 0, 300)
+            eventually(lambda name=name: run(*compose.health_check(name)).returncode == 0)
         make_wallet(compose)
         token = result(compose, "client", "token create shop --scope read", passphrase=True)["token"]
         request = urllib.request.Request(

@@ -83,7 +83,7 @@ def _install_wheel(folder: Path) -> None:
     for package in Path(sysconfig.get_path("purelib")).iterdir():
         if "assent" not in package.name and not (packages / package.name).exists():
             (packages / package.name).symlink_to(package)
-    if probes.is_measuring():
+    if probes.variables():
         probes.compile_guarded(packages)
     shutil.copy(stretched.__file__, packages)
     (packages / "stretched.pth").write_text(f"import stretched; stretched.share({str(folder)!r})\n")

@@ -50,6 +50,7 @@ class Terminal:
             self.pid, self._terminal = pty.fork()
             if self.pid == 0:
                 signal.signal(signal.SIGINT, signal.SIG_DFL)
+                signal.signal(signal.SIGHUP, signal.SIG_DFL)  # ignored under nohup
                 termios.tcsetwinsize(0, SIZE)
                 os.execve(program[0], typed, env)
         self.screen, self.seen, self.answers = "", 0, 0

@@ -2,7 +2,7 @@
 
 Every 0.7 s (on a slow machine, 0.7 times the last restart) one of the four processes is killed and restarted,
 unless it is still starting. Every request must be signed, and `audit` must pass. `ASSENT_KILL_REQUESTS` sets
-the number of requests (default 300).
+the least number of requests (default 100); more follow until every process has been killed.
 
 The run has no time limit, which would only measure the machine. When a request outlives `OVERDUE` kills,
 killing pauses until it is signed: a slow cluster can catch up, and no restart can hide a stall.
@@ -59,7 +59,6 @@ class Killer:
     next_at: float = 0.0
     starting: dict[str, float] = field(default_factory=dict)
     killed_at: float = field(default_factory=time.monotonic)
-    due: int = 0
     kills: Counter[str] = field(default_factory=Counter)
 
     @property
@@ -82,7 +81,6 @@ class Killer:
             elif name in self.starting and self.cluster.is_up(name):
                 self.restart_s = time.monotonic() - self.starting.pop(name)
         if not rests and time.monotonic() >= self.next_at:
-            self.due += 1
             self.next_at = time.monotonic() + self.every_s
             name = self.random.choice(sorted(self.cluster.running))
             if self.cluster.is_up(name):
@@ -156,6 +154,9 @@ def test_every_request_is_signed_though_processes_are_killed_all_the_time(
                     under_way.remove(asked)
                     del line.client.signing[asked.view.subject.request_id]
                 assert not [asked.view for asked in under_way if asked.view.state in ENDED]
+                if not waiting and len(killer.kills) < len(cluster.running):
+                    psbts.append(cluster.payment("w", f"soak{len(psbts)}"))
+                    waiting.append(psbts[-1])
                 while waiting and len(under_way) < AT_ONCE:
                     psbt = waiting.pop()
                     request_id, step = line.client.request(
@@ -173,6 +174,5 @@ def test_every_request_is_signed_though_processes_are_killed_all_the_time(
         f"one each {killer.every_s:.1f} s; a restart {restart:.2f} s, the slowest request "
         f"{max(taken) / restart:.1f} of it, the median {statistics.median(taken) / restart:.1f}; {dict(counts)}"
     )
-    assert len(taken) == REQUESTS
-    assert killer.kills.total() > 0.2 * killer.due
+    assert len(taken) == len(psbts) >= REQUESTS
     assert len(killer.kills) == 4

@@ -1,6 +1,6 @@
 """Network partitions, simulated both by cutting links and by a stalling proxy.
 
-After healing, the next signature arrives within two heartbeats, and an order that arrives after an owner's
+After healing, the waiting payment is signed, and an order that arrives after an owner's
 rejection is refused. A connection and its queued messages are dropped after 5 s of silence, and an honest
 coordinator orders nothing that expires within 15 s. An order that arrives after its nonces, approvals or
 request expired therefore needs an attacker; see tests/cluster/stories/test_story_stale_orders.py.
@@ -14,7 +14,6 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack
 from dataclasses import dataclass, field
 from functools import partial
-from itertools import takewhile
 from pathlib import Path
 
 import pytest
@@ -120,8 +119,8 @@ def wrote(cluster: CrashCluster, name: str, what: str, kind: str) -> int:
 wait_for = partial(eventually, pause_s=0.01)
 
 
-def test_after_healing_the_next_signature_comes_within_two_heartbeats(network: Network) -> None:
-    """Heartbeats are counted as they are sent, which takes a connection. The options bound the wait for one."""
+def test_after_healing_the_waiting_payment_is_signed(network: Network) -> None:
+    """The options bound the wait for a connection. test_story_network.py bounds the rest, by a simulated clock."""
     assert DEALER_OPTIONS[zmq.RECONNECT_IVL_MAX] <= 1000 * HEARTBEAT_S
     assert 0 < DEALER_OPTIONS[zmq.CONNECT_TIMEOUT] <= 1000 * HEARTBEAT_S
     network.ask()()
@@ -131,13 +130,7 @@ def test_after_healing_the_next_signature_comes_within_two_heartbeats(network: N
         time.sleep(seconds)
         before = wrote(network.cluster, COORDINATOR, "record", "final")
         network.heal(*parties)
-        healed = len(network.cluster.events("home"))
         wait_for(lambda before=before: wrote(network.cluster, COORDINATOR, "record", "final") > before)  # type: ignore[misc]
-        since = network.cluster.events("home")[healed:]
-        unsigned = takewhile(lambda event: "signed" not in event.get("record", ()), since)
-        heartbeats = sum(event.get("letter") == "HELLO" for event in unsigned)
-        print(f"\n{parties} away for {seconds} s: home signed after {heartbeats} heartbeats")
-        assert heartbeats <= 2
         signed()
 
 

@@ -64,7 +64,7 @@ class Pyodide:
             "path": ["/beside", "/clone/tests"],
             "words": words,
             "environment": {
-                "ASSENT_HYPOTHESIS": os.environ.get("ASSENT_HYPOTHESIS", ""),
+                "ASSENT_HYPOTHESIS": os.environ.get("ASSENT_HYPOTHESIS", "ci"),
                 "ASSENT_BIP_VECTORS": "/vectors/official",
             },
         }

@@ -2,7 +2,6 @@
 
 import os
 import shutil
-import time
 from contextlib import suppress
 
 import pytest
@@ -10,6 +9,7 @@ from e2e.tour import REPOSITORY
 from worlds import channel_cluster as worlds
 from worlds.channel_cluster import AnchoredCluster, channel_cluster
 from worlds.lnd import Lnd
+from worlds.waiting import polls
 
 from cluster.errors import Refused
 from cluster.node.node import HELLO_EVERY_MS
@@ -46,11 +46,12 @@ def test_a_member_without_a_backend_opens_is_paid_and_exits(btcd, tmp_path, monk
     configure, set_up = worlds._configure, worlds._set_up
 
     def once_heartbeats_show_the_backends(cluster, threshold):
-        for _ in range(5):
-            time.sleep(2 * HELLO_EVERY_MS / 1000)  # no command shows what other nodes' heartbeats say
+        # Only the refusal of a proposal shows what a node has heard from the others.
+        for _ in polls("the nodes do not know each other's backends", pause_s=HELLO_EVERY_MS / 1000):
             with suppress(Refused):
-                return set_up(cluster, threshold)
-        return set_up(cluster, threshold)
+                talk = set_up(cluster, threshold)
+                break
+        return talk
 
     def without_a_backend(cluster, name, **keys):
         if name != SMALL:

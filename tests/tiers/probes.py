@@ -85,5 +85,7 @@ def take_reached():
     return numbers
 
 
-def is_measuring():
-    return FOLDER in os.environ
+def variables():
+    """Return what a process with an emptied environment needs to be measured, or nothing in an ordinary run."""
+    names = (FOLDER, "PYTHONPYCACHEPREFIX", "PYTEST_XDIST_WORKER") if FOLDER in os.environ else ()
+    return {name: os.environ[name] for name in names if name in os.environ}

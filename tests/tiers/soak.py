@@ -13,7 +13,7 @@ LONG = {
     "ASSENT_COMPOSE": "1",  # the commands of the Compose file
     "ASSENT_CRASH_MATRIX": "full",  # a kill of every process at every moment
     "ASSENT_DAMAGES": "1000",  # damaged record logs
-    "ASSENT_FUZZ_S": "600",
+    "ASSENT_FUZZ_ROUNDS": "1000",  # for each parser
     "ASSENT_HYPOTHESIS": "long",  # more examples, and new ones in each run
     "ASSENT_KILL_REQUESTS": "1000",  # signed while processes are killed
     "ASSENT_LARGE_RECOVERY": "1",  # after many changes of members

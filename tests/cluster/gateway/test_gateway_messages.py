@@ -256,9 +256,10 @@ def test_who_opens_lines_too_quickly_waits() -> None:
 
 def test_strangers_have_little_time() -> None:
     with opened(timeout_s=0.2) as gateway, socket.create_connection(("127.0.0.1", gateway.port)) as silent:
-        silent.settimeout(5)
+        silent.settimeout(PATIENCE_S)
         silent.sendall(b"GET /letters HTT")
-        assert silent.recv(100) == b""
+        with suppress(ConnectionResetError):  # the time was up before the gateway read anything
+            assert silent.recv(100) == b""
 
 
 @pytest.mark.parametrize(

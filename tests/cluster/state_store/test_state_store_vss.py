@@ -32,7 +32,7 @@ from cluster.state_store import (
 )
 from cluster.state_store import vss_messages as messages
 from cluster.state_store.config import address_of
-from cluster.state_store.http_connection import SLOWEST_BYTES_S, HttpConnection
+from cluster.state_store.http_connection import HttpConnection
 from cluster.state_store.vss import MAX_OBJECT_REPLY, VssStore, bearer_login, signature_login
 
 # The wire.
@@ -178,17 +178,18 @@ def test_a_request_that_a_web_server_finds_too_large_is_called_so() -> None:
 
 
 @pytest.mark.slow
-def test_a_large_write_has_more_time_than_a_small_one() -> None:
+def test_a_large_write_has_more_time_than_a_small_one(monkeypatch: pytest.MonkeyPatch) -> None:
     """The server replies after 1.5 s, which this many bytes may take on top of the usual 0.5 s timeout."""
+    monkeypatch.setattr("cluster.state_store.http_connection.SLOWEST_BYTES_S", 1_000)
 
     def answer(line: socket.socket) -> None:
         time.sleep(1.5)
         line.sendall(b"HTTP/1.1 200 OK\r\ncontent-length: 0\r\n\r\n")
 
     with evil_http(answer) as url:
-        vss_client(url, timeout_s=0.5).put_objects([KeyValue("k", 0, bytes(4 * SLOWEST_BYTES_S))])
-        with pytest.raises(StoreUnavailable, match="in time"):
-            vss_client(url, timeout_s=0.5).put_objects([KeyValue("k", 0, b"small")])
+        vss_client(url, timeout_s=0.5).put_objects([KeyValue("k", 0, bytes(1_000 * PATIENCE_S))])
+    with evil_http(silence) as url, pytest.raises(StoreUnavailable, match="in time"):
+        vss_client(url, timeout_s=0.5).put_objects([KeyValue("k", 0, b"small")])
 
 
 def test_an_idle_line_that_the_server_closed_is_connected_anew() -> None:
@@ -220,7 +221,7 @@ def drip_header(line: socket.socket) -> None:
 
 
 def silence(line: socket.socket) -> None:
-    select.select([line], [], [], 10)
+    select.select([line], [], [], PATIENCE_S)
 
 
 def continues(line: socket.socket) -> None:

@@ -7,9 +7,10 @@ from random import Random
 import pytest
 from worlds.evil import signed_by
 from worlds.spends import payment
-from worlds.wire import Hook, rough
+from worlds.wire import Hook, honest, rough
 from worlds.world import World
 
+from cluster.node.node import HELLO_EVERY_MS
 from cluster.records.journal import ComplaintRecord, FinalRecord, read
 
 pytestmark = pytest.mark.slow
@@ -66,6 +67,19 @@ def test_hardly_any_network_means_a_clean_expiry_or_a_signature(seed: int) -> No
         view.state
     )
     assert not convicted(world)
+
+
+@pytest.mark.parametrize("cut_ms", [1_000, 12_000, MINUTE])
+def test_after_healing_the_next_signature_comes_within_two_heartbeats(cut_ms: int) -> None:
+    world = World()
+    wallet = world.make_wallet()
+    world.hook = lambda envelope: (
+        [] if {envelope.sender, envelope.addressee} & {"node0", "node1"} else [envelope]
+    )
+    view = world.request(wallet, payment(wallet))
+    assert not world.run(lambda: view.final is not None, ms=cut_ms)
+    world.hook = honest
+    assert world.run(lambda: view.final is not None, ms=2 * HELLO_EVERY_MS)
 
 
 def test_nobody_is_heard_at_all() -> None:

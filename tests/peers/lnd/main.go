@@ -6,11 +6,14 @@ package main
 import (
 	"log"
 
+	"github.com/btcsuite/btcwallet/waddrmgr"
 	"github.com/lightningnetwork/lnd"
 	"github.com/lightningnetwork/lnd/signal"
 )
 
 func main() {
+	// Stretching the passphrase of its new wallet is most of the work of a start.
+	waddrmgr.DefaultScryptOptions = waddrmgr.FastScryptOptions
 	signals, err := signal.Intercept()
 	stopAt(err)
 	config, err := lnd.LoadConfig(signals)
