@@ -13,7 +13,9 @@ SHOWN_LETTERS = 100
 
 def shown(text: str, limit: int = SHOWN_LETTERS) -> str:
     """Return untrusted text made safe for one line: cut at `limit` characters, with all but printable ASCII escaped."""
-    safe = text[:limit].encode("unicode_escape").decode()
+    safe = text[:limit]
+    if not (safe.isascii() and safe.isprintable()) or "\\" in safe:
+        safe = "".join(char if " " <= char <= "~" and char != "\\" else ascii(char)[1:-1] for char in safe)
     return safe + "…" if len(text) > limit else safe
 
 
