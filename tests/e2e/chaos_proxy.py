@@ -53,6 +53,7 @@ class ChaosProxy:
 
     def cut(self, *names: str) -> None:
         """Stop forwarding traffic from and to these parties."""
+        assert any(pipe.party for pipe in self._pipes), "the proxy cannot tell whose connections it has"
         self._cut |= set(names)
 
     def heal(self, *names: str) -> None:

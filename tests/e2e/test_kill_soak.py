@@ -2,7 +2,8 @@
 
 Every 0.7 s (on a slow machine, 0.7 times the last restart) one of the four processes is killed and restarted,
 unless it is still starting. Every request must be signed, and `audit` must pass. `ASSENT_KILL_REQUESTS` sets
-the least number of requests (default 100); more follow until every process has been killed.
+the least number of requests (default 100); more follow until every process has been killed, and there was a
+kill for each 25 of that number.
 
 The run has no time limit, which would only measure the machine. When a request outlives `OVERDUE` kills,
 killing pauses until it is signed: a slow cluster can catch up, and no restart can hide a stall.
@@ -154,7 +155,8 @@ def test_every_request_is_signed_though_processes_are_killed_all_the_time(
                     under_way.remove(asked)
                     del line.client.signing[asked.view.subject.request_id]
                 assert not [asked.view for asked in under_way if asked.view.state in ENDED]
-                if not waiting and len(killer.kills) < len(cluster.running):
+                is_enough = len(killer.kills) == len(cluster.running) and kills >= REQUESTS // 25
+                if not waiting and not is_enough:
                     psbts.append(cluster.payment("w", f"soak{len(psbts)}"))
                     waiting.append(psbts[-1])
                 while waiting and len(under_way) < AT_ONCE:
@@ -175,4 +177,3 @@ def test_every_request_is_signed_though_processes_are_killed_all_the_time(
         f"{max(taken) / restart:.1f} of it, the median {statistics.median(taken) / restart:.1f}; {dict(counts)}"
     )
     assert len(taken) == len(psbts) >= REQUESTS
-    assert len(killer.kills) == 4

@@ -121,6 +121,8 @@ def test_a_caller_that_does_not_read_loses_its_export(
 
     monkeypatch.setattr(handlers, "csv_lines", endless)
     monkeypatch.setattr(connections, "_READ_REPLY_S", 0.2)
+    for other in ("_HEADERS_S", "_IDLE_S"):
+        monkeypatch.setattr(connections, other, 3_600)
     connect(api.port, head(client, "GET", "export.csv"))
     eventually(lambda: ended)
 

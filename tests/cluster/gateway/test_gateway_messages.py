@@ -6,8 +6,10 @@ import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
+from unittest.mock import Mock
 
 import pytest
+from websockets.asyncio.server import serve
 from websockets.exceptions import ConnectionClosed, InvalidMessage, InvalidStatus
 from worlds.codes import has_code
 from worlds.phones import COORDINATOR, HOME, PHONE, SIGNATURE, STRANGER, enter, open_gateway, until
@@ -254,12 +256,14 @@ def test_who_opens_lines_too_quickly_waits() -> None:
         assert listener.turned_away > 0
 
 
-def test_strangers_have_little_time() -> None:
+def test_strangers_have_little_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("cluster.gateway.server.serve", serving := Mock(wraps=serve))
     with opened(timeout_s=0.2) as gateway, socket.create_connection(("127.0.0.1", gateway.port)) as silent:
         silent.settimeout(PATIENCE_S)
         silent.sendall(b"GET /letters HTT")
         with suppress(ConnectionResetError):  # the time was up before the gateway read anything
             assert silent.recv(100) == b""
+    assert serving.call_args.kwargs["open_timeout"] == 0.2
 
 
 @pytest.mark.parametrize(

@@ -83,6 +83,7 @@ def test_within_a_band_every_amount_gets_the_same_answers(
 @pytest.mark.parametrize(("names", "folder", "t"), SETS)
 def test_quorums_are_the_smallest_that_sign(names: tuple[str, ...], folder: str, t: int) -> None:
     found = surveyed(names)
+    assert (found.t, found.roles) == (t, tuple(loaded(names, folder)))
     for band in found.bands:
         for quorums in (band.alone, band.waiting, band.asked):
             assert all(t <= len(quorum) for quorum in quorums)

@@ -1,0 +1,128 @@
+"""Sorts the tests of a measured run into tiers, and writes costly.txt."""
+
+import re
+from collections import Counter, defaultdict
+from pathlib import Path
+
+from tiers import costly, journeys
+from tiers.costly import Tier
+from tiers.measured import Run, reached_by
+
+LIMITS_S = {Tier.quick: 0.1, Tier.ci: 1.0}
+"""What a test may cost, with its share of its fixtures, to be in a tier for its price alone."""
+
+_ON_EVERY_MACHINE = re.compile(r"python[\d.]*|assent|lint-imports|sh|bash|git|make|run")
+
+
+def threat_tests():
+    """Return the names of the test functions and test files that the threat model relies on."""
+    text = (Path(__file__).parents[2] / "docs" / "threats.md").read_text(encoding="utf-8")
+    return set(re.findall(r"`(?:tests/[\w/]+/)?(test_\w+(?:\.py)?)`", text))
+
+
+class Sorter:
+    """Chooses tests for one tier after the other."""
+
+    def __init__(self, run):
+        self.tests = run.of_kind("test")
+        self.tiers = dict.fromkeys((test.name for test in self.tests), Tier.all)
+        self.chosen = set()
+        self._run = run
+        self._fixtures = {fixture.name: fixture for fixture in run.of_kind("fixture")}
+        self._earlier = _earlier_steps(self.tests)
+
+    def _needed(self, test):
+        """Return the tests and fixtures that would be added to run this test."""
+        steps = {test, *self._earlier[test]}
+        return steps.union(self._fixtures[name] for step in steps for name in step.fixtures) - self.chosen
+
+    def _price_s(self, test):
+        return sum(work.cost_s for work in self._needed(test))
+
+    def add(self, test, tier):
+        needed = self._needed(test)
+        self.chosen |= needed
+        self.tiers.update((work.name, tier) for work in needed if work.kind == "test")
+
+    def add_cheap(self, tier):
+        limit_s = LIMITS_S[tier]
+        needed = {
+            test: self._needed(test)
+            for test in self.tests
+            if test.cost_s < limit_s and test.outcome == "passed"
+        }
+        sharers = Counter(work for works in needed.values() for work in works)
+        for test, works in needed.items():
+            is_allowed = tier > Tier.quick or not any(map(_needs_more_than_a_clone, works))
+            if is_allowed and sum(work.cost_s / sharers[work] for work in works) < limit_s:
+                self.add(test, tier)
+
+    def add_named(self, patterns, tier):
+        for pattern in patterns:
+            matching = [test for test in self.tests if journeys.matches(pattern, test.name)]
+            if not matching:
+                raise SystemExit(
+                    f"no measured test matches {pattern}; measure all tests, or correct journeys.py"
+                )
+            for test in matching:
+                self.add(test, tier)
+
+    def add_a_case_of(self, names, tier):
+        cases = defaultdict(list)
+        for test in self.tests:
+            file, _, function = costly.names_of(test.name)[1].partition("::")
+            for name in {file, function} & names:
+                cases[file, name].append(test)
+        for _, tests in sorted(cases.items()):
+            self.add(min(tests, key=lambda test: (test.outcome == "skipped", self._price_s(test))), tier)
+
+    def add_for_lines(self, tier):
+        """Add the test with the most new lines for its price, until the tier reaches what the whole run reached."""
+        missing = reached_by(self._run.works) - reached_by([*self.chosen, *self._run.of_kind("collection")])
+        gains = {
+            test: set().union(*(work.reached & missing for work in self._needed(test))) for test in self.tests
+        }
+        while gains := {test: gain & missing for test, gain in gains.items() if gain & missing}:
+            best = min(gains, key=lambda test: self._price_s(test) / len(gains[test]))
+            missing -= gains[best]
+            self.add(best, tier)
+
+
+def _earlier_steps(tests):
+    """Return the tests that must run before each: in a file, those that share its running processes tell one story."""
+    users, earlier = defaultdict(list), defaultdict(list)
+    for test in tests:
+        for fixture in test.fixtures:
+            if not fixture.startswith("::") and "::scheme[" not in fixture:
+                users[fixture].append(test)
+    for story in users.values():
+        if (
+            sum(test.children_s for test in story) > 1
+            and costly.names_of(story[0].name)[0] not in journeys.UNORDERED
+        ):
+            for at, test in enumerate(story):
+                earlier[test] += story[:at]
+    return earlier
+
+
+def _needs_more_than_a_clone(work):
+    return not all(map(_ON_EVERY_MACHINE.fullmatch, work.programs)) or any(
+        "root" in need for need in work.needs
+    )
+
+
+def main():
+    sorter = Sorter(Run.of("all"))
+    sorter.add_named(journeys.QUICK, Tier.quick)
+    sorter.add_cheap(Tier.quick)
+    sorter.add_named(journeys.CI, Tier.ci)
+    sorter.add_cheap(Tier.ci)
+    sorter.add_a_case_of(threat_tests(), Tier.ci)
+    sorter.add_for_lines(Tier.ci)
+    costly.FILE.write_text(costly.render(sorter.tiers))
+    for tier, count in sorted(Counter(sorter.tiers.values()).items()):
+        print(f"{tier.name} adds {count:,} tests")
+
+
+if __name__ == "__main__":
+    main()
