@@ -49,6 +49,11 @@ def test_a_user_who_can_install_nothing_still_runs_the_checks_and_tests(tmp_path
     assert calls[-1] == "make test TIER=ci"
 
 
+def test_a_ci_server_that_lacks_a_peer_fails(tmp_path):
+    with pytest.raises(subprocess.CalledProcessError):
+        run_gate(tmp_path, 1001, has_sudo=False, CI="true")
+
+
 def test_the_soak_installs_the_earlier_releases(tmp_path):
     assert run_gate(tmp_path, 0, has_sudo=False, TIER="soak")[-2:] == ["make releases", "make test TIER=soak"]
 

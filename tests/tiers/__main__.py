@@ -65,7 +65,8 @@ def prepare_measuring(folder):
 def run_to_end(command, env):
     """Run pytest and outlive it, so that the temporary files are removed also after an interruption."""
     with subprocess.Popen(command, env=env) as process:
-        signal.signal(signal.SIGINT, signal.SIG_IGN)  # the terminal sends it to pytest too
+        for number in (signal.SIGINT, signal.SIGHUP):  # the terminal sends them to pytest too
+            signal.signal(number, signal.SIG_IGN)
         signal.signal(signal.SIGTERM, lambda *_: process.send_signal(signal.SIGINT))
         return process.wait()
 
@@ -94,12 +95,13 @@ def main():
     env.pop("PYTHONPATH", None)  # it would shadow the installed wheel in the processes that tests start
     if tier is Tier.soak:
         env = soak.settings() | env
-        options += ["-o", "faulthandler_timeout=0"]
+        options += ["-o", f"faulthandler_timeout={4 * 3600}"]
+        print("to repeat this run, set", *(f"{name}={env[name]}" for name in soak.seeds()), flush=True)
     if given.measure:
         env |= prepare_measuring(ROOT / "build" / "measured" / tier.name)
         options += ["-p", "tiers.recorder"]
     with TemporaryDirectory(dir=memory_folder(), ignore_cleanup_errors=True) as scratch:
-        env.setdefault("TMPDIR", scratch)
+        env["TMPDIR"] = env.get("TMPDIR") or scratch
         if tier is Tier.quick:
             env["XDG_CACHE_HOME"] = scratch  # hides the peers from a test that is not measured yet
         if not any(word.startswith("tests/") for word in words):

@@ -55,6 +55,8 @@ def render(tiers):
     for nodeid, tier in tiers.items():
         for name in names_of(nodeid):
             lowest[name] = min(tier, lowest.get(name, tier))
+    for file, _, _ in map(names_of, tiers):
+        lowest[file] = min(lowest[file], Tier.ci)  # so that CI runs every test that is added to it
     exceptions = defaultdict(set)
     for file, function, case in map(names_of, tiers):
         pairs = ((file, function), (function, case))

@@ -1,5 +1,6 @@
 """The settings of the tier `soak`. To give one another value, in any tier, set its variable."""
 
+from datetime import date
 from pathlib import Path
 
 RELEASES = Path(__file__).parents[2] / "build" / "releases"
@@ -14,6 +15,7 @@ LONG = {
     "ASSENT_CRASH_MATRIX": "full",  # a kill of every process at every moment
     "ASSENT_DAMAGES": "1000",  # damaged record logs
     "ASSENT_FUZZ_ROUNDS": "1000",  # for each parser
+    "ASSENT_HISTORIES": "1000",  # of a node's records and of the wallet database
     "ASSENT_HYPOTHESIS": "long",  # more examples, and new ones in each run
     "ASSENT_KILL_REQUESTS": "1000",  # signed while processes are killed
     "ASSENT_LARGE_RECOVERY": "1",  # after many changes of members
@@ -22,18 +24,29 @@ LONG = {
     "ASSENT_LOSSES": "all",  # every loss with every kind of wallet and every ready set-up
     "ASSENT_MEMBER_CHANGES": "all",  # of a channel wallet: twice, after a loss, and with a restart at each stage
     "ASSENT_PAYER_RESTARTS": "all",  # of the host, at every message of a payment that needs a second route
-    "ASSENT_PAYMENT_HISTORIES": "10000",  # ASSENT_PAYMENT_SEED chooses others
+    "ASSENT_PAYMENT_HISTORIES": "10000",
     "ASSENT_PHONE_NEWCOMER": "1",  # a phone joins a running cluster
     "ASSENT_PROOFS": "100000",  # altered proofs of blocks and swaps
     "ASSENT_SIM_SEEDS": "1-5000,100001-102000,200001-202000",  # plain, with roster changes, with changes of nodes
     "ASSENT_STORIES": "all",  # every set of nodes, scheme and quorum, and a phone's whole life in WebKit
     "ASSENT_STORM_LETTERS": "100000",  # hostile messages
     "ASSENT_UPGRADE": "1",  # of the policies of every release's devices
+    "ASSENT_WALLETS": "1000",  # for coin selection
     "ASSENT_WITHDRAWALS": "1000",  # over HTTP, while each process is killed twice
 }
+
+
+def seeds():
+    """Return the seeds of the random tests. They change daily, so that each soak tries new inputs."""
+    names = ("ASSENT_FUZZ_SEED", "ASSENT_PAYMENT_SEED", "ASSENT_WITHDRAWAL_SEED")
+    return dict.fromkeys(names, f"{date.today():%y%m%d}000")
 
 
 def settings():
     """Return the long settings, and ASSENT_RELEASE_N for each earlier release that is installed."""
     installed = (marker.parent for marker in RELEASES.glob("*/ready"))
-    return LONG | {f"ASSENT_RELEASE_{folder.name}": str(folder / ".venv/bin/assent") for folder in installed}
+    return (
+        LONG
+        | seeds()
+        | {f"ASSENT_RELEASE_{folder.name}": str(folder / ".venv/bin/assent") for folder in installed}
+    )

@@ -60,9 +60,9 @@ class Sorter:
     def add_named(self, patterns, tier):
         for pattern in patterns:
             matching = [test for test in self.tests if journeys.matches(pattern, test.name)]
-            if not matching:
+            if not any(test.outcome == "passed" for test in matching):
                 raise SystemExit(
-                    f"no measured test matches {pattern}; measure all tests, or correct journeys.py"
+                    f"no test that passed matches {pattern}; measure all tests with all peers, or correct journeys.py"
                 )
             for test in matching:
                 self.add(test, tier)
