@@ -47,10 +47,7 @@ help:
 	@echo "make clean        remove caches and what a build left   (make distclean: the environment too)"
 
 $(LEAN):
-	@python=$$(sh tools/find-python) && echo "creating .venv with $$python" >&2 && \
-		rm -f .venv/lean-* .venv/ready-* && "$$python" -m venv --clear .venv
-	@$(PY) -m tools.locked requirements.lock
-	@$(PY) -m pip install --quiet --disable-pip-version-check --no-input --no-deps --no-build-isolation -e .
+	@sh tools/create-env
 	@touch $@
 
 # pip can take a half-written package for installed, so an interruption leaves no mark and the next run starts afresh.

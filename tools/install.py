@@ -6,8 +6,10 @@ The new environment is built and tried beside the old one, and then takes its pa
 from __future__ import annotations
 
 import argparse
+import csv
 import fcntl
 import os
+import re
 import shlex
 import shutil
 import subprocess
@@ -19,7 +21,10 @@ from pathlib import Path
 from tools.locked import PIP_INSTALL, install_lock, say
 
 ROOT = Path(__file__).resolve().parents[1]
-_VENV_ENTRIES = {"bin", "include", "lib", "lib64", "share", "pyvenv.cfg", ".gitignore", ".DS_Store"}
+_OF_EVERY_VENV = re.compile(
+    r"bin|bin/(python[\d.]*|[aA]ctivate\S*|deactivate\S*|pydoc.bat|assent|__pycache__)|include|include/python[\d.]*"
+    r"|lib|lib64|lib(64)?/python[\d.]*|share|share/man|pyvenv\.cfg|\.gitignore|\.lock|CACHEDIR\.TAG|(.*/)?\.DS_Store"
+)
 _MARK = "assent-install.lock"
 
 
@@ -77,11 +82,24 @@ def _remove(directory: Path) -> None:
         shutil.rmtree(directory)
 
 
+def _owners_files(environment: Path) -> list[str]:
+    """Return what lies in the first two levels and belongs to neither venv nor a package, such as a hook in bin."""
+    installed = {
+        "/".join(Path(row[0]).parts[3:end])
+        for record in environment.glob("lib/*/site-packages/*.dist-info/RECORD")
+        for row in csv.reader(record.read_text(encoding="utf-8").splitlines())
+        if row and row[0].startswith("../../../")
+        for end in (4, 5)
+    }
+    names = (str(path.relative_to(environment)) for depth in ("*", "*/*") for path in environment.glob(depth))
+    foreign = {name for name in names if name not in installed and not _OF_EVERY_VENV.fullmatch(name)}
+    return sorted(name for name in foreign if os.path.dirname(name) not in foreign)
+
+
 def _refuse_foreign(target: Path) -> None:
-    entries = set(os.listdir(target)) if target.exists() else set()
-    if entries and not _is_installation(target):
+    if target.exists() and any(target.iterdir()) and not _is_installation(target):
         sys.exit(f"{target} is not an installation of Assent; choose another directory with INTO=DIR")
-    if foreign := ", ".join(sorted(entries - _VENV_ENTRIES)):
+    if foreign := ", ".join(_owners_files(target)):
         sys.exit(f"{target} also holds {foreign}; move that out, or choose another directory with INTO=DIR")
 
 
@@ -144,9 +162,15 @@ def main() -> None:
     if options.wheel and not options.wheel.exists():
         sys.exit(f"{options.wheel} does not exist; `make wheel` builds a wheel in dist/")
     target = options.into or default_directory(Path.home()).resolve()
+    was_installed = _is_installation(target)
     install(target, camera=options.camera, wheel=options.wheel)
     program = target / "bin" / "assent"
-    say(f"installed {program}; restart Assent if it is running")
+    if was_installed:
+        say(f"upgraded {program}; restart it if it is running")
+    else:
+        say(f"installed {program}; a service that runs another installation still runs that one")
+    if (other := shutil.which("assent")) and Path(other).resolve() != program:
+        say(f"the command `assent` is {other}, another installation, which was not changed")
     directory = program.parent if options.into else link(program, Path.home())
     if Path(shutil.which("assent") or "").resolve() != program:
         say(

@@ -53,12 +53,23 @@ def test_a_run_killed_between_its_renames_is_undone(target: Path) -> None:
     assert "old" in program(target)
 
 
-@pytest.mark.parametrize("owners", ["assent/wallet", ".assent-install/new"])
+@pytest.mark.parametrize(
+    "owners", ["assent/wallet", "assent/bin/hook", "assent/share/backups", ".assent-install/new"]
+)
 def test_the_owners_files_stop_an_upgrade(target: Path, owners: str) -> None:
     (target.parent / owners).mkdir(parents=True)
     with pytest.raises(SystemExit):
         install(target)
     assert (target.parent / owners).exists()
+
+
+def test_the_scripts_of_packages_do_not_stop_an_upgrade(target: Path) -> None:
+    package = target / "lib/python3.11/site-packages/segno-1.dist-info"
+    package.mkdir(parents=True)
+    (package / "RECORD").write_text("../../../bin/segno,,\n")
+    (target / "bin/segno").touch()
+    install(target, wheel=Path("second"))
+    assert "second" in program(target)
 
 
 def test_another_directory_named_assent_is_neither_chosen_nor_replaced(target: Path) -> None:
