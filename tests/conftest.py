@@ -29,6 +29,7 @@ WAITING = {"chain", "e2e", "lightning", "losses", "money", "phone", "stored"}
 LONGEST = {
     "test_crashes", "test_phone_in_hand", "test_simulator", "test_tour", "test_losses",
     "test_payments_with_lnd", "test_bad_day_with_lnd", "test_new_nodes", "test_stored_devices",
+    "test_demo", "test_unattended", "test_dashboard", "test_stored_clusters",
 }  # fmt: skip
 
 EVERYWHERE = settings(deadline=None, suppress_health_check=[HealthCheck.too_slow], print_blob=True)

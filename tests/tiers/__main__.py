@@ -21,7 +21,7 @@ MAX_WORKERS = 9
 
 
 def memory_folder():
-    """Return a tmpfs with room, unless the user chose a TMPDIR.
+    """Return a tmpfs with enough space, unless the user chose a TMPDIR.
 
     The tests fsync thousands of commits. They kill only processes, never the machine, so tmpfs gives the same results.
     """

@@ -1,7 +1,72 @@
-import re
+"""The tests that a tier runs whatever they cost. A pattern is the start of a file's node id, and `*` is any text."""
 
-QUICK = CI = UNORDERED = ()
+import re
+from pathlib import Path
+
+QUICK = (
+    "test_demo.py::test_it_says_no_secret_and_leaves_no_process",  # the installed wheel, with real processes
+    "test_story_honest.py::test_every_subset_of_at_least_t_signs",
+    "test_story_drill.py::test_every_node_shows_that_it_signs",
+    "test_story_freeze.py::test_a_freeze_takes_every_standing_approval_back",
+    "test_story_rescue.py::test_t_nodes_and_whoever_gathers",
+    "test_story_leaves.py::test_only_those_in_a_leaf_are_asked",
+    "test_story_rescue_cosigner.py::",
+    "test_people.py::test_two_treasurers_say_yes_and_it_is_signed",
+    "test_started_world.py::test_the_planned_wallet_is_made",
+    "test_changing_nodes.py::test_a_lost_node_is_replaced_and_its_successor_signs",
+    "test_one_round_trip.py::test_one_visit_and_three_days_later",
+    "test_following.py::test_a_proven_balance_lets_a_payment_through",
+    "test_audit.py::test_a_good_run_passes",
+    "test_move_within_policy.py::test_a_ready_policy_moves_everything",
+    "test_ready_set_ups_in_memory.py::test_the_other_devices_pay_a_new_address",
+    "test_recovery_after_resharing.py::",
+    "test_pays_once.py::test_a_payment_without_evidence_stays_signed",
+    "test_invoices.py::test_an_invoice_is_paid_once",
+    "test_from_a_phone.py::test_a_payment_from_a_phone_is_made_once",
+    "test_host_life.py::test_a_channel_that_we_fund_closes_together",
+    "test_channel_money.py::test_a_payment_over_two_hops",
+    "test_queue.py::test_each_key_is_paid_once",
+    "test_api_payments.py::test_a_key_pays_once",
+    "test_python_wallet.py::test_a_key_pays_once",
+)
+"""One story for each feature. The quick tier runs the cheapest match of each."""
+
+CI = (
+    # The checks of the repository and its manual.
+    "codebase/",
+    "pages/",
+    # Planted bugs.
+    "simulator/*_is_found",
+    "simulator/*_are_found",
+    "test_bad_days.py::test_a_run_loses_money_without_a_rule",
+    "test_tags_",
+    # btcd, lnd, the browser, the wheel, a crash and a loss.
+    "test_a_day.py::",
+    "test_channels_with_lnd.py::test_our_forced_close",
+    "test_phone_in_hand.py::test_a_phones_life_in_chromium",
+    "test_demo.py::",
+    "test_crashes.py::test_signing_goes_on_after_a_kill",
+    "test_losses.py::*[any-two-disk home]",
+    # What releases stored and offered. `stored_devices` adds the oldest and the newest devices.
+    "test_stored_clusters.py::",
+    "test_stored_channels.py::",
+    "test_stored_commands.py::",
+    "test_stored_error_codes.py::",
+    "test_stored_formats.py::",
+    "test_stored_names.py::",
+    "test_stored_phone.py::",
+)
+"""`ci` runs every match of each."""
+
+UNORDERED = "test_unattended.py::"
+"""These tests share running processes, but none needs an earlier one: each makes its own wallet."""
+
+
+def stored_devices():
+    samples = (Path(__file__).parents[1] / "stored" / "releases").glob("devices-*.tar.gz")
+    numbers = [int(re.findall(r"\d+", sample.name)[0]) for sample in samples]
+    return tuple(f"test_stored_devices.py::*[devices-{number}]" for number in (min(numbers), max(numbers)))
 
 
 def matches(pattern, nodeid):
-    return re.fullmatch(".*".join(map(re.escape, f"*/{pattern}*".split("*"))), nodeid) is not None
+    return re.search(".*".join(map(re.escape, f"/{pattern}".split("*"))), nodeid) is not None

@@ -8,10 +8,10 @@ from tiers import costly, journeys
 from tiers.costly import Tier
 from tiers.measured import Run, reached_by
 
-LIMITS_S = {Tier.quick: 0.1, Tier.ci: 1.0}
+LIMITS_S = {Tier.quick: 0.08, Tier.ci: 0.5}
 """What a test may cost, with its share of its fixtures, to be in a tier for its price alone."""
 
-_ON_EVERY_MACHINE = re.compile(r"python[\d.]*|assent|lint-imports|sh|bash|git|make|run")
+_ON_EVERY_MACHINE = re.compile(r"python[\d.]*|assent|lint-imports|sh|bash|git|make|run|tar|mktemp")
 
 
 def threat_tests():
@@ -64,7 +64,7 @@ class Sorter:
                 raise SystemExit(
                     f"no test that passed matches {pattern}; measure all tests with all peers, or correct journeys.py"
                 )
-            for test in matching:
+            for test in [min(matching, key=self._price_s)] if tier is Tier.quick else matching:
                 self.add(test, tier)
 
     def add_a_case_of(self, names, tier):
@@ -96,9 +96,8 @@ def _earlier_steps(tests):
             if not fixture.startswith("::") and "::scheme[" not in fixture:
                 users[fixture].append(test)
     for story in users.values():
-        if (
-            sum(test.children_s for test in story) > 1
-            and costly.names_of(story[0].name)[0] not in journeys.UNORDERED
+        if sum(test.children_s for test in story) > 1 and not journeys.matches(
+            journeys.UNORDERED, story[0].name
         ):
             for at, test in enumerate(story):
                 earlier[test] += story[:at]
@@ -115,7 +114,7 @@ def main():
     sorter = Sorter(Run.of("all"))
     sorter.add_named(journeys.QUICK, Tier.quick)
     sorter.add_cheap(Tier.quick)
-    sorter.add_named(journeys.CI, Tier.ci)
+    sorter.add_named(journeys.CI + journeys.stored_devices(), Tier.ci)
     sorter.add_cheap(Tier.ci)
     sorter.add_a_case_of(threat_tests(), Tier.ci)
     sorter.add_for_lines(Tier.ci)

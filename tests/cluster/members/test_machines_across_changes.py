@@ -92,6 +92,17 @@ def test_a_node_without_the_roster_link_accuses_nobody_and_still_hears_its_peers
     assert world.now.monotonic_ms - behind.beats.peers[world.key("node2")].fresh_ms < 15_000
 
 
+def test_a_node_reads_no_message_between_a_change_and_its_restart(start):
+    world = start(2, 4)
+    old = world.node("node0")
+    world.stop("node1")
+    world.change_nodes(world.node_edits("node0", node1=Exit.LOST), OPEN, "node0", "node2", "node3")
+    assert old.next_roster is not None
+    old.handle = lambda *_: pytest.fail("the handlers of the old roster read a message")
+    last = next(out for out in reversed(world.seats["coord"].said) if out.addressee == old.me)
+    old.receive(world.key("coord"), last.letter, last.signature, world.now, world.entropy())
+
+
 def test_heartbeats_stay_fresh_between_nodes_whose_rosters_have_different_orders(start):
     world = start(2, 4)
     world.lost.add(("node3", Kind.MEMBERS))

@@ -87,6 +87,15 @@ def test_a_grant_pays_without_a_member_that_is_off_at_a_higher_cost():
     assert world.tags(world.order(1), [0]) == {"policy-grant-sum"}
 
 
+def test_a_member_reports_the_rest_of_the_whole_grant():
+    world = Payers(3, 4, BY_GRANT)
+    world.grant(900)
+    assert pay_all(world, [world.order(200)]) == 200
+    node = world.members[0].node
+    [grant] = node._judge.grants.of(world.wallet_id)
+    assert node._judge.left_of(grant, node.keygen.wallets[world.wallet_id]).sum_sats == 700
+
+
 def test_a_velocity_limit_counts_open_and_paid_payments_until_its_window_has_passed():
     world = Payers(text=policy(APPROVE, "[{window: 24h, sum: 2_000sat}]"))
     assert pay_all(world, [world.order(495)]) == 495

@@ -1,0 +1,130 @@
+"""No test falls between the tiers, and each tier has what CONTRIBUTING.md promises."""
+
+import os
+import re
+import signal
+import subprocess
+import sys
+from functools import cache
+from pathlib import Path
+
+import pytest
+from tiers import costly, journeys, probes, soak
+from tiers.comparing import missed_lines
+from tiers.costly import Tier
+from tiers.measured import Run, Work
+from tiers.sorting import Sorter, threat_tests
+
+TESTS = Path(__file__).parents[1]
+LISTED = costly.parse(costly.FILE.read_text())
+
+
+@cache
+def functions():
+    """Return the node id of every test function, without its cases."""
+    return [
+        f"tests/{file.relative_to(TESTS)}::{name}"
+        for file in TESTS.rglob("test_*.py")
+        for name in re.findall(r"(?m)^(?:def |class )?([tT]est\w+)", file.read_text())
+    ]
+
+
+def test_the_list_names_only_tests_that_exist():
+    """A renamed test would otherwise move to a quicker tier unnoticed. Rename or delete its line."""
+    known = {name for nodeid in functions() for name in costly.names_of(nodeid)}
+    assert {re.match(r"[\w.]+(::\w+)?", name)[0] for name in LISTED} - known == set()
+
+
+def test_ci_has_a_case_of_each_test_of_the_threat_model():
+    in_ci = (
+        costly.names_of(nodeid)[1] for nodeid in functions() if costly.tier_of(nodeid, LISTED) <= Tier.ci
+    )
+    assert threat_tests() - {part for name in in_ci for part in name.split("::")} == set()
+
+
+@pytest.mark.parametrize("tier", [Tier.quick, Tier.ci])
+def test_each_journey_is_in_its_tier(tier):
+    running = [nodeid for nodeid in functions() if costly.tier_of(nodeid, LISTED) <= tier]
+    for pattern in journeys.CI if tier is Tier.ci else journeys.QUICK:
+        assert any(journeys.matches(pattern.partition("[")[0], nodeid) for nodeid in running), pattern
+
+
+def test_every_long_setting_is_read_by_a_test():
+    code = "".join(file.read_text() for file in TESTS.rglob("*.py"))
+    assert [name for name in soak.LONG | soak.seeds() if f'environ.get("{name}"' not in code] == []
+
+
+def test_the_list_keeps_every_tier_and_runs_a_new_test_in_ci_at_the_latest():
+    tiers = {
+        "a/test_a.py::test_x[one two]": Tier.quick,
+        "a/test_a.py::test_x[b/c::d]": Tier.all,
+        f"a/test_a.py::test_x[{'long' * 99}]": Tier.ci,
+        "a/test_b.py::test_y": Tier.all,
+    }
+    listed = costly.parse(costly.render(tiers))
+    assert {nodeid: costly.tier_of(f"moved/{nodeid}", listed) for nodeid in tiers} == tiers
+    new = [costly.tier_of(f"a/test_{file}.py::test_new", listed) for file in "abc"]
+    assert new == [Tier.quick, Tier.ci, Tier.quick]
+
+
+def test_the_sorter_goes_by_price_peers_lines_and_earlier_steps():
+    story = {"children_s": 5, "fixtures": ("f::cluster",)}
+    works = [
+        Work("fixture", "f::cluster", children_s=9),
+        Work("test", "f::cheap", reached={0}),
+        Work("test", "f::peer", programs={"btcd"}),
+        Work("test", "f::root", needs=("needs root",)),
+        Work("test", "f::first", **story),
+        Work("test", "f::second", reached={1}, **story),
+        Work("test", "f::third", reached={0, 1}, **story),
+    ]
+    run = Run(works, ["a.py:1", "a.py:2"])
+    sorter = Sorter(run)
+    sorter.add_cheap(Tier.quick)
+    sorter.add_cheap(Tier.ci)
+    assert missed_lines(run, Run(list(sorter.chosen), run.lines)) == {"a.py:2": "f::second"}
+    sorter.add_for_lines(Tier.ci)
+    assert [tier.name for tier in sorter.tiers.values()] == ["quick", "ci", "ci", "ci", "ci", "all"]
+
+
+def test_the_probes_see_exactly_the_lines_of_a_killed_process(tmp_path, monkeypatch):
+    (tmp_path / "signer").mkdir()
+    (tmp_path / "signer/rule.py").write_text(
+        '"""Text."""\nimport os\nif not os:\n    a = 1\nos.kill(os.getpid(), 9)\nb = 2\n'
+    )
+    monkeypatch.setattr(probes, "GUARDED", ("signer",))
+    monkeypatch.setattr(sys, "pycache_prefix", str(tmp_path / "cache"))
+    lines = probes.compile_guarded(tmp_path)
+    env = {probes.FOLDER: str(tmp_path), "PYTHONPYCACHEPREFIX": sys.pycache_prefix}
+    ended = subprocess.run(
+        [sys.executable, "-S", "-c", "import signer.rule"], cwd=tmp_path, env=env, check=False
+    )
+    assert ended.returncode == -signal.SIGKILL
+    reached = {
+        line for line, mark in zip(lines, (tmp_path / "main.reached").read_bytes(), strict=False) if mark
+    }
+    assert reached == {f"signer/rule.py:{number}" for number in (2, 3, 5)}
+
+
+def test_the_parts_of_a_tier_run_each_of_its_tests_once(tmp_path):
+    for name in "abcde":
+        (tmp_path / f"test_{name}.py").write_text("def test_x(): pass\ndef test_y(): pass\n")
+    (tmp_path / "list").write_text("ci test_a.py\nquick test_b.py\n  all test_y\n")
+    (tmp_path / "conftest.py").write_text("from tiers import costly\ncostly.FILE = costly.Path('list')\n")
+    env = os.environ | {"PYTHONPATH": str(TESTS), "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+    command = [
+        sys.executable,
+        "-m",
+        "pytest",
+        "-p",
+        "tiers.selection",
+        "--tier=quick",
+        "--collect-only",
+        "-q",
+    ]
+    output = "".join(
+        subprocess.check_output([*command, f"--part={n}/2"], cwd=tmp_path, env=env, text=True) for n in "12"
+    )
+    assert (
+        " ".join(sorted(map("".join, re.findall(r"test_(.).py::test_(.)", output)))) == "bx cx cy dx dy ex ey"
+    )
