@@ -97,6 +97,8 @@ def _owners_files(environment: Path) -> list[str]:
 
 
 def _refuse_foreign(target: Path) -> None:
+    if file := next(filter(Path.is_file, (target, *target.parents)), None):
+        sys.exit(f"{file} is a file; choose a directory with INTO=DIR")
     if target.exists() and any(target.iterdir()) and not _is_installation(target):
         sys.exit(f"{target} is not an installation of Assent; choose another directory with INTO=DIR")
     if foreign := ", ".join(_owners_files(target)):
@@ -156,19 +158,21 @@ def _path(text: str) -> Path:
 def main() -> None:
     parser = argparse.ArgumentParser(prog="make install")
     parser.add_argument("--into", type=_path)
-    parser.add_argument("--camera", type=int, choices=(0, 1))
+    parser.add_argument("--camera")
     parser.add_argument("--wheel", type=_path)
     options = parser.parse_args()
+    if options.camera not in {None, "0", "1"}:
+        sys.exit(f"CAMERA={options.camera} is not valid; write CAMERA=1 or CAMERA=0")
     if options.wheel and not options.wheel.exists():
         sys.exit(f"{options.wheel} does not exist; `make wheel` builds a wheel in dist/")
     target = options.into or default_directory(Path.home()).resolve()
     was_installed = _is_installation(target)
-    install(target, camera=options.camera, wheel=options.wheel)
+    install(target, camera={"0": False, "1": True}.get(options.camera), wheel=options.wheel)
     program = target / "bin" / "assent"
     if was_installed:
         say(f"upgraded {program}; restart it if it is running")
     else:
-        say(f"installed {program}; a service that runs another installation still runs that one")
+        say(f"installed {program}, as a new installation")
     if (other := shutil.which("assent")) and Path(other).resolve() != program:
         say(f"the command `assent` is {other}, another installation, which was not changed")
     directory = program.parent if options.into else link(program, Path.home())
@@ -186,4 +190,5 @@ if __name__ == "__main__":
     except OSError as error:
         sys.exit(f"make install: {error}")
     except KeyboardInterrupt:
+        say("\ninterrupted; an earlier installation still works, and `make install` can be run again")
         sys.exit(130)

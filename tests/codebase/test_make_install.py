@@ -79,6 +79,17 @@ def test_another_directory_named_assent_is_neither_chosen_nor_replaced(target: P
         install(target)
 
 
+@pytest.mark.parametrize(
+    ("option", "advice"),
+    [("--camera=yes", "CAMERA=1"), (f"--into={__file__}/x", "INTO=DIR")],
+    ids=["camera", "into"],
+)
+def test_a_mistake_gets_advice_in_the_words_of_make(option, advice, target, monkeypatch) -> None:
+    monkeypatch.setattr("sys.argv", ["install", f"--into={target}", option])
+    with pytest.raises(SystemExit, match=advice):
+        installer.main()
+
+
 def test_two_runs_do_not_mix(target: Path) -> None:
     with installer._workspace(target), pytest.raises(SystemExit, match="another"):
         install(target)
