@@ -95,7 +95,7 @@ coverage: $(READY)
 	@rm -rf build/coverage && mkdir -p build/coverage
 	@export COVERAGE_FILE="$(CURDIR)/build/coverage/data"; \
 		PYTHONPATH=tests $(PY) -m coverage run -m tiers all $(TEST_OPTIONS); tests=$$?; \
-		$(PY) -m coverage combine --quiet && $(PY) -m coverage html --quiet && $(PY) -m coverage report && exit $$tests
+		$(PY) -m coverage combine --quiet && $(PY) -m coverage report && $(PY) -m coverage html && exit $$tests
 
 # REPLACE=1 overwrites the sample of a version that is not released yet.
 sample: $(READY)

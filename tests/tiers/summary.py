@@ -31,8 +31,8 @@ INPUTS = {
 
 
 LEFT_OUT = {
-    "quick": "left out: slower tests, and those that need outside peers or root; run make test TIER=ci, or TIER=all",
-    "ci": "left out: the slowest tests; run make test TIER=all",
+    "quick": "left out: slower tests, and those with outside peers or root; add TIER=ci or TIER=all to this make test",
+    "ci": "left out: the slowest tests; add TIER=all to this make test",
     "all": "left out: the long settings; run make test TIER=soak",
 }
 

@@ -226,7 +226,7 @@ def test_a_node_without_an_anchor_is_told_what_one_is(home: Path, capsys: pytest
         (
             ["init", "--role", "node", "--name", "c", "--anchor", "/proc/c.anchor", *PASS],
             3,
-            "write-failed",
+            "not-writable" if os.geteuid() else "write-failed",
             "/proc",
         ),
         (["frobnicate"], 2, "unknown-command", "frobnicate"),
