@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from profiles.shipped import CONFIGS, ENTERPRISE, NAMES, NOW_MS, PERSONAL, file_of, shipped, surveyed
+from profiles.shipped import CONFIGS, ENTERPRISE, NAMES, PERSONAL, file_of, shipped
+from profiles.surveys import NOW_MS, surveyed
 
 from assent.cli.commands import run
 from cluster.node.tickets import MAX_REQUEST_LIFE_MS

@@ -2,15 +2,11 @@
 
 from __future__ import annotations
 
-from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
 
-from worlds import shared
-
 from cluster.judge.profiles import Texts
 from cluster.settings.files import parse_settings, profile_of_texts
-from policy.exposure.survey import Survey, survey
 from policy.profile.profile import Profile
 from policy.reading.profile import extends
 
@@ -22,7 +18,6 @@ NAMES = tuple(
         if path.parent.name != "settings"  # files that are not profiles
     )
 )
-NOW_MS = int(datetime(2027, 1, 4, 11, tzinfo=UTC).timestamp()) * 1000
 PERSONAL = ("home", "phone", "offline")
 """One profile per node of a 2-of-3."""
 
@@ -50,12 +45,3 @@ def shipped(name: str) -> Profile:
     """Load a profile by file name."""
     found = texts(name)
     return profile_of_texts(found.text, found.base)
-
-
-@cache
-def surveyed(roles: tuple[str, ...]) -> Survey:
-    """Return who can sign what in a set, computed once for all workers."""
-    profiles = {role: shipped(file_of(role)) for role in roles}
-    return shared.result(
-        ("survey", roles), lambda: survey(profiles, threshold=len(roles) // 2 + 1, now_ms=NOW_MS)
-    )

@@ -11,7 +11,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 from profiles.harness import NOW_MS, PROFILE, profile
-from profiles.shipped import surveyed
+from profiles.surveys import surveyed
 
 from assent.cli.policy.lint import read_profiles
 from policy.exposure.answers import Member, ask
