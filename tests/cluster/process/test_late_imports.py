@@ -75,3 +75,14 @@ def test_a_command_whose_import_fails_takes_no_step() -> None:
     with pytest.raises(StateError, check=lambda error: error.code == "restart-needed"):
         answers(driver, handler, dict, {})({"do": "approve"})
     driver.do.assert_not_called()
+
+
+def test_a_module_in_a_subpackage_is_refused_only_once_it_has_changed(tmp_path):
+    file = tmp_path / "outer" / "inner" / "late.py"
+    file.parent.mkdir(parents=True)
+    file.touch()
+    imports = LateImports(tmp_path, ["outer"])
+    assert imports.find_spec("outer.inner.late", [str(file.parent)]) is None
+    file.write_text("changed = True\n")
+    with pytest.raises(ImportError):
+        imports.find_spec("outer.inner.late", [str(file.parent)])
