@@ -1,6 +1,6 @@
 # `make demo` and `make test` need nothing but Python 3.11-3.13 (or uv), make and git.
 .DEFAULT_GOAL := help
-.PHONY: help demo test test-fast tiers releases coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate simulate-channels bench lock docs env env-lean install phone wheel shell clean distclean
+.PHONY: help demo test collect test-fast tiers releases coverage sample test-chain test-pyodide test-pyodide-fast peers browser check conformance simulate simulate-channels bench lock docs env env-lean install phone wheel shell clean distclean
 
 # The environment is rebuilt when a lock changes, or the part of pyproject.toml above the tools' settings.
 ENV_ID := $(shell { cat requirements*.lock; sed '/^\# ---- from here on/,$$d' pyproject.toml; } | cksum | tr ' ' '-')
@@ -71,6 +71,9 @@ test: $(READY)
 	@PYTHONPATH=tests $(PY) -m tiers "$(TIER)" $(if $(MEASURE),--measure) $(TEST_OPTIONS)
 
 test-fast: test
+
+collect: $(READY)
+	@$(PY) -m pytest --collect-only > /dev/null || true
 
 tiers: $(READY)
 	@PYTHONPATH=tests $(PY) -m tiers all --measure
