@@ -11,6 +11,7 @@ PYTHON = """#!/bin/sh
 case "$2" in
     venv) mkdir -p .venv/bin && cp "$0" .venv/bin/python ;;
     tools.locked) [ ! -e offline ] && echo "$3" > .venv/lock ;;
+    *ensurepip*) echo ok ;;
     *_base_executable*) echo "$0" ;;
 esac
 """

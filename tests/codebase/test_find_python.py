@@ -36,7 +36,7 @@ def find_python(tmp_path: Path, *, found: dict[str, str], python: str | None = N
 
 def test_a_suitable_python_is_taken(tmp_path: Path) -> None:
     code, out, _ = find_python(
-        tmp_path, found={"python3": "exit 1", "python3.12": "exit 0", "python3.11": "exit 0"}
+        tmp_path, found={"python3": "exit 1", "python3.12": "echo ok", "python3.11": "echo ok"}
     )
     assert (code, out) == (0, "python3.12\n")
 
@@ -49,9 +49,13 @@ def test_no_suitable_python_is_said_with_a_remedy(tmp_path: Path) -> None:
 
 
 def test_a_chosen_python_that_does_not_fit_is_not_replaced(tmp_path: Path) -> None:
-    code, out, err = find_python(tmp_path, found={"python3": "exit 0", "mine": "exit 1"}, python="mine")
+    code, out, err = find_python(tmp_path, found={"python3": "echo ok", "mine": "exit 1"}, python="mine")
     assert (code, out) == (1, "")
     assert err.startswith("PYTHON=mine is not a Python 3.11")
+
+
+def test_a_program_that_only_succeeds_is_no_python(tmp_path: Path) -> None:
+    assert find_python(tmp_path, found={"mine": "exit 0"}, python="mine")[:2] == (1, "")
 
 
 def test_the_chosen_python_is_really_looked_at(tmp_path: Path) -> None:
@@ -60,7 +64,7 @@ def test_the_chosen_python_is_really_looked_at(tmp_path: Path) -> None:
 
 
 def test_the_distributions_python_comes_first(tmp_path: Path) -> None:
-    found = {"python3": "exit 0", "system-python3": "exit 0"}
+    found = {"python3": "echo ok", "system-python3": "echo ok"}
     assert find_python(tmp_path, found=found) == (0, "system-python3\n", "")
 
 
@@ -69,7 +73,7 @@ def test_uv_downloads_a_python_only_if_it_has_none(tmp_path: Path, has_one: bool
     if has_one:
         (tmp_path / "got").touch()
     uv = 'case $2 in install) echo downloading; : > "$HOME/got";; find) [ -e "$HOME/got" ] && echo managed;; esac'
-    code, out, err = find_python(tmp_path, found={"python3": "exit 1", "uv": uv, "managed": "exit 0"})
+    code, out, err = find_python(tmp_path, found={"python3": "exit 1", "uv": uv, "managed": "echo ok"})
     assert (code, out, "downloading" in err) == (0, "managed\n", not has_one)
 
 
