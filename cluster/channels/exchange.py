@@ -1,4 +1,4 @@
-"""What the members of a channel wallet tell each other. They also send each other `CatchUp` and `Publish`."""
+"""What a channel wallet's members tell each other. They also send `CatchUp`, `Publish` and `ShowRevocation`."""
 
 from __future__ import annotations
 

@@ -24,6 +24,7 @@ from lightning.log.steps import (
     Steps,
     Verdict,
 )
+from lightning.revocation import RevocationProof
 from lightning.values import (
     MAX_CHANNELS,
     MAX_HTLCS,
@@ -237,6 +238,12 @@ class ShowPreimage(Value, frozen=True, tag="show-preimage"):
     preimage: Bytes32
 
 
+class ShowRevocation(Value, frozen=True, tag="show-revocation"):
+    """A proof that our commitments up to some number are revoked, to verify and store. Answered by `Done`."""
+
+    proof: RevocationProof
+
+
 Order = (
     AskLog
     | CatchUp
@@ -260,6 +267,7 @@ Order = (
     | ShowEnded
     | AskPreimage
     | ShowPreimage
+    | ShowRevocation
     | ShowHost
     | KeepNotes
     | AskIdentity

@@ -39,11 +39,11 @@ class Hello(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
 RESTART_EVERY_MS = 1_000
 """A peer's restarts are acted on at most once in this interval, because each one causes all state to be resent."""
 
-REVISION = (8).to_bytes(32, "big")
+REVISION = (9).to_bytes(32, "big")
 """The session id in a Hello's header, where releases 1 to 3 put zeros. A machine records a complaint about a kind
 that it does not know, so the kinds from 120 on need revision 1, and those from 200 on revision 2. Changes of nodes need
 revision 3, an approver's `WalletRelay` revision 4, the kinds from 210 on revision 5, channels revision 6, payments
-through them revision 7, and their recovery revision 8."""
+through them revision 7, their recovery revision 8, and proofs of revocations revision 9."""
 
 
 def is_revised(session_id: bytes) -> bool:
@@ -84,3 +84,8 @@ def reads_channel_payments(session_id: bytes) -> bool:
 def reads_channel_recovery(session_id: bytes) -> bool:
     """Return True if the sender of a Hello with this session id knows restored members, new members and new hosts."""
     return int.from_bytes(session_id, "big") >= 8
+
+
+def reads_revocations(session_id: bytes) -> bool:
+    """Return True if the sender of a Hello with this session id takes proofs that our commitments are revoked."""
+    return int.from_bytes(session_id, "big") >= 9

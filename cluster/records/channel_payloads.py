@@ -14,6 +14,7 @@ from lightning.log.events import Acknowledged, Certified, CloseSigned, Event, Lo
 from lightning.log.openings import SignedOpenings
 from lightning.log.state import PAYMENT_RULES
 from lightning.log.steps import Certificate
+from lightning.revocation import RevocationProof
 from lightning.values import Bytes32, Bytes33, Value, decode, encode
 
 _COMPRESSED = b"\xc1z"
@@ -41,10 +42,10 @@ class PreimageOpened(Value, frozen=True, tag="preimage-opened"):
 
 
 class _Promise(Value, frozen=True):
-    made: ExitApproved | LockOpened | CloseSigned | PreimageOpened
+    made: ExitApproved | LockOpened | CloseSigned | PreimageOpened | RevocationProof
 
 
-Stored = Event | ExitApproved | PreimageOpened
+Stored = Event | ExitApproved | PreimageOpened | RevocationProof
 
 
 def record_of(event: Stored, at_ms: int, last: Acknowledged | None = None) -> Body:

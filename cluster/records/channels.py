@@ -20,7 +20,7 @@ class ChannelStateRecord(ChannelRecord, frozen=True):
 
 
 class ChannelOpenedRecord(ChannelRecord, frozen=True):
-    """A member approved an exit, opened an exit lock, or signed a mutual close."""
+    """A member approved an exit, opened an exit lock, signed a mutual close, or was shown a revocation."""
 
 
 class ChannelVerdictRecord(ChannelRecord, frozen=True):

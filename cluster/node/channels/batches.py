@@ -95,6 +95,8 @@ def _channel_of(order: Order) -> bytes:
             return b""
         case orders.AskVerdict():
             return order.proposal.channel
+        case orders.ShowRevocation():
+            return order.proof.channel
         case orders.Draft():
             return order.offered.channel
         case orders.AskClaimNonces() | orders.SignClaim():

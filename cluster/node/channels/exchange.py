@@ -13,7 +13,16 @@ from functools import partial
 from typing import NamedTuple, TypeVar
 
 from cluster.channels.exchange import Answer, Ask, ShownEntry, Summary
-from cluster.channels.orders import NOT_READY, AskExit, CatchUp, Order, Publish, Refused, Reply
+from cluster.channels.orders import (
+    NOT_READY,
+    AskExit,
+    CatchUp,
+    Order,
+    Publish,
+    Refused,
+    Reply,
+    ShowRevocation,
+)
 from cluster.channels.reports import Report
 from cluster.machine.turn import Turn
 from cluster.node.channels.batches import reply_to
@@ -87,7 +96,8 @@ class Exchange:
         on(Summary, lambda it, *args: it._take_summary(*args), 2, guests=True)
         on(CatchUp, lambda it, *args: it._take_log(*args), 2, guests=True)
         on(ShownEntry, lambda it, *args: it._take_entry(*args), 1)
-        on(Publish, lambda it, *args: it._take_tx(*args), 20)
+        on(Publish, lambda it, *args: it._take_stored(*args), 20)
+        on(ShowRevocation, lambda it, *args: it._take_stored(*args), 20)
         on(Ask, lambda it, *args: it._take_ask(*args), 20)
         on(Answer, lambda it, *args: it._take_answer(*args), 20)
 
@@ -188,7 +198,7 @@ class Exchange:
                 self._member.claiming.keep_preimages(known_preimages(shown[-1].state).values(), turn)
                 self._tell_all()
 
-    def _take_tx(self, sender: Fellow, order: Publish, turn: Turn) -> None:
+    def _take_stored(self, sender: Fellow, order: Publish | ShowRevocation, turn: Turn) -> None:
         head = turn.head
         self._obey(sender, order, turn)
         if turn.head != head:

@@ -9,11 +9,13 @@ from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.own_closes import OwnCloses
+from cluster.node.channels.revocations import OUTDATED
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.records.channel_payloads import ExitApproved
 from lightning.book import Purpose
 from lightning.log import promises
 from lightning.log.validator import known_channel
+from lightning.revocation import STATE_OLD, is_outdated
 from lightning.values import Refusal
 
 EXIT = "channel-exit"
@@ -67,6 +69,8 @@ class Exits:
         if not self.is_wanted(order.channel):
             raise Refusal(NOT_APPROVED, "neither a client nor this node's owner has asked to close by force")
         opened = promises.exit_to_open(group, membership.promises, order.channel, order.entry)
+        if is_outdated(opened.channel, membership.revocations.get(order.channel)):
+            raise Refusal(STATE_OLD, OUTDATED)
         book_id, lock = opened.channel.proposal.book.id, opened.commitment.signers.exit_lock
         point = self._secrets.opening(group, Purpose.EXIT, book_id, lock)
         if opened not in membership.promises.opened:

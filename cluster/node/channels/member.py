@@ -31,6 +31,7 @@ from cluster.node.channels.payment_failures import FailureCheck
 from cluster.node.channels.payments import Payments
 from cluster.node.channels.preimages import PreimageOpener
 from cluster.node.channels.retiring import Retiring
+from cluster.node.channels.revocations import OUTDATED, keep_proof, outdating
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.node.channels.signing import ChannelSigner
 from cluster.node.channels.stakes import Stakes
@@ -63,6 +64,7 @@ _OfAnyCoordinator = (
     | orders.SignClaim
     | orders.Publish
     | orders.ShowPreimage
+    | orders.ShowRevocation
 )
 """What gets the wallet's coins back when the host is gone. `CatchUp` only passes on what is certified."""
 
@@ -152,9 +154,10 @@ class Member:
         self.closes.tick(turn)
         self.stakes.tick(turn)
         membership, fault, on_chain = self.membership, self.membership.fault(), self.claiming.report(turn.now)
-        for text in (text for text in on_chain.warnings if text not in self.warnings):
+        warnings = (*on_chain.warnings, *self._outdated_warnings())
+        for text in (text for text in warnings if text not in self.warnings):
             turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, AT_RISK))
-        self.warnings = on_chain.warnings
+        self.warnings = warnings
         approved = (channel.id for channel in membership.state.channels if self.exits.is_wanted(channel.id))
         return Report(
             height=membership.state.height,
@@ -175,6 +178,12 @@ class Member:
             channels_covered=self.judging.gate.channels_covered(),
             back=self.coming_back.request(),
         )
+
+    def _outdated_warnings(self) -> Iterator[str]:
+        for proof in outdating(self.membership):
+            view = self.claiming.view(proof.channel)
+            if view is None or not view.closing_height:
+                yield f"channel {proof.channel.hex()[:16]}: {OUTDATED}"
 
     def _given_up(self) -> Iterator[tuple[Fact, Verdict]]:
         """Repeat the verdicts of `AskAbandon`, until the log has them or the funding coin is mined after all."""
@@ -259,6 +268,9 @@ class Member:
                 return self.claiming.publish(order, turn)
             case orders.ShowPreimage():
                 return self.claiming.show_preimage(order, turn)
+            case orders.ShowRevocation():
+                keep_proof(self.membership, order.proof, turn)
+                return Done()
 
     def _check_host(self, coordinator: bytes) -> None:
         if not self.hosts.is_host(coordinator):

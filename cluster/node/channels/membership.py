@@ -33,6 +33,7 @@ from lightning.log.promises import Promises
 from lightning.log.state import Channel, State
 from lightning.log.steps import Certificate, Fact, Verdict
 from lightning.notes import ChannelNote, channel_of
+from lightning.revocation import RevocationProof
 from lightning.values import MAX_CHANNELS, Refusal
 
 _T = TypeVar("_T")
@@ -62,6 +63,8 @@ class Membership:
         self.exits_approved: set[bytes] = set()
         self.preimages_opened: set[PreimageOpened] = set()
         """The openings for invoices that the certified state still holds."""
+        self.revocations: dict[bytes, RevocationProof] = {}
+        """By channel, the proof with the highest number that this member was shown."""
         self.shown: tuple[Shown, ...] = ()
         """The valid entries on top of the certified state that fellows have shown."""
         self._last_record: Body | None = None
@@ -219,6 +222,8 @@ class Membership:
             self.exits_approved.add(event.channel)
         elif isinstance(event, PreimageOpened):
             self.preimages_opened.add(event)
+        elif isinstance(event, RevocationProof):
+            self.revocations[event.channel], self._channels = event, None
         elif event is not None:
             self.promises, self._channels = self.promises.after(event), None
             if isinstance(event, Acknowledged):
@@ -234,6 +239,7 @@ class Membership:
         self.preimages_opened = {
             opened for opened in self.preimages_opened if opened.payment_hash in accepted
         }
+        self.revocations = {key: proof for key, proof in self.revocations.items() if self.state.channel(key)}
         self._nonce_records = {key: self._nonce_records[key] for key, _ in self.promises.nonces}
 
     def needs(self, entry: Body) -> bool:
@@ -241,6 +247,8 @@ class Membership:
         if isinstance(entry, ChannelEntryRecord | ChannelStateRecord):
             return entry in (self._last_record, *self._state_records, *self._nonce_records.values())
         event = event_in(entry)
+        if isinstance(event, RevocationProof):
+            return event == self.revocations.get(event.channel)
         return not isinstance(event, PreimageOpened) or event in self.preimages_opened
 
 

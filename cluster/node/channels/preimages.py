@@ -15,6 +15,7 @@ from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.node.channels.claiming import Claiming
 from cluster.node.channels.membership import Membership
+from cluster.node.channels.revocations import check_current
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.records.channel_payloads import PreimageOpened
 from lightning.log import receiving
@@ -58,6 +59,8 @@ class PreimageOpener:
         invoice = accepted.invoice
         # Whoever got an opening may have the preimage, so the other coordinators must be able to get it too.
         if self._stored(invoice) is None:
+            for part in accepted.parts:
+                check_current(membership, part.channel)
             shown = tuple(
                 each for i, each in self._openings.get(invoice, {}).items() if i != membership.index
             )

@@ -17,6 +17,7 @@ from cluster.channels.orders import (
 )
 from cluster.machine.turn import Turn
 from cluster.node.channels.membership import Membership
+from cluster.node.channels.revocations import check_current
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.node.vault import NoncesGone
 from lightning.book import Purpose
@@ -46,6 +47,7 @@ class ChannelSigner:
     def draft(self, order: Draft) -> Parts:
         """Return this member's part of the pre-signature of our next commitment."""
         membership, offered = self._membership, order.offered
+        check_current(membership, offered.channel)
         channel, session = promises.presign(
             self._group, membership.promises, membership.index, order.before, offered
         )
@@ -78,6 +80,7 @@ class ChannelSigner:
     def commitment(self, order: SignCommitment) -> Parts:
         """Sign the peer's newest commitment in the certified state, and its HTLC transactions."""
         group, place = self._group, Place.THEIR_COMMITMENT
+        check_current(self._membership, order.channel)
         channel = known_channel(self._membership.state, order.channel)
         signers, sums = self._secrets.signers(group, channel.id, place), _funding_sums(order.nonces)
         session = sessions.their_session(group, channel, order.number, signers, sums, order.peer_nonce)
@@ -87,6 +90,7 @@ class ChannelSigner:
     def close(self, order: SignClose, turn: Turn) -> Parts:
         """Sign a mutual close, and store that this member has. The caller judges the request for an offer of ours."""
         group, membership = self._group, self._membership
+        check_current(membership, order.channel)
         offer = Offer(
             order.fee_sats,
             order.locktime,

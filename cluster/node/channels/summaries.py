@@ -8,11 +8,12 @@ from msgspec.structs import replace
 
 from cluster.channels.claims import output_of
 from cluster.channels.exchange import MAX_PREIMAGES, MAX_TXIDS, Summary
-from cluster.channels.orders import CatchUp, Publish
+from cluster.channels.orders import CatchUp, Publish, ShowRevocation
 from cluster.channels.reports import Report
 from cluster.machine.turn import Turn
 from cluster.node.channels.member import Member
 from cluster.node.channels.patience import Patience
+from cluster.node.channels.revocations import outdating
 from cluster.node.channels.shown_entries import Shown, acked_by, with_own
 from lightning.bolt3.tx import Tx
 from lightning.publishing import unconfirmed
@@ -112,6 +113,7 @@ class Summaries:
         if items or theirs.height == membership.state.height:
             known = set() if items else set(theirs.acked)
             items += [each.item(membership.group) for each in self._entries() if acked_by((each,)) - known]
+        items += map(ShowRevocation, outdating(membership))
         txids = set(theirs.txids)
         return items + [
             Publish(key, tx.to_bytes()) for key, tx in self._transactions() if tx.txid() not in txids
