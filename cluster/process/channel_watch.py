@@ -23,7 +23,6 @@ from cluster.storage.datadir import DataDir
 from cluster.walletdb.backends import connect_backends
 from cluster.walletdb.database import WalletDb
 from lightning.bolt3.tx import Outpoint, Tx
-from lightning.publishing import unconfirmed
 from lightning.sightings import Sight, WalletCoin
 from taproot import OutPoint, PublicWallet
 
@@ -223,7 +222,7 @@ def _broadcast(source: Source, tip: Tip, followed: _Followed, work: ChainWork) -
     wanted = {
         key: txs
         for key in {**work.held, **closes}
-        if (txs := unconfirmed(work.held.get(key, ()), traces.get(key), closes.get(key)))
+        if (txs := work.to_broadcast(key, traces.get(key), closes.get(key)))
     }
     offers = followed.offers = {key: offer for key, offer in followed.offers.items() if key in wanted}
     due = [key for key, txs in wanted.items() if _is_due(offers.get(key), tip, txs, now_s)]

@@ -30,6 +30,7 @@ from cluster.node.channels.known_preimages import KnownPreimages
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.outlook import OnChainReport, Outlook
 from cluster.node.channels.past_htlcs import Find, PastHtlcs
+from cluster.node.channels.revocations import OUTDATED, without_revoked
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.records.channels import ChannelHtlcsRecord, ChannelTxRecord
 from cluster.records.log import Body
@@ -41,7 +42,8 @@ from lightning.claims import ClaimTag, ClaimTx
 from lightning.duties import is_anchor_child, is_second_level
 from lightning.htlc_duties import Knowledge
 from lightning.log.state import PAYMENT_RULES, Channel
-from lightning.sightings import Sight, Watch, watch_of
+from lightning.revocation import STATE_OLD, RevocationProof, is_revoked
+from lightning.sightings import Sight, Trace, Watch, watch_of
 from lightning.values import Refusal, Value, decode, encode
 from lightning.views import ChannelView, Claim, HtlcClue
 
@@ -63,13 +65,20 @@ class Kept(Value, frozen=True):
 class ChainWork:
     """What the node's chain thread does for one wallet. It is immutable, so that the thread can keep it.
 
-    `funding_inputs` and `held` are by channel id, and `second_scripts` by the txid of a mined commitment.
+    `funding_inputs`, `held` and `revoked` are by channel id, and `second_scripts` by the txid of a mined commitment.
     """
 
     watches: tuple[Watch, ...]
     funding_inputs: Mapping[bytes, Sequence[Outpoint]]
     held: Mapping[bytes, Sequence[Held]]
     second_scripts: Mapping[bytes, bytes] = field(default_factory=dict)
+    revoked: Mapping[bytes, tuple[Channel, RevocationProof]] = field(default_factory=dict)
+
+    def to_broadcast(self, channel_id: bytes, trace: Trace | None, seen: Tx | None) -> list[Tx]:
+        """Return a channel's transactions that can and may confirm. `seen` is the last close that a block had."""
+        if seen is not None and channel_id in self.revoked and is_revoked(*self.revoked[channel_id], seen):
+            seen = None
+        return publishing.unconfirmed(self.held.get(channel_id, ()), trace, seen)
 
 
 class Claiming:
@@ -112,7 +121,9 @@ class Claiming:
         if self._work is None:
             watches = (watch_of(self._membership.group, channel) for channel in self._channels)
             inputs = {channel.id: channel.funding_inputs for channel in self._channels}
-            self._work = ChainWork(tuple(watch for watch in watches if watch), inputs, dict(self._held))
+            proofs = self._membership.revocations
+            revoked = {each.id: (each, proofs[each.id]) for each in self._channels if each.id in proofs}
+            self._work = ChainWork(tuple(filter(None, watches)), inputs, dict(self._held), revoked=revoked)
         outlook = self.look()
         if outlook is not None and outlook.second_scripts != self._work.second_scripts:
             self._work = replace(self._work, second_scripts=outlook.second_scripts)
@@ -260,6 +271,8 @@ class Claiming:
         new: Held | None
         if tx.inputs[0].outpoint == (channel.terms.txid, channel.terms.vout):
             tx = publishing.check_funding_spend(channel, channel.terms, tx)
+            if is_revoked(channel, self._membership.revocations.get(channel.id), tx):
+                raise Refusal(STATE_OLD, OUTDATED)
             new = Held(channel.id, None, tx, self._sight.tip if self._sight else 0)
         else:
             self.keep_preimages(
@@ -327,7 +340,11 @@ class Claiming:
         if self._channels is not self._membership.channels:
             self._channels, self._work, self._searched = self._membership.channels, None, None
             self._outdate()
-            self._held = {key: held for key, held in self._held.items() if not self._is_gone(key)}
+            self._held = {
+                key: without_revoked(self._membership, key, held)
+                for key, held in self._held.items()
+                if not self._is_gone(key)
+            }
 
     def _is_gone(self, channel_id: bytes) -> bool:
         return self._membership.channel(channel_id) is None and channel_id in self._membership.state.used_ids

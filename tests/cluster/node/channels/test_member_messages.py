@@ -18,7 +18,9 @@ from cluster.node.channels import batches, following
 from cluster.node.channels.handler import REPORT_EVERY_MS
 from cluster.node.channels.member import NOT_THE_HOST
 from cluster.records.members import Suspended
+from lightning.book import Purpose
 from lightning.log.steps import CertifiedEntry, FactKind
+from lightning.revocation import RevocationProof
 from lightning.values import encode
 from lightning.views import Claim, ClaimKind
 
@@ -38,6 +40,7 @@ def every_order(world):
         orders.Publish(channel.id, b"\x02" * 90),
         orders.AskPreimage(bytes(32)),
         orders.ShowPreimage(bytes(32)),
+        orders.ShowRevocation(RevocationProof(channel.id, bytes(32), world.book.proven(Purpose.SECRET, 0))),
         orders.Propose(world.entry(world.seen(FactKind.CLOSED))),
         orders.Certified(world.certificate),
         orders.AskVerdict(replace(world.proposal, channel=b"n" * 32, index=1)),
@@ -66,7 +69,7 @@ def tags(replies):
 
 
 def is_only_for_the_host(replies):
-    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 9 + [True] * 20
+    return [tag == NOT_THE_HOST for tag in tags(replies)] == [False] * 10 + [True] * 20
 
 
 def test_another_coordinator_can_only_get_the_coins_back():
