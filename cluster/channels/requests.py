@@ -13,6 +13,7 @@ from cluster.channels.orders import Refused
 from lightning.book import BookHeader
 from lightning.log.state import State
 from lightning.log.steps import Certificate
+from lightning.revocation import STATE_OLD
 from lightning.terms import Basepoints
 from lightning.values import (
     MAX_CHANNELS,
@@ -32,6 +33,17 @@ from lightning.views import ChannelView
 BOOK_PIECE_BYTES = 256 * 1024
 MAX_BOOKS = 64
 """The most unused books that a host keeps for one wallet."""
+
+UNLESS_RESTORED = "unless the machines were restored from a copy"
+"""Ends each advice to close by force. Such machines may hold a revoked commitment, and cannot know it."""
+
+FORCE_RISK = "do not go on if the machines were restored from a copy: closing with an old state loses the whole balance"
+
+PEER_AHEAD = "peer-ahead"
+"""The tag of a channel's trouble if its peer claims a later state, and has not proved it."""
+
+AGAINST_FORCE = frozenset({PEER_AHEAD, STATE_OLD})
+"""The tags of the troubles that warn against a forced close."""
 
 MAX_SHOWN = 4 * MAX_CHANNELS
 

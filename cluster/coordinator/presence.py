@@ -14,6 +14,7 @@ from cluster.messages.hello import (
     reads_channel_recovery,
     reads_channels,
     reads_oracles,
+    reads_revocations,
 )
 from cluster.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
 from cluster.requests.subject import Subject
@@ -123,6 +124,10 @@ class Presence:
     def lacks_channel_recovery(self, who: bytes) -> bool:
         """Return True if the peer has greeted as a release without the recovery of channels."""
         return who in self._revisions and not self.reads_channel_recovery(who)
+
+    def reads_revocations(self, who: bytes) -> bool:
+        """Return True if the peer's latest `Hello` said that it takes proofs of revocations."""
+        return reads_revocations(self._revisions.get(who, b""))
 
     def cannot_read(self, who: bytes, subject: Subject) -> bool:
         """Return True if a request pays through channels, and the peer's release is too old for that."""

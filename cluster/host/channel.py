@@ -16,6 +16,7 @@ from cluster.host.hosted import Hosted
 from cluster.host.jobs import Action, Job, Worker
 from cluster.host.negotiation import interrupted
 from cluster.host.peers import Talk
+from cluster.host.rollback import RollbackWatch
 from cluster.host.troubles import Trouble, Violation, shown
 from lightning.log.state import Channel, Stage
 from lightning.log.steps import Drop, Fact, FactKind, Seen
@@ -41,7 +42,8 @@ class ChannelWorkers:
         self.main = Worker(self._choose)
         self.exit = Worker(partial(exits.exit_due, hosted))
         self.publish = Worker(partial(exits.publish_due, hosted))
-        self.all = self.main, self.exit, self.publish
+        self.rollback = RollbackWatch(hosted)
+        self.all = self.main, self.exit, self.publish, self.rollback.worker
 
     def keep_note(self) -> None:
         """Store what has changed by itself: the members' view, the expiry of requests, and the channel's end."""
@@ -78,7 +80,7 @@ class ChannelWorkers:
             return partial(_drop, hosted)
         if (action := _fact_due(hosted, channel)) is not None:
             return action
-        if not hosted.needs_peer or hosted.is_exiting or not channel.theirs:
+        if not hosted.needs_peer or hosted.is_exiting or hosted.is_outdated or not channel.theirs:
             return None
         talk = hosted.talk
         if (action := closing.approval_due(hosted)) or talk is None:

@@ -37,6 +37,9 @@ class Versions(Protocol):
     def reads_channel_recovery(self, who: bytes) -> bool:
         """Return True if the machine has greeted as a release that knows the recovery of channels."""
 
+    def reads_revocations(self, who: bytes) -> bool:
+        """Return True if the machine has greeted as a release that takes proofs of revocations."""
+
 
 @dataclass(slots=True)
 class Context:

@@ -15,18 +15,33 @@ from cluster.host.rounds import Answers
 from cluster.host.troubles import Trouble, shown
 from lightning.log.state import Stage
 from lightning.log.steps import Entry
+from lightning.revocation import STATE_OLD
 from lightning.values import Refusal
+
+GREETING_WAIT_MS = 10_000
+"""How long an exit waits for a peer that was not heard since the start. Members leave it to the host for longer."""
 
 
 def exit_due(hosted: Hosted) -> Action | None:
     """Return the action that exits, if a client has asked for it or a member waits for it."""
     note, channel = hosted.note, hosted.logged
-    if channel is None or not channel.ours or note.exit_tx or _is_spent(hosted):
+    if channel is None or not channel.ours or note.exit_tx or _is_spent(hosted) or hosted.is_outdated:
         return None
     height, reports = hosted.wallet.records.state.height, hosted.wallet.members.reports().values()
     # A member that is behind may see an HTLC as overdue that was settled while it slept. It is caught up first.
     is_awaited = any(hosted.id in report.exiting and report.height >= height for report in reports)
-    return partial(_exit, hosted) if note.forcing or is_awaited else None
+    return partial(_exit, hosted) if (note.forcing or is_awaited) and not _awaits_peer(hosted) else None
+
+
+def _awaits_peer(hosted: Hosted) -> bool:
+    """Return True while the peer may yet prove our state old. A restored copy may have an HTLC that is long overdue."""
+    wallet, is_heard = hosted.wallet, hosted.greeting is not None or hosted.is_new
+    is_away = hosted.note.peer in wallet.peers.failures
+    if is_heard or is_away or not wallet.log.leads:
+        return False
+    if hosted.exit_due_ms is None:
+        hosted.exit_due_ms = wallet.context.now_ms
+    return wallet.context.now_ms < hosted.exit_due_ms + GREETING_WAIT_MS
 
 
 def publish_due(hosted: Hosted) -> Action | None:
@@ -55,7 +70,8 @@ def _exit(hosted: Hosted) -> Job[None]:
     wallet, forcing = hosted.wallet, hosted.note.forcing
     t = wallet.group.t
     answers = yield from _ask(hosted, latest_take(hosted.id, [wallet.records.pending]))
-    if not hosted.note.exit_tx and answers.good and (forcing or len(answers.good) >= t):
+    has_sleeper = any(refused.tag == STATE_OLD for refused in answers.refused.values())
+    if not hosted.note.exit_tx and (has_sleeper or len(answers.good) >= (1 if forcing else t)):
         # Members who differ over the last entry open different locks, until all are shown the later one.
         logs = yield from wallet.log.gather()
         answers = yield from _ask(hosted, latest_take(hosted.id, wallet.log.held_entries(logs.values())))
@@ -76,7 +92,8 @@ def _ask(hosted: Hosted, entry: Entry | None) -> Job[Answers[ExitOpening]]:
 
     def is_enough(answers: Answers[ExitOpening]) -> bool:
         channel = None if len(answers.good) in tried else hosted.logged
-        if channel and (tx := complete_exit(hosted.wallet.group, channel, answers.good)) is not None:
+        tx = complete_exit(hosted.wallet.group, channel, answers.good) if channel else None
+        if tx is not None and not hosted.is_revoked(tx):
             hosted.amend(exit_tx=tx, forcing=None, closing=None, trouble=None)
         tried.add(len(answers.good))
         return bool(hosted.note.exit_tx)

@@ -214,7 +214,7 @@ class Host:
                 self._context.turn.notify(Notice(NO_ID, "", reason, Trouble.FAULT.value))
 
     def _pass_on_unfiled(self) -> None:
-        """Show every wallet the peers' preimages and forwarding terms."""
+        """Show every wallet the peers' preimages, forwarding terms and `channel_reestablish`."""
         peers = self._peers
         preimages, updates, peers.preimages, peers.channel_updates = (
             peers.preimages,
@@ -222,7 +222,10 @@ class Host:
             [],
             [],
         )
+        greetings, peers.greetings = peers.greetings, []
         for wallet in self.wallets.values():
+            for peer, greeting in greetings:
+                wallet.take_greeting(peer, greeting)
             for preimage in preimages if wallet.parts.log.leads else ():
                 wallet.parts.preimages.learn(preimage)
             for peer, update in updates if wallet.parts.log.leads else ():

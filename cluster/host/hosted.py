@@ -14,12 +14,13 @@ from cluster.host.members import Members
 from cluster.host.onions import Onions
 from cluster.host.peers import Connection, Peers, SignerNonces, Talk
 from cluster.host.preimages import Opener, Preimages
-from cluster.host.records import HostRecords, Note, store
+from cluster.host.records import HostRecords, Note, PeerAhead, store
 from cluster.host.rounds import Rounds
-from cluster.host.shelves import Shelves
+from cluster.host.shelves import Shelf, Shelves
 from cluster.host.troubles import Trouble
 from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id
+from lightning.bolt3.tx import Tx
 from lightning.book import BookHeader, Purpose
 from lightning.dealing import Book
 from lightning.group import Group
@@ -29,6 +30,7 @@ from lightning.log.returning import sure_members
 from lightning.log.state import Channel, Proposal, Stage
 from lightning.log.steps import Fund, NamedSigners
 from lightning.log.validator import known_channel
+from lightning.revocation import RevocationProof, is_outdated, is_revoked
 from lightning.terms import Htlc
 from lightning.values import Refusal
 from lightning.wire import messages as wire
@@ -50,6 +52,7 @@ class WalletParts:
     onions: Onions
     preimages: Preimages
     opener: Opener
+    peers_ahead: Shelf[PeerAhead]
     proposals: dict[bytes, Proposal] = field(default_factory=dict)
     channels: dict[bytes, Hosted] = field(default_factory=dict)
     """The channels that have not ended."""
@@ -105,6 +108,12 @@ class Hosted:
     """When the note got its `trouble`, if that was in this run."""
     published: dict[int, bytes] = field(default_factory=dict)
     """The signed close that each member has confirmed."""
+    greeting: wire.ChannelReestablish | None = None
+    """The peer's newest `channel_reestablish` in this run."""
+    is_new: bool = False
+    """True if the channel got its first commitment in this run, so that it needs no such message."""
+    exit_due_ms: int | None = None
+    """When an exit first waited for that message."""
 
     @property
     def id(self) -> bytes:
@@ -140,6 +149,25 @@ class Hosted:
         return connection.talk(wire_channel_id(channel.terms.txid, channel.terms.vout))
 
     @property
+    def ahead(self) -> PeerAhead | None:
+        """The peer's last claim of a later state than ours."""
+        return self.wallet.peers_ahead.open.get(self.id)
+
+    @property
+    def proof(self) -> RevocationProof | None:
+        """The peer's proof of a revocation that the host did not know of."""
+        return None if self.ahead is None else self.ahead.proof
+
+    @property
+    def is_outdated(self) -> bool:
+        """True while the certified state has only commitments that the peer has proved revoked."""
+        return self.proof is not None and self.logged is not None and is_outdated(self.logged, self.proof)
+
+    def is_revoked(self, tx: bytes) -> bool:
+        """Return True if the peer has proved that this signed commitment of ours is revoked."""
+        return is_revoked(self.channel, self.proof, Tx.parse(tx))
+
+    @property
     def needs_peer(self) -> bool:
         """True while there may be something to say to the peer."""
         channel, note = self.logged, self.note
@@ -159,7 +187,7 @@ class Hosted:
         """True if the peer is there and takes the channel's updates."""
         talk = self.talk
         is_live = talk is not None and talk.is_live and talk.trouble is None
-        return is_live and self.needs_peer and not self.is_exiting
+        return is_live and self.needs_peer and not self.is_exiting and not self.is_outdated
 
     @property
     def reason_to_close(self) -> Reason | None:
@@ -182,7 +210,7 @@ class Hosted:
         """True if the channel is closing or must close, so that it takes no new HTLC."""
         channel, note = self.logged, self.note
         is_closing = note.is_shut_down or (note.closing is not None and note.closing.is_approved)
-        is_closing = is_closing or self.reason_to_close is not None
+        is_closing = is_closing or self.reason_to_close is not None or self.is_outdated
         is_spent = note.view is not None and note.view.ending is not None
         return channel is None or not is_usable(channel) or is_closing or is_spent or self.is_exiting
 

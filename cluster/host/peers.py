@@ -168,6 +168,8 @@ class Peers:
         self.preimages: list[bytes] = []
         """The unread preimages. They count even if their connection ends, or their channel has a trouble."""
         self.channel_updates: list[tuple[bytes, wire.ChannelUpdate]] = []
+        self.greetings: list[tuple[bytes, wire.ChannelReestablish]] = []
+        """They count in the same way, since a peer that finds us behind may send `error` and disconnect at once."""
         self._by_peer: dict[bytes, Connection] = {}
 
     def connection(self, peer: bytes) -> Connection | None:
@@ -197,6 +199,8 @@ class Peers:
                     self.preimages.append(message.preimage)
                 elif isinstance(message, wire.ChannelUpdate):
                     self.channel_updates.append((connection.peer, message))
+                elif isinstance(message, wire.ChannelReestablish):
+                    self.greetings.append((connection.peer, message))
 
     def prune(self, needed: Collection[bytes], now_ms: int) -> None:
         """Forget ended connections, and bound what peers other than the `needed` ones can cost."""

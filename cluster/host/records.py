@@ -9,6 +9,7 @@ from cluster.messages.types import SignedMessage
 from cluster.records.channels import ChannelHostRecord
 from lightning.log.state import PAYMENT_RULES, Proposal, State
 from lightning.log.steps import Certificate, Entry, Upgrade
+from lightning.revocation import RevocationProof
 from lightning.values import Value, decode, encode
 from lightning.views import ChannelView
 
@@ -78,6 +79,13 @@ class Note(Value, frozen=True, tag="note"):
     """Why the channel failed, or why the last request for it was refused."""
     ended: Phase | None = None
     view: ChannelView | None = None
+
+
+class PeerAhead(Value, frozen=True):
+    """The peer claimed a later state while our newest commitment was `of_number`. `proof` is its best so far."""
+
+    of_number: int
+    proof: RevocationProof | None = None
 
 
 class Stored(Value, frozen=True):

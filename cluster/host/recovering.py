@@ -11,11 +11,13 @@ from cluster.channels.host_requests import (
     SetAddress,
 )
 from cluster.channels.hosts import MAX_NOTES
+from cluster.channels.requests import UNLESS_RESTORED
 from cluster.host.hosted import WalletParts
 from cluster.host.notekeeping import Notekeeper
 from cluster.host.peers import Talk
 from cluster.host.point_search import PointSearch
 from cluster.host.requests import check_address, check_host
+from cluster.host.rollback import ASK_AGAIN_MS, ERROR_AFTER_MS, PLEASE_CLOSE, stateless_reestablish
 from cluster.host.succession import Succession
 from cluster.host.troubles import Trouble, shown
 from cluster.messages.codec import Message
@@ -23,11 +25,6 @@ from lightning.bolt3 import wire_channel_id
 from lightning.notes import ChannelNote
 from lightning.values import Refusal
 from lightning.wire import messages as wire
-
-ERROR_AFTER_MS = 5_000
-"""The pause before `error`. lnd closes on `channel_reestablish` alone, and must have read that first."""
-
-ASK_AGAIN_MS = 600_000
 
 _KEY = b"asked"
 
@@ -124,7 +121,7 @@ class Recovery:
         raise Refusal(
             Trouble.NOT_LOST,
             "enough members may still have their records; start all of them, and close each channel with "
-            "`assent channel close ID --force`",
+            f"`assent channel close ID --force`, {UNLESS_RESTORED}",
         )
 
     def _ask(self, note: ChannelNote, talk: Talk) -> None:
@@ -132,14 +129,13 @@ class Recovery:
         talk.inbox.clear()
         asked = self._asked.get(note.channel)
         if asked is None or asked[0] is not talk:
-            # Commitment number 0 makes a peer publish its commitment (BOLT 2). lnd reads it only with a nonce.
-            talk.send(wire.ChannelReestablish(talk.channel_id, 0, 0, bytes(32), key, ((note.txid, key * 2),)))
+            talk.send(stateless_reestablish(talk, note.txid, key))
             self._asked[note.channel] = talk, now_ms
             self._told.discard(note.channel)
         elif now_ms - asked[1] >= ASK_AGAIN_MS:
             talk.connection.hang_up()
         elif now_ms - asked[1] >= ERROR_AFTER_MS and note.channel not in self._told:
-            talk.send(wire.Error(talk.channel_id, b"this node has lost its state; please close the channel"))
+            talk.send(wire.Error(talk.channel_id, PLEASE_CLOSE))
             self._told.add(note.channel)
 
     def _describe(self, note: ChannelNote, keepers: list[int]) -> NotedChannel:

@@ -9,8 +9,9 @@ from cluster.channels.requests import MAX_BOOKS, BookPiece, CloseChannel, FundCh
 from cluster.host import closing, opening, proposals
 from cluster.host.hosted import Hosted, WalletParts
 from cluster.host.records import Closing, Note, Opening, store
+from cluster.host.rollback import check_current
 from cluster.host.status import phase_of
-from cluster.host.troubles import Trouble
+from cluster.host.troubles import WITH_FORCE, Trouble
 from cluster.messages.codec import Message
 from lightning.book import check_header
 from lightning.log.opening import check_point
@@ -109,6 +110,7 @@ def close_channel(hosted: Hosted, asked: CloseChannel, message: Message) -> None
         return
     if hosted.logged is None or not hosted.logged.ours:
         raise _wrong_phase(hosted, "holds no coins to close")
+    check_current(hosted)
     request = Closing(message.signed, header.expires_at_ms, asked.fee_sats)
     requests = (*note.close_requests, header.request_id)[-_REMEMBERED_REQUESTS:]
     if asked.force:
@@ -140,7 +142,7 @@ def _check_mutual(hosted: Hosted, fee_sats: int) -> None:
     check_host(hosted.wallet)
     channel = hosted.channel
     if channel.stage is not Stage.FUNDED or hosted.is_exiting:
-        raise _wrong_phase(hosted, "cannot be closed together with the peer; wait, or use --force")
+        raise _wrong_phase(hosted, f"cannot be closed together with the peer; wait, or close it {WITH_FORCE}")
     most_sats = channel.ours[-1].balances.ours_msat // 1000 - terms_of(channel).ours.limits.dust_sats
     if closing.can_offer(hosted) and fee_sats > most_sats:
         raise Refusal(Tag.MUTUAL_FEE, f"the fee is {fee_sats:,} sat, and our balance can pay {most_sats:,}")

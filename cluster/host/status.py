@@ -11,12 +11,14 @@ from cluster.host.closing import closes_by_itself, is_retried
 from cluster.host.hosted import Hosted, WalletParts
 from cluster.host.opening import unreachable
 from cluster.host.records import Note
-from cluster.host.troubles import MUST_CLOSE_REASON, Trouble, bounded, shown
+from cluster.host.rollback import PROVEN, claim_warning
+from cluster.host.troubles import MUST_CLOSE_REASON, WITH_FORCE, Trouble, bounded, shown
 from lightning.log.capacity import is_small
 from lightning.log.closing_duty import Reason
 from lightning.log.queries import receivable_msat
 from lightning.log.state import Stage
 from lightning.log.tags import Tag
+from lightning.revocation import STATE_OLD
 from lightning.values import Refusal
 from lightning.views import Ending
 from lightning.wire.messages import keys_of
@@ -133,6 +135,8 @@ def _trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]
         return None
     if hosted.note.view is not None and hosted.note.view.is_wrong_coin:
         return shown(_WRONG_COIN)
+    if hosted.is_outdated and hosted.needs_peer:
+        return shown(Refusal(STATE_OLD, PROVEN))
     if hosted.is_exiting or phase is Phase.FORCE_CLOSING:
         is_unpublished = hosted.note.exit_tx and not hosted.published
         refusal = workers.publish.trouble if is_unpublished else None
@@ -142,7 +146,7 @@ def _trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]
     is_recent = hosted.note.trouble is not None and at_ms is not None and now_ms - at_ms < _RECENT_MS
     if is_recent or not hosted.wallet.log.leads:
         return hosted.note.trouble
-    refusal = _obstacle(workers) or _advice(hosted, phase, uncovered)
+    refusal = claim_warning(hosted) or _obstacle(workers) or _advice(hosted, phase, uncovered)
     return hosted.note.trouble if refusal is None else shown(refusal)
 
 
@@ -169,7 +173,7 @@ def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refus
         tag = Tag.BOOK_USED_UP if reason is Reason.BOOK_LOW else Trouble.MUST_CLOSE
         if closes_by_itself(hosted):
             return Refusal(tag, f"the channel closes by itself because {reason}; open another")
-        return Refusal(tag, f"the channel must close because {reason}; close it, if need be with --force")
+        return Refusal(tag, f"the channel must close because {reason}; close it, if need be {WITH_FORCE}")
     if channel.must_close:
         return Refusal(Trouble.MUST_CLOSE, MUST_CLOSE_REASON)
     if phase is Phase.CLOSING:

@@ -7,10 +7,12 @@ from contextlib import contextmanager
 from enum import StrEnum
 
 from cluster.channels.orders import Refused
+from cluster.channels.requests import UNLESS_RESTORED
 from cluster.errors import one_line
 from lightning.values import Refusal
 
-MUST_CLOSE_REASON = "members have begun to close the channel, so it takes no updates; close it with --force"
+WITH_FORCE = f"with --force, {UNLESS_RESTORED}"
+MUST_CLOSE_REASON = f"members have begun to close the channel, so it takes no updates; close it {WITH_FORCE}"
 
 _MAX_LINE_CHARS = 500
 _MAX_QUOTED_BYTES = 200
@@ -72,7 +74,7 @@ def unexpected(fault: Exception) -> Refusal:
     return Refusal(
         Trouble.FAULT,
         f"the channel host met an unexpected {type(fault).__name__}; please report it, and close a channel that "
-        "does not proceed with --force",
+        f"does not proceed {WITH_FORCE}",
     )
 
 

@@ -9,7 +9,7 @@ from cluster.host import signing
 from cluster.host.hosted import Hosted
 from cluster.host.jobs import Action, Job
 from cluster.host.peers import Talk
-from cluster.host.troubles import Trouble, Violation, blaming_peer
+from cluster.host.troubles import WITH_FORCE, Trouble, Violation, blaming_peer
 from lightning.log import queries
 from lightning.log.sessions import terms_of, verification_nonce
 from lightning.log.state import Add, Fail, SetFee, Settle, Stage, Update
@@ -33,11 +33,12 @@ def take_reestablish(hosted: Hosted, talk: Talk, message: wire.ChannelReestablis
     """Learn what the peer has missed."""
     if talk.was_greeted:
         raise Violation("the peer reestablished the channel twice on one connection")
-    channel = hosted.channel
+    # A host that had yet to read the members' logs did not know the channel when the message arrived.
+    channel, hosted.greeting = hosted.channel, message
     try:
         queries.to_resend(channel, message.next_commitment, message.next_revocation)
     except Refusal as refusal:
-        advice = "if the peer does not recover, close the channel with --force"
+        advice = f"if the peer does not recover, close the channel {WITH_FORCE}"
         raise Violation(f"{refusal.reason}; {advice}", Trouble.PEER_STATE) from None
     talk.their_nonce = _nonce_in(hosted, message)
     talk.next_commitment, talk.next_revocation = message.next_commitment, message.next_revocation

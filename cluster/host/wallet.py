@@ -39,7 +39,7 @@ from cluster.host.paying.payer import Payer
 from cluster.host.peers import Peers, Talk
 from cluster.host.preimage_relay import PreimageRelay
 from cluster.host.preimages import Opener, Preimages
-from cluster.host.records import HostRecords, Note
+from cluster.host.records import HostRecords, Note, PeerAhead
 from cluster.host.recovering import Recovery
 from cluster.host.reminding import Reminders
 from cluster.host.returning import Returns
@@ -50,6 +50,7 @@ from cluster.host.succession import Succession
 from cluster.host.troubles import Trouble, shown
 from cluster.messages.codec import Message
 from frost.keys import ThresholdKey
+from lightning.bolt3 import wire_channel_id
 from lightning.group import Group
 from lightning.log.queries import has_uncounted_revocation
 from lightning.log.returning import is_new_to_release_11
@@ -86,7 +87,8 @@ class HostedWallet:
         rounds = Rounds(group, context, members, records)
         log = LogLeader(group, context, members, rounds, records, leads)
         payments = shelves, Onions(shelves), preimages, Opener(group, context, records, rounds, preimages)
-        self.parts = WalletParts(group, key, context, peers, records, members, rounds, log, *payments)
+        ahead = shelves.add("peers-ahead", PeerAhead)
+        self.parts = WalletParts(group, key, context, peers, records, members, rounds, log, *payments, ahead)
         self._claims, self._relay = ClaimLeader(key), PreimageRelay(self.parts)
         self._channels: dict[bytes, ChannelWorkers] = {}
         self._awake: set[int] = set()
@@ -135,6 +137,13 @@ class HostedWallet:
             hosted, partial(accept_channel, hosted, talk, offer)
         )
         workers.main.run(self.parts.context.now_ms)
+
+    def take_greeting(self, peer: bytes, greeting: wire.ChannelReestablish) -> None:
+        """Give a peer's `channel_reestablish` to the channel that it names, if that is this wallet's."""
+        for hosted in self.parts.channels.values():
+            note = hosted.note
+            if note.peer == peer and note.funding and wire_channel_id(*note.funding) == greeting.channel_id:
+                hosted.greeting = greeting
 
     def take_replies(self, member: int, session_id: bytes, replies: Replies) -> bool:
         """Take a member's replies or its report. Return False if nothing can follow until others have answered."""
@@ -251,6 +260,7 @@ class HostedWallet:
         for channel_id, workers in list(self._channels.items()):
             self.parts.channels[channel_id] = workers.hosted
             workers.keep_note()
+            workers.rollback.follow()
             is_over = workers.hosted.logged is None and workers.hosted.note.opening is None
             if is_over and not any(worker.is_busy for worker in workers.all):
                 del self._channels[channel_id], self.parts.channels[channel_id]
