@@ -19,6 +19,7 @@ class OwnChannel:
     wallet: str
     threshold: int
     channel: MemberChannel
+    warnings: tuple[str, ...]
 
 
 def own_channel(node: Node, wallet: str, prefix: str) -> OwnChannel:
@@ -34,4 +35,5 @@ def own_channel(node: Node, wallet: str, prefix: str) -> OwnChannel:
     wallets = {channel: member.wallet for member in memberships for channel in member.channels}
     channel = find_channel(list(wallets), prefix, "assent status")
     threshold = next(known.t for known in status.wallets if known.name == wallets[channel])
-    return OwnChannel(wallets[channel], threshold, channel)
+    warnings = (text for member in memberships for text in member.warnings if channel.id[:16] in text)
+    return OwnChannel(wallets[channel], threshold, channel, tuple(warnings))

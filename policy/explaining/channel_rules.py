@@ -15,8 +15,9 @@ class Rule(NamedTuple):
     advice: str
 
 
-_HOST = "the host or the peer is faulty or hostile; if it persists, close the channel by force"
-_ROOM = "for our payment, wait or pay less; if the peer broke the channel's terms, close the channel by force"
+_FORCE = "close the channel by force, unless the machines were restored from a copy"
+_HOST = f"the host or the peer is faulty or hostile; if it persists, {_FORCE}"
+_ROOM = f"for our payment, wait or pay less; if the peer broke the channel's terms, {_FORCE}"
 _OTHER_TERMS = "ask the peer for other terms, or change the `channels` section"
 _CLAIM = "a coordinator is faulty, or the members' chain backends disagree; compare them with `assent status`"
 

@@ -20,10 +20,19 @@ from assent._client.payments.requesting import collect_signatures
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.channels.orders import Refused as HostRefusal
-from cluster.channels.requests import CancelChannel, CloseChannel, Phase, Request, Status
+from cluster.channels.requests import (
+    AGAINST_FORCE,
+    UNLESS_RESTORED,
+    CancelChannel,
+    CloseChannel,
+    Phase,
+    Request,
+    Status,
+)
 from cluster.errors import ClusterError, Misbehaviour, PeerError, UsageError, Waiting
 from cluster.roster.roster import CoordinatorEntry
 from lightning.log.state import Stage
+from lightning.revocation import STATE_OLD
 
 __all__ = ["Closing", "close_channel"]
 
@@ -234,13 +243,15 @@ def _is_published(info: ChannelInfo, closing: Closing) -> bool:
 
 
 def _is_refused(info: ChannelInfo) -> bool:
-    return not _is_ending(info) and info.trouble_code.startswith("policy-")
+    return not _is_ending(info) and (
+        info.trouble_code.startswith("policy-") or info.trouble_code == STATE_OLD
+    )
 
 
 def _is_pending(info: ChannelInfo) -> UsageError:
     return UsageError(
         f"channel {info.short_id} is being funded, so it can be neither cancelled nor closed by agreement yet; "
-        "wait until it is open, after 6 confirmations, or add --force",
+        f"wait until it is open, after 6 confirmations, or add --force, {UNLESS_RESTORED}",
         code="channel-pending",
     )
 
@@ -248,7 +259,8 @@ def _is_pending(info: ChannelInfo) -> UsageError:
 def _unpublished(info: ChannelInfo, closing: Closing) -> ClusterError:
     if _is_refused(info):
         return refusal_error(HostRefusal(info.trouble_code, info.trouble), _NOT_CLOSED)
-    other = "" if closing.force else "; if that lasts, add --force"
+    may_force = not closing.force and info.trouble_code not in AGAINST_FORCE
+    other = f"; if that lasts, add --force, {UNLESS_RESTORED}" if may_force else ""
     return Waiting(
         f"the close of channel {info.short_id} is not signed yet ({info.trouble or 'no answer'}); the host keeps "
         f"trying for a day, and `assent channel show {info.short_id}` shows it{other}",

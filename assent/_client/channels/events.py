@@ -6,7 +6,7 @@ from typing import ClassVar
 
 from assent._client.channels.listing import ChannelInfo
 from assent.events import Event, Level
-from cluster.channels.requests import Phase
+from cluster.channels.requests import AGAINST_FORCE, FORCE_RISK, Phase
 from policy.profile.wording import sats
 
 __all__ = [
@@ -162,10 +162,11 @@ class ClosingPlanned(Event, frozen=True):
                 f"close {what} by agreement\n  {ours} less a fee of {sats(self.fee_sats)} returns to the wallet with "
                 "the next blocks, if the peer is online"
             )
+        warning = f"WARNING: {channel.trouble}" if channel.trouble_code in AGAINST_FORCE else FORCE_RISK
         return (
             f"close {what} BY FORCE, which cannot be undone\n  {ours} less the fees of three transactions returns to "
             f"the wallet {blocks_words(channel.exit_delay_blocks or 0)} after the close confirms; keep the members "
-            "on until then"
+            f"on until then\n  {warning}"
         )
 
 

@@ -26,7 +26,7 @@ from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDu
 from cluster.channels.addresses import newer_addresses, standing
 from cluster.channels.group import group_of
 from cluster.channels.reports import LOST_RECORDS
-from cluster.channels.requests import Status
+from cluster.channels.requests import AGAINST_FORCE, Status
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import NoQuorum, PeerError, Refused, StateError, one_line
 from cluster.process.device_connection import ClientConnection
@@ -109,6 +109,11 @@ def health_of(
         if coins_sats is None
         else missing_sats(state, exits, coins_sats, exit_rate(None)),
         is_estimate=True,
+        warnings=tuple(
+            f"channel {hosted.channel.hex()[:16]}: {one_line(hosted.trouble.reason)}"
+            for hosted in status.channels
+            if hosted.trouble is not None and hosted.trouble.tag in AGAINST_FORCE
+        ),
         books=books_of(exits),
         is_handing_over=state.retiring is not None,
         has_host=True,

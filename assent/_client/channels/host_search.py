@@ -9,7 +9,7 @@ from contextlib import suppress
 from cluster.channels.group import group_of
 from cluster.channels.host_requests import AskHost, HostAnswer
 from cluster.channels.hosts import Appointment, HostChange, newest_appointment
-from cluster.channels.requests import Request
+from cluster.channels.requests import UNLESS_RESTORED, Request
 from cluster.devices.host_call import HostCall
 from cluster.errors import PeerError
 from cluster.machine.turn import Topic
@@ -31,7 +31,8 @@ def host_of(wallet: Wallet, roster: Roster, change: HostChange | None = None) ->
     if (host := _entry(wallet, roster, change)) is None:
         raise PeerError(
             f"the host of wallet {wallet.charter.name} has left the roster; name another coordinator with "
-            "`assent channel host NAME`, or close the channels with `assent channel close ID --force`",
+            "`assent channel host NAME`, or close the channels with `assent channel close ID --force`, "
+            f"{UNLESS_RESTORED}",
             code="channel-host-gone",
         )
     return host

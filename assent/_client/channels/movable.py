@@ -10,6 +10,7 @@ from cluster.channels.requests import HostedChannel, Phase, Status
 from lightning.log.closing_duty import book_warning
 from lightning.log.queries import receivable_msat, spendable_msat
 from lightning.log.state import Channel, Stage
+from lightning.revocation import STATE_OLD
 
 __all__ = ["ENDING", "Movable", "lacks_coins", "movable"]
 
@@ -28,7 +29,7 @@ class Movable(NamedTuple):
 
 def movable(status: Status, must_stay_on: int) -> Movable:
     """Return the figures of the certified channels, without those that the host is closing."""
-    ending = {hosted.channel for hosted in status.channels if hosted.phase in ENDING}
+    ending = {hosted.channel for hosted in status.channels if hosted.phase in ENDING or _is_outdated(hosted)}
     usable = [c for c in status.state.channels if c.stage is Stage.FUNDED and c.id not in ending]
     uncovered = {hosted.channel for hosted in status.channels if lacks_coins(hosted)}
     inbound_msat = sum(map(receivable_msat, usable))
@@ -48,6 +49,10 @@ def movable(status: Status, must_stay_on: int) -> Movable:
 def lacks_coins(hosted: HostedChannel) -> bool:
     """Return True if the host says that the wallet's coins could not claim a payment in this channel on chain."""
     return hosted.trouble is not None and hosted.trouble.tag == _NO_COINS_TAG
+
+
+def _is_outdated(hosted: HostedChannel) -> bool:
+    return hosted.trouble is not None and hosted.trouble.tag == STATE_OLD
 
 
 def _absences(status: Status, usable: Sequence[Channel], must_stay_on: int) -> Iterator[ChannelWarning]:

@@ -17,7 +17,7 @@ from assent._client.state import KnownWallet, open_wallet
 from assent.events import Event, Level
 from cluster.channels.host_requests import AskHost, HostAnswer, NameHost
 from cluster.channels.hosts import REQUEST_LIFE_MS, HostChange
-from cluster.channels.requests import Status
+from cluster.channels.requests import UNLESS_RESTORED, Status
 from cluster.errors import UsageError, Waiting, one_line
 from cluster.process.device_connection import now
 from cluster.roster.roster import CoordinatorEntry, Roster
@@ -191,5 +191,5 @@ class _Change:
 
 _NO_KEY = (
     "the old host never gave the members its node key, so the peers do not know this one; close the earlier "
-    "channels with `assent channel close ID --force`"
+    f"channels with `assent channel close ID --force`, {UNLESS_RESTORED}"
 )

@@ -14,6 +14,7 @@ from assent.cli.money.options import fee_of, fee_options, yes_option
 from assent.cli.money.paying import paying
 from assent.cli.owner import confirm, owner_signer
 from assent.node import Node
+from cluster.channels.requests import FORCE_RISK
 from cluster.errors import UsageError
 from cluster.process.config import read_config
 from policy.profile.wording import sats
@@ -59,6 +60,7 @@ def close(
 
     If the peer agrees, the coins are back with the next blocks. With --force they wait for the delay that `assent
     channel show` names, up to two weeks, and the members choose the fees. A channel that was never funded is cancelled.
+    Do not use --force after the machines were restored from a copy: an old state loses the whole balance.
 
     On a node, --force is that owner's approval, and the channel closes once as many members have approved as the
     wallet's threshold. That needs a member that listens or any coordinator, but neither a client nor the host. ID then
@@ -97,8 +99,10 @@ def _approve_exit(call: Call, wallet: str, prefix: str, *, force: bool, yes: boo
     call.output.talk(
         f"approve closing channel {channel.id[:12]} with {channel.peer} BY FORCE, which cannot be undone\n"
         f"  {sats(channel.ours_sats)} less fees returns to wallet {own.wallet} after the delay that the peer chose, "
-        "up to 2,016 blocks (about 14 days); keep the members on until then"
+        f"up to 2,016 blocks (about 14 days); keep the members on until then\n  {FORCE_RISK}"
     )
+    for warning in own.warnings:
+        call.output.talk(f"  WARNING: {warning}")
     confirm(call, "Go ahead?", "not approved", skip=yes)
     approved = node.approve_exit(own.wallet, bytes.fromhex(channel.id), owner_signer(call, node))
     call.output.give(
