@@ -125,6 +125,7 @@ def test_an_htlc_that_is_overdue_in_the_copy_causes_no_exit():
     cluster.wait(lambda: cluster.peer.is_quiet)
     cluster.move_on()
     cluster.mine(140)
+    cluster._dial_at_ms = cluster.now.monotonic_ms + 7_000  # the members are ready before the peer answers
     cluster.restore(copies)
     cluster.assert_no_exit()
     assert all(cluster.member(name).claiming.is_overdue(cluster.channel_id) for name in cluster.node_names)
