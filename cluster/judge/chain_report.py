@@ -18,7 +18,7 @@ MEMPOOL_EXPIRY_MS = 14 * 86_400_000
 """How long Bitcoin nodes keep an unconfirmed transaction in their mempool."""
 
 SPENT_BLOCKS = 6 * 1_008
-"""For how many blocks a coin is reported as spent: about three times `MEMPOOL_EXPIRY_MS`."""
+"""For how many blocks a coin is at least reported as spent: about three times `MEMPOOL_EXPIRY_MS`."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -147,12 +147,15 @@ class ChainWatch:
                     return None
                 confirmed = [utxo for utxo in wallet_db.coins() if utxo.height]
                 spends = tuple(self._spends(wallet_db, tip.height))
-                spent = wallet_db.spent_above(max(0, tip.height - SPENT_BLOCKS))
+                # A member must learn that a signed spend has lost, however long it was off.
+                has_channels = channel_spec(wallet.charter) is not None
+                spent = wallet_db.spent_above(0 if has_channels else max(0, tip.height - SPENT_BLOCKS))
             times = {height: source.time_at(height) * 1000 for height in {utxo.height for utxo in confirmed}}
             coins = {utxo.coin.outpoint: CoinFacts(utxo.height, times[utxo.height]) for utxo in confirmed}
             outputs = {
                 utxo.coin.outpoint: (wallet_db.wallet.script(utxo.coin.path), utxo.coin.amount_sats)
-                for utxo in (confirmed if self._config.oracle or channel_spec(wallet.charter) else ())
+                for utxo in (confirmed if self._config.oracle or has_channels else ())
+                if utxo.ripe or not has_channels
             }
             return tip, WalletOnChain(
                 sum(utxo.coin.amount_sats for utxo in confirmed), coins, spends, outputs, spent

@@ -16,7 +16,7 @@ from chain.source import Tip
 from cluster.judge.chain_report import ChainReport
 from cluster.process import chain_watch
 from cluster.process.chain_watch import ChainWatch
-from cluster.walletdb.database import WalletDb
+from cluster.walletdb.database import Utxo, WalletDb
 from cluster.walletdb.sync import follow
 from taproot import Network, OutPoint, PublicWallet, WalletPath
 
@@ -32,7 +32,9 @@ class Watching:
     def __init__(self, folder: Path, chain: Any) -> None:
         self.chain = chain
         self.counted_to: int | None = None
-        wallet: Any = SimpleNamespace(public=PUBLIC, next_indexes=(0, 0), wallet_id=ID)
+        wallet: Any = SimpleNamespace(
+            public=PUBLIC, next_indexes=(0, 0), wallet_id=ID, charter=SimpleNamespace(scheme="")
+        )
         place: Any = SimpleNamespace(headers_file=folder / "h", coins_file=lambda _: folder / "coins.sqlite3")
         config: Any = SimpleNamespace(network="regtest", chain=(), socks="", oracle=True)
         self.coins = [
@@ -95,6 +97,23 @@ def test_a_coin_is_reported_as_spent_only_while_a_block_spends_it(watching: Watc
     while (news := watching.news()).height < 3:
         pass
     assert news.wallets[ID].spent == frozenset()
+
+
+@pytest.mark.parametrize("has_channels", [False, True])
+def test_only_a_channel_wallet_hears_of_coins_that_were_spent_long_ago(watching, monkeypatch, has_channels):
+    watching.news()
+    monkeypatch.setattr(chain_watch, "SPENT_BLOCKS", 0)
+    monkeypatch.setattr(chain_watch, "channel_spec", lambda charter: has_channels or None)
+    watching.spend(0)
+    assert bool(watching.news().wallets[ID].spent) == has_channels
+
+
+def test_an_immature_coinbase_is_no_exit_coin(watching, monkeypatch):
+    assert watching.news().wallets[ID].outputs
+    monkeypatch.setattr(chain_watch, "channel_spec", lambda charter: True)
+    monkeypatch.setattr(Utxo, "ripe", False)
+    watching.chain.mine([])
+    assert not watching.news().wallets[ID].outputs
 
 
 def test_a_coin_that_a_pruned_block_spent_is_reported_as_spent(
