@@ -5,7 +5,9 @@ A member's limit is twice the recent blocks' rate. It bids half its limit, so me
 
 from __future__ import annotations
 
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
+
+from msgspec import Struct
 
 from lightning import claims
 from lightning.bolt3.tx import Outpoint, Tx
@@ -46,14 +48,32 @@ def claimed_outputs(tx: Tx) -> list[Outpoint]:
     return [spend.outpoint for spend in tx.inputs if spend.txid == tx.inputs[0].txid]
 
 
+def fee_coins_of(tx: Tx) -> list[Outpoint]:
+    """Return the wallet coins that a claim spends."""
+    return [spend.outpoint for spend in tx.inputs if spend.txid != tx.inputs[0].txid]
+
+
+class CoinDoubts(Struct, frozen=True):
+    """The confirmed coins with which Bitcoin nodes may refuse a claim.
+
+    `used` are the inputs of signed spends that may be in mempools. `refused` is as in a `Sight`.
+    """
+
+    used: frozenset[Outpoint] = frozenset()
+    refused: Mapping[Outpoint, int] = {}
+
+
 class Pricing:
     """The fees for one duty. `held` is the member's signed claim of this kind and HTLC, if it has one.
 
     For an anchor, `parent_height` is the member's tip when it got the signed commitment.
     """
 
-    def __init__(self, duty: Duty, sight: Sight, held: Held | None = None, parent_height: int = 0) -> None:
+    def __init__(
+        self, duty: Duty, sight: Sight, held: Held | None, parent_height: int, doubts: CoinDoubts
+    ) -> None:
         self.duty, self._sight, self._parent_height = duty, sight, parent_height
+        self._used, self._refused = doubts.used, doubts.refused
         outpoints = {source.spend.outpoint for source in duty.sources}
         held = held if held is not None and not outpoints.isdisjoint(claimed_outputs(held.tx)) else None
         self.held = held if held is not None and self._may_confirm(held.tx) else None
@@ -77,22 +97,54 @@ class Pricing:
             reason = f"the fee of {fee_sats:,} sat is not between {least_sats:,} and {limit_sats:,} sat"
             raise Refusal(ClaimTag.FEE_RANGE, reason)
 
-    def replaces(self, fee_sats: int, coins: int) -> bool:
-        """Return True if nodes take a claim with this fee in place of the held one (BIP 125), or none is held."""
-        return fee_sats >= self._least_sats(coins)
+    def replaces(self, fee_sats: int, coins: Sequence[Outpoint], proposed: Claim | None) -> bool:
+        """Return True if the member should hold this version, given the one that it `proposed` itself.
 
-    def propose(self, busy: Container[Outpoint] = (), reserved: Container[Outpoint] = ()) -> Claim | None:
+        Any other must outbid the held one (BIP 125) with coins beyond doubt, or a leader could displace a good claim.
+        """
+        if proposed is not None and set(coins) == set(proposed.fee_coins) and fee_sats >= proposed.fee_sats:
+            return True
+        is_doubtful = self.held is not None and any(it in self._used or it in self._refused for it in coins)
+        return not is_doubtful and fee_sats >= self._least_sats(len(coins))
+
+    def propose(self, busy: Collection[Outpoint]) -> Claim | None:
         """Return the claim that the member wants signed now, or None.
 
-        It never spends the `busy` coins of other claims. It spends the `reserved` coins of signed payments
-        only if the rest cannot pay.
+        It never spends the `busy` coins of other claims. It spends the coins of signed payments only if the rest
+        cannot pay.
         """
-        return self._at_bid(busy, reserved) or self._with_all_coins(busy)
+        return self._from_other_coins(busy) or self._at_bid(busy) or self._with_all_coins(busy)
 
-    def _at_bid(self, busy: Container[Outpoint], reserved: Container[Outpoint]) -> Claim | None:
+    def _from_other_coins(self, busy: Collection[Outpoint]) -> Claim | None:
+        """Return a version in place of a held claim that may be in no mempool, and so need not be outbid."""
+        if self.held is None or not (own := fee_coins_of(self.held.tx)):
+            return None
+        is_used, waited = not self._used.isdisjoint(own), self._sight.tip - self.held.height
+        # A backend also refuses for a low fee, so other coins are tried only when a new version is due.
+        is_due = waited >= (1 if is_used else PATIENCE_BLOCKS) or self._bid_sats(len(own)) is not None
+        is_refused = is_due and all(coin in self._refused for coin in own)
+        if not is_used and not is_refused:
+            return None
+        # If a signed spend explains the refusal, the claim's other coins are not in doubt.
+        doubtful = {*busy, *self._used, *(coin for coin in self._refused if not is_used or coin not in own)}
+        claim = self._at_bid(doubtful, is_anew=True)
+        if claim is not None or not is_refused:
+            return claim
+        return self._for_less(doubtful, is_used) or self._at_bid({*busy, *own}, is_anew=True)
+
+    def _for_less(self, busy: Container[Outpoint], is_used: bool) -> Claim | None:
+        """Return a version from coins that cannot pay the fee which the refused one has reached."""
+        coins, spare_sats = self._largest_coins(busy), self._spare_sats(busy)
+        fee_sats = self._fee_sats(self._bid_rate(0), len(coins))
+        if is_used and self._is_for_htlc_success:
+            fee_sats = min(fee_sats, spare_sats)
+        is_possible = claims.relay_fee_sats(self.duty, len(coins)) <= fee_sats <= spare_sats
+        return self._claim(coins, fee_sats) if is_possible else None
+
+    def _at_bid(self, busy: Container[Outpoint], *, is_anew: bool = False) -> Claim | None:
         duty = self.duty
-        for coins in self._coin_choices(busy, reserved) if duty.kind.needs_coins else [()]:
-            fee_sats = self._bid_sats(len(coins))
+        for coins in self._coin_choices(busy) if duty.kind.needs_coins else [()]:
+            fee_sats = self._bid_sats(len(coins)) or (self._bid_anew_sats(len(coins)) if is_anew else None)
             if fee_sats is None or (self._is_for_htlc_success and fee_sats > self._spare_sats(busy)):
                 return None
             if duty.free_sats + sum(coin.sats for coin in coins) - fee_sats >= DUST_SATS:
@@ -129,8 +181,10 @@ class Pricing:
         return Claim(duty.channel, duty.kind, txid, fee_sats, outpoints, duty.point, duty.vout, duty.clues)
 
     def lacks_coins(self) -> bool:
-        """Return True if the claim needs wallet coins now, and all the confirmed ones cannot pay for it."""
-        return self.duty.kind.needs_coins and self._bid_sats(1) is not None and self._at_bid((), ()) is None
+        """Return True if the claim needs wallet coins now, and the confirmed, unused ones cannot pay for it."""
+        is_used = self.held is not None and not self._used.isdisjoint(fee_coins_of(self.held.tx))
+        is_needed = is_used or (self.duty.kind.needs_coins and self._bid_sats(1) is not None)
+        return is_needed and self._at_bid(self._used, is_anew=is_used) is None
 
     def _may_confirm(self, tx: Tx) -> bool:
         claimed, coins = claimed_outputs(tx), {coin.outpoint for coin in self._sight.coins}
@@ -180,9 +234,13 @@ class Pricing:
         limit_sats = self.limit_sats(coins)
         return min(max(bid_sats, least_sats), limit_sats) if least_sats <= limit_sats else None
 
-    def _coin_choices(
-        self, busy: Container[Outpoint], reserved: Container[Outpoint]
-    ) -> Iterator[Sequence[WalletCoin]]:
+    def _bid_anew_sats(self, coins: int) -> int | None:
+        """Return the fee of a version from other coins. It outbids the held one as far as the limit allows."""
+        bid_sats = max(self._fee_sats(self._bid_rate(self.steps), coins), self._least_sats(coins))
+        fee_sats = min(bid_sats, self.limit_sats(coins))
+        return fee_sats if fee_sats >= claims.relay_fee_sats(self.duty, coins) else None
+
+    def _coin_choices(self, busy: Container[Outpoint]) -> Iterator[Sequence[WalletCoin]]:
         """Yield sets of coins, the preferred first. Small coins come first, so that large ones stay spendable."""
         usable = [coin for coin in self._sight.coins if coin.outpoint not in busy]
         usable.sort(key=lambda coin: (coin.sats, coin.outpoint))
@@ -190,6 +248,6 @@ class Pricing:
             held = {spend.outpoint for spend in self.held.tx.inputs}
             if again := [coin for coin in usable if coin.outpoint in held]:
                 yield again
-        for coins in ([coin for coin in usable if coin.outpoint not in reserved], usable):
-            yield from ([coin] for coin in coins)
+        for coins in ([coin for coin in usable if coin.outpoint not in self._used], usable):
+            yield from ([coin] for coin in sorted(coins, key=lambda it: self._refused.get(it.outpoint, 0)))
             yield from (coins[-count:] for count in range(2, min(MAX_FEE_COINS, len(coins)) + 1))

@@ -138,7 +138,8 @@ class Sight(Struct, frozen=True):
     """A member's own view of the chain for one wallet. `feerate` is the recent blocks', in sat per 1,000 weight.
 
     `traces` holds the channels that are scanned up to `tip`. `conflicts` has, by channel id, the height of a
-    transaction that spent an input of our funding transaction in its place.
+    transaction that spent an input of our funding transaction in its place. `refused` has the coins of claims that
+    the backend did not take, each with the tip at which that last happened.
     """
 
     tip: int
@@ -146,6 +147,7 @@ class Sight(Struct, frozen=True):
     traces: Mapping[bytes, Trace]
     coins: Sequence[WalletCoin] = ()
     conflicts: Mapping[bytes, int] = {}
+    refused: Mapping[Outpoint, int] = {}
 
     def depth(self, height: int) -> int:
         """Return the number of confirmations of the block at `height`."""

@@ -84,8 +84,7 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
     has_view = member.claiming.fresh_sight(now) is not None and not any(
         channel.terms and outlook and not outlook.covers(channel.id) for channel in live
     )
-    members, coins = hearing.members(), gate.on_chain
-    free = None if coins is None else gate.free_coins_sats(coins)
+    members, cases = hearing.members(), gate.exit_coins().cases(unspent)
     profile = judge.profiles.profile_for(membership.wallet_id)
     health = ChannelHealth(
         membership.wallet.charter.name,
@@ -98,8 +97,8 @@ def member_health(node: Node, judge: Judge, member: Member, now: Now) -> Channel
         deadlines=nearest(deadline for each in watched for deadline in each.deadlines()),
         late=tuple(late for each in watched for late in each.late()),
         exit_coins_missing_sats=None
-        if free is None
-        else missing_sats(membership.state, unspent, free, exit_rate(profile)),
+        if gate.on_chain is None
+        else max((missing_sats(membership.state, *case, exit_rate(profile)) for case in cases), default=0),
         books=books_of(unspent),
         has_host=hearing.unless_starting(hearing.has_host()),
         needs_host=addresses.standing(membership.wallet_id).advice(node.roster.name_of),

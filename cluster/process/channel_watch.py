@@ -23,6 +23,7 @@ from cluster.storage.datadir import DataDir
 from cluster.walletdb.backends import connect_backends
 from cluster.walletdb.database import WalletDb
 from lightning.bolt3.tx import Outpoint, Tx
+from lightning.claim_fees import fee_coins_of
 from lightning.sightings import Sight, WalletCoin
 from taproot import OutPoint, PublicWallet
 
@@ -58,6 +59,7 @@ class _Followed:
     scan: ChannelScan
     wallet_db: WalletDb
     offers: dict[bytes, _Offer] = field(default_factory=dict)
+    refused: dict[Outpoint, int] = field(default_factory=dict)
     coins_version: object = None
     coins: tuple[tuple[WalletCoin, ...], dict[bytes, int]] = field(default_factory=lambda: ((), {}))
     sight: Sight | None = None
@@ -169,9 +171,8 @@ class ChannelWatch:
         version = followed.wallet_db.version(), work.funding_inputs
         if version != followed.coins_version:
             followed.coins, followed.coins_version = _read_coins(followed.wallet_db, work), version
-        sight = Sight(
-            tip.height, self._feerate(source, tip), followed.scan.traces(tip.height), *followed.coins
-        )
+        traces, refused = followed.scan.traces(tip.height), dict(followed.refused)
+        sight = Sight(tip.height, self._feerate(source, tip), traces, *followed.coins, refused)
         if followed.sight is None or followed.sight != sight:
             followed.sight = sight
         return followed.sight
@@ -226,18 +227,28 @@ def _broadcast(source: Source, tip: Tip, followed: _Followed, work: ChainWork) -
     }
     offers = followed.offers = {key: offer for key, offer in followed.offers.items() if key in wanted}
     due = [key for key, txs in wanted.items() if _is_due(offers.get(key), tip, txs, now_s)]
+    if not wanted:
+        followed.refused.clear()
     if due:
         key = min(due, key=lambda key: offers[key].at_s if key in offers else 0.0)
         last = offers.get(key)
         # Each HTLC may bring a claim of its own, and the earlier ones need no second offer in one block.
         taken = last.txids if last is not None and last.tip == tip.hash and not last.failure else ()
-        failure = _offer_all(source, [tx for tx in wanted[key] if tx.txid() not in taken])
+        offered = [tx for tx in wanted[key] if tx.txid() not in taken]
+        failures = _offer_all(source, offered)
+        for tx in offered:
+            for coin in fee_coins_of(tx):
+                if tx.txid() in failures:
+                    followed.refused[coin] = tip.height
+                else:
+                    followed.refused.pop(coin, None)
+        failure = next(reversed(failures.values()), "")
         offers[key] = _Offer(tip.hash, tuple(tx.txid() for tx in wanted[key]), now_s, failure)
     return len(due) > 1
 
 
-def _offer_all(source: Source, txs: Sequence[Tx]) -> str:
-    """Broadcast transactions, parents first, and return why one was not taken, or "".
+def _offer_all(source: Source, txs: Sequence[Tx]) -> dict[bytes, str]:
+    """Broadcast transactions, parents first, and return by txid why any were not taken.
 
     A commitment's fee is fixed, so a full mempool takes it only together with its anchor child.
     """
@@ -245,11 +256,11 @@ def _offer_all(source: Source, txs: Sequence[Tx]) -> str:
     failures = {txid: failure for txid, tx in by_txid.items() if (failure := _offer(source, tx))}
     for txid, child in by_txid.items():
         if txid in failures and (parent_txid := child.inputs[0].txid) in failures:
-            del failures[txid]  # it would only say that the parent is missing
+            failures[txid] = failures[parent_txid]  # its own would only say that the parent is missing
             with suppress(ChainFault):
                 source.offer_package(by_txid[parent_txid].to_bytes(), child.to_bytes())
-                del failures[parent_txid]
-    return next(reversed(failures.values()), "")
+                del failures[parent_txid], failures[txid]
+    return failures
 
 
 def _is_due(offer: _Offer | None, tip: Tip, txs: Sequence[Tx], now_s: float) -> bool:

@@ -88,7 +88,8 @@ AT_THE_VERDICT = {
     "policy-onchain-no-channel-push": Rule("A channel that we fund gives the peer nothing.", _HOST),
     "policy-channel-exit-coin": Rule(
         "After an opening or a spend, a rescue too, confirmed coins that no signed transaction uses can pay every "
-        "channel's forced close at `exit_rate`. The change of a funding counts, and other change once it is mined. "
+        "channel's forced close at `exit_rate`. Change counts once it is mined, and that of a funding "
+        "already for its own channel. "
         "Once the wallet makes payments through channels, a spend also keeps what claiming their HTLCs costs.",
         "send the wallet another coin and let it confirm, or close a channel",
     ),

@@ -223,7 +223,7 @@ class Watcher:
         self.reserved, self.doubts_chain, self.records, self.archived = set(), False, [], {}
         secrets = ChannelSecrets(lambda _: parties.shares[index])
         self.claiming = Claiming(
-            self.membership, secrets, self.reserved.__contains__, lambda: self.doubts_chain, self._find
+            self.membership, secrets, lambda: frozenset(self.reserved), lambda: self.doubts_chain, self._find
         )
         for record in records:
             self._apply(record, wallet_id)
@@ -263,6 +263,7 @@ class Watchers:
         self.members = [Watcher(parties, index) for index in range(parties.group.n)]
         self.leader, self.now = ClaimLeader(parties.key), Now(0, 0)
         self.channels, self.feerate, self.conflicts, self.sight = [], 0, {}, None
+        self.refused = {}
         self.fields = {}
         """The rest of the members' state."""
 
@@ -309,7 +310,9 @@ class Watchers:
             for path in ((0, 0), (1, CLOSING_INDEX))
             for outpoint, output in self.chain.unspent(keys.wallet_script(self.parties.group, *path)).items()
         ]
-        self.sight = Sight(tip, self.feerate, self.scan.traces(tip), coins, dict(self.conflicts))
+        self.sight = Sight(
+            tip, self.feerate, self.scan.traces(tip), coins, dict(self.conflicts), dict(self.refused)
+        )
         for member in self.members:
             member.claiming.see(self.sight, self.now)
 

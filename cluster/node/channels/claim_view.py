@@ -11,7 +11,7 @@ from cluster.node.channels.membership import Membership
 from cluster.node.channels.outlook import Outlook
 from lightning import claims, publishing
 from lightning.bolt3.tx import Outpoint, Tx
-from lightning.claim_fees import Held
+from lightning.claim_fees import CoinDoubts, Held
 from lightning.claims import ClaimTag, ClaimTx, Duty
 from lightning.duties import is_our_point
 from lightning.htlc_duties import Knowledge
@@ -30,10 +30,10 @@ class ClaimView:
         self,
         membership: Membership,
         held: Callable[[], Mapping[bytes, Sequence[Held]]],
-        is_reserved: Callable[[Outpoint], bool],
+        doubts: Callable[[], CoinDoubts],
         knowledge: Callable[[bytes, Mapping[bytes, Mapping[int, HtlcClue]]], Knowledge | None],
     ) -> None:
-        self._membership, self._held, self._is_reserved = membership, held, is_reserved
+        self._membership, self._held, self._doubts = membership, held, doubts
         self._knowledge = knowledge
         self.sight: Sight | None = None
         self._points: dict[bytes, bytes] = {}
@@ -66,7 +66,7 @@ class ClaimView:
             for claim in self._unstored:
                 held[claim.channel] = publishing.keep(held.get(claim.channel, ()), claim)
             self._outlook = Outlook(
-                self._membership, self.sight, held, self._points, self._is_reserved, self._knowledge_of
+                self._membership, self.sight, held, self._points, self._doubts(), self._knowledge_of
             )
         return self._outlook
 
@@ -134,7 +134,7 @@ class ClaimView:
             raise Refusal(
                 ClaimTag.PUBLISHED, "the transaction is not the claim that this member builds, signed"
             )
-        if not pricing.replaces(fee_sats, len(others)):
+        if not pricing.replaces(fee_sats, others, outlook.proposal(pricing)):
             return None
         signed = built.signed(built.signatures_in(tx))
         return Held(

@@ -37,7 +37,7 @@ from cluster.records.log import Body
 from lightning import publishing
 from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Outpoint, Tx
-from lightning.claim_fees import Held
+from lightning.claim_fees import CoinDoubts, Held
 from lightning.claims import ClaimTag, ClaimTx
 from lightning.duties import is_anchor_child, is_second_level
 from lightning.htlc_duties import Knowledge
@@ -84,7 +84,7 @@ class ChainWork:
 class Claiming:
     """The claims of one member of one wallet.
 
-    `is_reserved` says whether a payment that this node signed spends a coin. `is_chain_doubted` says whether the
+    `used_coins` returns the inputs of the spends that may still be mined. `is_chain_doubted` says whether the
     node distrusts its chain backend now.
     """
 
@@ -92,12 +92,13 @@ class Claiming:
         self,
         membership: Membership,
         secrets: ChannelSecrets,
-        is_reserved: Callable[[Outpoint], bool],
+        used_coins: Callable[[], frozenset[Outpoint]],
         is_chain_doubted: Callable[[], bool],
         find: Find,
     ) -> None:
         self._membership, self._secrets = membership, secrets
-        self._is_reserved, self._is_chain_doubted = is_reserved, is_chain_doubted
+        self._used_coins, self._is_chain_doubted = used_coins, is_chain_doubted
+        self._doubts = CoinDoubts()
         self._held: dict[bytes, tuple[Held, ...]] = {}
         self._children: set[bytes] = set()
         self.preimages = KnownPreimages(membership)
@@ -319,7 +320,7 @@ class Claiming:
         return self._own.look()
 
     def _new_view(self) -> ClaimView:
-        return ClaimView(self._membership, lambda: self._held, self._is_reserved, self._knowledge)
+        return ClaimView(self._membership, lambda: self._held, lambda: self._doubts, self._knowledge)
 
     def _outdate(self) -> None:
         for view in (self._own, *self._shown.values()):
@@ -337,6 +338,10 @@ class Claiming:
         return Knowledge(self.preimages.by_hash(), accepted, partial(self.past.of, channel_id), clues)
 
     def _refresh(self) -> None:
+        doubts = CoinDoubts(self._used_coins(), self._of_backend.refused if self._of_backend else {})
+        if doubts != self._doubts:
+            self._outdate()
+        self._doubts = doubts
         if self._channels is not self._membership.channels:
             self._channels, self._work, self._searched = self._membership.channels, None, None
             self._outdate()

@@ -11,6 +11,7 @@ from cluster.records.log import Body
 from lightning.log import returning
 from lightning.log.state import Channel, Proposal
 from lightning.values import U32, U63, Bytes32, Sats, Value, decode, encode
+from taproot import OutPoint
 
 
 class Approved(Value, frozen=True, tag="approved"):
@@ -39,11 +40,24 @@ class SignedSpend(Value, frozen=True, tag="signed"):
     channel: Bytes32 | None = None
     change: tuple[U32, Sats] | None = None
 
+    @property
+    def inputs(self) -> frozenset[OutPoint]:
+        """The coins that it spends."""
+        return frozenset(OutPoint(txid, vout) for txid, vout in self.coins)
+
+
+class SpendEnded(Value, frozen=True, tag="ended"):
+    """A block up to `height` spent this `coin` of a signed spend, so that is mined or has lost to a rival."""
+
+    txid: Bytes32
+    coin: tuple[Bytes32, U32]
+    height: U32
+
 
 class Decision(Value, frozen=True):
     """The payload of `channel-verdict`."""
 
-    made: Approved | Abandoned | SignedSpend
+    made: Approved | Abandoned | SignedSpend | SpendEnded
 
 
 class Decisions:
@@ -54,8 +68,9 @@ class Decisions:
         self.approved: dict[Proposal, Approved] = {}
         self.abandoned: set[bytes] = set()
         self.signed: dict[bytes, SignedSpend] = {}
+        self.ended: dict[bytes, SpendEnded] = {}
 
-    def store(self, made: Approved | Abandoned | SignedSpend, turn: Turn) -> None:
+    def store(self, made: Approved | Abandoned | SignedSpend | SpendEnded, turn: Turn) -> None:
         """Store a decision. It takes effect when the record is applied."""
         record = ChannelVerdictRecord(turn.now.wall_ms, encode(Decision(made)))
         turn.store(record, self._membership.wallet_id)
@@ -71,6 +86,8 @@ class Decisions:
                 self.abandoned.add(made.channel)
             case SignedSpend():
                 self.signed[made.txid] = made
+            case SpendEnded():
+                self.ended[made.txid] = made
 
     def needs(self, entry: Body) -> bool:
         """Return False for a verdict that never entered the log and no longer can."""

@@ -12,6 +12,7 @@ from cluster.judge.chain_report import ChainReport, WalletOnChain
 from cluster.judge.judgement import Gated, Judge
 from cluster.machine.turn import Turn
 from cluster.node.channels.decisions import Decisions, SignedSpend
+from cluster.node.channels.exit_coins import ExitCoins, exit_coins, new_ends, possible_spends
 from cluster.node.channels.membership import Membership
 from cluster.requests.subject import Subject
 from lightning.bolt3 import wire_channel_id
@@ -55,7 +56,8 @@ class FundingGate:
         self._judge = judge
         self._decisions = decisions
         self._views = views
-        self._covered: tuple[object, int] = None, 0
+        self._coins: tuple[object, ExitCoins] | None = None
+        self._searched: object = None
         self.proven: ChainReport | None = None
         """The wallet by attested blocks, while this member watches by oracles and that view is fresh."""
 
@@ -70,7 +72,7 @@ class FundingGate:
             reasons += self._shape(channel, spend)
         exits = [other for other in self._membership.channels if other is channel or self.needs_exit(other)]
         if exits:
-            reasons += self._exit_coins(exits, spend, is_funding=channel is not None)
+            reasons += self._keeps_exit_coins(exits, self._as_signed(spend))
         line = ""
         if channel is not None:
             proposal = channel.proposal
@@ -85,18 +87,19 @@ class FundingGate:
 
     def note_signed(self, subject: Subject, turn: Turn) -> None:
         """Store that a spend is signed, in the same commit as this member's signature."""
-        spend, channel = subject.spend, self._funded_by(subject.spend)
-        if spend.txid in self._decisions.signed:
-            return
-        change = spend.change_outputs[0] if channel is not None and spend.change_outputs else None
-        signed = SignedSpend(
+        if subject.spend.txid not in self._decisions.signed:
+            self._decisions.store(self._as_signed(subject.spend), turn)
+
+    def _as_signed(self, spend: Spend) -> SignedSpend:
+        channel = self._funded_by(spend)
+        change = max(spend.change_outputs if channel else (), key=lambda out: out.amount_sats, default=None)
+        return SignedSpend(
             spend.txid,
             tuple((coin.outpoint.txid, coin.outpoint.vout) for coin in spend.inputs),
             tuple(output.script_pubkey for output in spend.outputs_to_others),
             None if channel is None else channel.id,
             None if change is None else (change.index, change.amount_sats),
         )
-        self._decisions.store(signed, turn)
 
     # This member's view.
 
@@ -158,37 +161,44 @@ class FundingGate:
             return channel.proposal.sats if channel.stage is Stage.CLOSED else 0
         return view.waiting_sats if view.closing_height else 0
 
-    def free_coins_sats(self, wallet: WalletOnChain, without: frozenset[OutPoint] = frozenset()) -> list[int]:
-        """Return the amounts of the confirmed coins, and of the change of fundings, that no signed spend uses."""
-        unconfirmed = self._unconfirmed(wallet)
-        used = without.union(*map(_coins, self._possible(wallet)))
-        coins = {point: amount_sats for point, (_, amount_sats) in wallet.outputs.items()}
-        for spend in unconfirmed:
-            # Of rival spends only one is mined, and it may be the one without change.
-            rivals = without.union(*(_coins(other) for other in unconfirmed if other is not spend))
-            if spend.change is not None and rivals.isdisjoint(_coins(spend)):
-                coins[OutPoint(spend.txid, spend.change[0])] = spend.change[1]
-        return [amount_sats for point, amount_sats in coins.items() if point not in used]
+    def exit_coins(self) -> ExitCoins:
+        """Return the coins that exits can spend. Without a view of the wallet, none is free."""
+        wallet, decisions = self.on_chain or WalletOnChain(), self._decisions
+        inputs = wallet, self.tip, len(decisions.signed), len(decisions.ended), list(self._unheard_fundings())
+        if self._coins is None or inputs != self._coins[0]:  # a member reports after every message
+            self._coins = inputs, exit_coins(wallet, self._possible(wallet))
+        return self._coins[1]
 
     def channels_covered(self) -> int | None:
         """Return in how many channels at once the free coins can claim HTLCs, or None without a view of them."""
-        wallet, profile = self.on_chain, self._judge.profiles.profile_for(self._membership.wallet_id)
-        if wallet is None:
+        if self.on_chain is None:
             return None
-        inputs = wallet, profile, tuple(self._decisions.signed)
-        if inputs != self._covered[0]:  # a member reports after every message
-            self._covered = inputs, channels_covered(profile, MAX_HTLCS, self.free_coins_sats(wallet))
-        return min(self._covered[1], MAX_CHANNELS)
+        profile = self._judge.profiles.profile_for(self._membership.wallet_id)
+        return min(channels_covered(profile, MAX_HTLCS, self.exit_coins().free_sats), MAX_CHANNELS)
+
+    def tick(self, turn: Turn) -> None:
+        """Store which signed spends the chain has ended."""
+        wallet = self.on_chain
+        inputs = wallet, len(self._decisions.signed), len(self._decisions.ended)
+        if wallet is not None and inputs != self._searched:
+            self._searched = inputs
+            for end in new_ends(self._decisions, wallet, self.tip):
+                self._decisions.store(end, turn)
 
     def _possible(self, wallet: WalletOnChain) -> list[SignedSpend]:
-        """Return the signed spends that neither are mined nor conflict with a recent block."""
-        spent = wallet.spent or frozenset()
-        return [spend for spend in self._decisions.signed.values() if spent.isdisjoint(_coins(spend))]
+        unheard = (spend for spend in self._unheard_fundings() if spend.inputs <= wallet.coins.keys())
+        return [*possible_spends(self._decisions, wallet, self.tip), *unheard]
 
-    def _unconfirmed(self, wallet: WalletOnChain) -> list[SignedSpend]:
-        return [
-            spend for spend in self._possible(wallet) if not wallet.coins.keys().isdisjoint(_coins(spend))
-        ]
+    def _unheard_fundings(self) -> Iterator[SignedSpend]:
+        """Yield the log's fundings that may have been signed before this member joined or lost records."""
+        decisions = self._decisions
+        for channel in self._membership.state.channels:
+            terms = channel.terms
+            if terms is None or not channel.funding_inputs or terms.txid in decisions.signed:
+                continue
+            would_know = channel.proposal in decisions.approved and not decisions.may_have_forgotten(channel)
+            if channel.stage is Stage.FUNDING and channel.ours and not would_know:
+                yield SignedSpend(terms.txid, channel.funding_inputs, (), channel.id)
 
     def _has_exit(self, channel: Channel) -> bool:
         certified = self._membership.state.channel(channel.id)
@@ -271,7 +281,7 @@ class FundingGate:
             signed = self._decisions.signed.get(terms.txid)
             if (
                 signed is not None
-                and not _coins(signed).isdisjoint(_inputs(spend))
+                and not signed.inputs.isdisjoint(_inputs(spend))
                 and self.needs_exit(channel)
             ):
                 text = "it spends a coin of a signed funding transaction, which is never replaced; use other coins"
@@ -284,18 +294,20 @@ class FundingGate:
         if self._funded_by(spend) is None and not coin_ids.isdisjoint(membership.newest.used_ids):
             yield _GIVEN_UP
 
-    def _exit_coins(self, exits: list[Channel], spend: Spend, *, is_funding: bool) -> Iterator[Reason]:
-        wallet = self.on_chain
+    def _keeps_exit_coins(self, exits: list[Channel], spend: SignedSpend) -> Iterator[Reason]:
+        wallet, is_funding = self.on_chain, spend.channel is not None
         if wallet is None:
             yield _NO_VIEW
             return
-        coins = self.free_coins_sats(wallet, _inputs(spend))
-        if is_funding and not self._has_rival(wallet, spend):
-            coins.append(spend.change_sats)
+        if is_funding and not spend.inputs <= wallet.coins.keys():
+            return  # `_shape` makes it wait
         profile = self._judge.profiles.profile_for(self._membership.wallet_id)
-        limits = [each.proposal.limits.max_htlcs for each in exits]
-        for tag, text in exit_violations(profile, limits, coins, *self._htlcs(limits, is_funding=is_funding)):
-            yield _refusal(tag, text)
+        for channels, coins in exit_coins(wallet, [*self._possible(wallet), spend]).cases(exits):
+            limits = [each.proposal.limits.max_htlcs for each in channels]
+            htlcs = self._htlcs(limits, is_funding=is_funding)
+            for tag, text in exit_violations(profile, limits, coins, *htlcs):
+                yield _refusal(tag, text)
+                return
 
     def _htlcs(self, limits: list[int], *, is_funding: bool) -> tuple[int, int]:
         """Return for how many incoming and outgoing HTLCs the wallet keeps coins.
@@ -308,26 +320,18 @@ class FundingGate:
         incoming = at_stake if is_funding or state.rules < PAYMENT_RULES else sum(limits)
         return incoming, sum(len(paying.parts) for paying in state.payments)
 
-    def _has_rival(self, wallet: WalletOnChain, spend: Spend) -> bool:
-        others = (other for other in self._possible(wallet) if other.txid != spend.txid)
-        return any(not _coins(other).isdisjoint(_inputs(spend)) for other in others)
-
     def _signers(self, spend: Spend) -> int:
         """Return how many members must sign, so that an honest one knows of every spend that is not yet mined.
 
         Two quorums of w have an honest member in common, but three need not. So a spend beside another needs all.
         """
-        group, wallet = self._membership.group, self.on_chain
-        others = () if wallet is None else self._unconfirmed(wallet)
-        return group.w if all(_coins(other) <= _inputs(spend) for other in others) else group.n
+        group, wallet = self._membership.group, self.on_chain or WalletOnChain()
+        others = (it for it in self._possible(wallet) if not wallet.coins.keys().isdisjoint(it.inputs))
+        return group.w if all(other.inputs <= _inputs(spend) for other in others) else group.n
 
 
 def _refusal(tag: str, text: str) -> Reason:
     return Reason(tag, 0, text, Outcome.REFUSE)
-
-
-def _coins(spend: SignedSpend) -> frozenset[OutPoint]:
-    return frozenset(OutPoint(txid, vout) for txid, vout in spend.coins)
 
 
 def _inputs(spend: Spend) -> frozenset[OutPoint]:

@@ -216,12 +216,22 @@ class Judging:
             )
         others = [channel.proposal for channel in self._live_channels()]
         others += (old.proposal for old in one_for_each_book(self.decisions.pending_beside(proposal)))
-        coins = self.gate.free_coins_sats(wallet)
-        if proposal.we_fund:  # its funding can join all coins in one change; the gate checks the real one
+        held = self.gate.exit_coins()
+        exits = [channel for channel in self._live_channels() if self.gate.needs_exit(channel)]
+        funded = [channel.proposal for channel in exits if channel.id not in held.change_sats]
+        coins = [*held.free_sats, *held.change_sats.values()]
+        if proposal.we_fund:
+            # The gate checks the real funding, but by then a book is used up. At best, that leaves every coin
+            # which it can do without until it is mined, and then all the rest in one change.
+            spare_sats = sum(held.free_sats) - proposal.sats
+            self._check_exits(funded, [sats for sats in held.free_sats if sats <= spare_sats])
             coins = [max(0, sum(coins) - proposal.sats)]
-        _refuse(
-            exit_violations(self._profile, [each.limits.max_htlcs for each in (*others, proposal)], coins)
-        )
+        else:
+            self._check_exits([*funded, proposal], held.free_sats)
+        self._check_exits([*others, proposal], coins)
+
+    def _check_exits(self, channels: Iterable[Proposal], coins_sats: Iterable[int]) -> None:
+        _refuse(exit_violations(self._profile, [each.limits.max_htlcs for each in channels], coins_sats))
 
     def ask_abandon(self, order: AskAbandon, turn: Turn) -> Judged:
         """Promise never to sign our funding of a channel. Raise Refusal if this member may have signed it."""

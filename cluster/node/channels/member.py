@@ -43,7 +43,6 @@ from lightning.log.certificates import sign_verdict
 from lightning.log.state import Stage
 from lightning.log.steps import Entry, Fact, FactKind, Verdict
 from lightning.values import MAX_CHANNELS, Refusal
-from taproot import OutPoint
 
 if TYPE_CHECKING:
     from cluster.node.channels.shared_chain import SharedChain
@@ -96,7 +95,7 @@ class Member:
         self._judge, self._maybe_older = judge, maybe_older
         self.signer = ChannelSigner(membership, secrets)
         self.claiming = Claiming(
-            membership, secrets, self._is_reserved, lambda: bool(chain.fault), records.find
+            membership, secrets, self._used_coins, lambda: bool(chain.fault), records.find
         )
         self.retiring = Retiring(membership, self.claiming.past)
         self._failures = FailureCheck(membership, judge, self.claiming)
@@ -125,8 +124,8 @@ class Member:
         self.retiring.check(entry)
         self._failures.check(entry, now)
 
-    def _is_reserved(self, coin: Outpoint) -> bool:
-        return bool(self._judge.book_of(self.membership.wallet_id).conflicting([OutPoint(*coin)]))
+    def _used_coins(self) -> frozenset[Outpoint]:
+        return self.judging.gate.exit_coins().used
 
     def apply(self, entry: Body) -> None:
         """Pass a new or replayed record of this wallet to every part."""
@@ -150,6 +149,7 @@ class Member:
     def report(self, turn: Turn) -> Report:
         """Return what the coordinators must know of this member, and tell its owner of new warnings."""
         self.hosts.follow(turn)
+        self.judging.gate.tick(turn)
         self.claiming.remember(turn)
         self.closes.tick(turn)
         self.stakes.tick(turn)

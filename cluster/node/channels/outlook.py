@@ -9,12 +9,12 @@ from functools import cached_property
 from cluster.node.channels.membership import Membership
 from lightning.bolt3.commitment import is_marked
 from lightning.bolt3.tx import Outpoint, Tx
-from lightning.claim_fees import URGENT_BLOCKS, Held, Pricing
+from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing
 from lightning.claims import Duty
 from lightning.duties import Standing, our_commitment
 from lightning.htlc_deadlines import htlc_facts, overdue
 from lightning.htlc_duties import HtlcOutputs, Knowledge
-from lightning.log.state import Channel
+from lightning.log.state import Channel, Stage
 from lightning.log.steps import Fact, Verdict
 from lightning.sightings import Sight, watch_of
 from lightning.values import MAX_CHANNELS
@@ -48,11 +48,15 @@ class Outlook:
         sight: Sight,
         held: Mapping[bytes, Sequence[Held]],
         points: Mapping[bytes, bytes],
-        is_reserved: Callable[[Outpoint], bool],
+        doubts: CoinDoubts,
         knowledge_of: Callable[[bytes], Knowledge | None],
     ) -> None:
         self.sight = sight
-        self._membership, self._held, self._is_reserved = membership, held, is_reserved
+        self._membership, self._held = membership, held
+        # This member may have slept while the others signed a funding.
+        unmined = (channel for channel in membership.channels if channel.stage is Stage.FUNDING)
+        funding = {coin for it in unmined if it.id not in sight.conflicts for coin in it.funding_inputs}
+        self._doubts = CoinDoubts(doubts.used | funding, doubts.refused)
         self._standings: dict[bytes, Standing] = {}
         for channel in membership.channels:
             trace = sight.traces.get(channel.id)
@@ -85,6 +89,10 @@ class Outlook:
     def pricings(self, channel_id: bytes) -> Sequence[Pricing]:
         """Return the channel's duties with their fees."""
         return self._pricings.get(channel_id, ())
+
+    def proposal(self, pricing: Pricing) -> Claim | None:
+        """Return the claim that the member wants signed now for one of its duties, or None."""
+        return next(claim for priced, claim in self._proposals if priced is pricing)
 
     def coins_kept_from(self, duty: Duty) -> set[Outpoint]:
         """Return the coins of more urgent claims. A leader could else spend them on another claim in each block."""
@@ -138,7 +146,7 @@ class Outlook:
         claim = next((item for item in held if (item.kind, item.vout) == (duty.kind, duty.vout)), None)
         published = (item for item in held if item.kind is None)
         parents = [item.height for item in published if item.tx.txid() == duty.source.spend.txid]
-        return Pricing(duty, self.sight, claim, min(parents, default=0))
+        return Pricing(duty, self.sight, claim, min(parents, default=0), self._doubts)
 
     @cached_property
     def _views(self) -> tuple[ChannelView, ...]:
@@ -174,17 +182,14 @@ class Outlook:
         """Each duty and its claim, the most urgent first. No two share a coin, or they would replace each other."""
         pricings = [pricing for listed in self._pricings.values() for pricing in listed]
         pricings.sort(key=lambda pricing: self._urgency(pricing.duty))
-        reserved = self._reserved() if self.needs_coins else set()
         users = {spend.outpoint: p.duty for p in reversed(pricings) if p.held for spend in p.held.tx.inputs}
         proposals = []
         for pricing in pricings:
             duty, urgency = pricing.duty, self._urgency(pricing.duty)
             busy = {outpoint: user for outpoint, user in users.items() if user is not duty}
-            claim = pricing.propose(busy, reserved)
+            claim = pricing.propose(busy)
             if claim is None and duty.kind.needs_coins:  # a less urgent claim does not keep the last coin
-                claim = pricing.propose(
-                    {c for c, user in busy.items() if self._urgency(user) <= urgency}, reserved
-                )
+                claim = pricing.propose({c for c, user in busy.items() if self._urgency(user) <= urgency})
             users.update(dict.fromkeys(claim.fee_coins if claim else (), duty))
             proposals.append((pricing, claim))
         return proposals
@@ -201,10 +206,6 @@ class Outlook:
             return 1, -(duty.urgent_sats or duty.secured_sats)
         return 2, -duty.secured_sats
 
-    def _reserved(self) -> set[Outpoint]:
-        funding = {outpoint for channel in self._membership.channels for outpoint in channel.funding_inputs}
-        return funding | {coin.outpoint for coin in self.sight.coins if self._is_reserved(coin.outpoint)}
-
     @cached_property
     def _warnings(self) -> tuple[str, ...]:
         warnings = []
@@ -216,7 +217,7 @@ class Outlook:
                 )
             if any(pricing.lacks_coins() for pricing in self._pricings[key]):
                 warnings.append(
-                    f"{name}: no confirmed coin can pay for its forced close; fund the channel wallet"
+                    f"{name}: no confirmed, unused coin can pay for its forced close; fund the channel wallet"
                 )
         return tuple(warnings)
 

@@ -9,6 +9,7 @@ from cluster.judge.chain_report import Spent
 from lightning.bolt3.tx import Output
 from lightning.claim_fees import URGENT_BLOCKS
 from lightning.claims import ClaimTag
+from lightning.log.state import Stage
 from lightning.publishing import MAX_CLOSES, unconfirmed
 from lightning.terms import Balances
 from lightning.views import ClaimKind
@@ -136,7 +137,8 @@ def test_an_anchor_child_takes_only_confirmed_wallet_coins_and_returns_them(worl
 def test_an_anchor_child_avoids_the_coins_of_signed_payments_unless_it_has_no_other(world):
     first, second, third = exiting(world, 20_000, 30_000, 40_000)
     world.members[0].reserved.add(first)
-    world.set(funding_inputs=(second,))
+    waiting = world.parties.channel(b"f" * 32, world.chain.height, index=1, stage=Stage.FUNDING)
+    world.add(replace(waiting, funding_inputs=(second,)))
     assert world.report().claims[0].fee_coins == (third,)
     world.members[0].reserved.add(third)
     world.look()

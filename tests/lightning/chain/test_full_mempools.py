@@ -40,7 +40,7 @@ def world(tmp_path_factory):
 
 
 def failure_of(world, source):
-    followed = SimpleNamespace(scan=world.scan, offers={})
+    followed = SimpleNamespace(scan=world.scan, offers={}, refused={})
     _broadcast(source, world.chain.follow(), followed, world.members[0].claiming.chain_work())
     return followed.offers[world.channel.id].failure
 

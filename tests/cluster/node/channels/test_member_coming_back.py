@@ -260,6 +260,7 @@ def test_a_member_neither_funds_nor_gives_up_a_channel_from_before_its_return_an
         world.commit(Open(proposal, verdicts, world._named(0)))
     assert world.refusal(world.ask(proposal), "node3") == Tag.LOG_VERDICTS
     later = replace(proposal, last_height=world.state.height + MAX_ENTRIES_AHEAD)
+    world.give(1_000_000)  # it cannot know whether the funding has taken the first coin
     assert world.refusal(world.ask(later), "node3") is None
 
 
