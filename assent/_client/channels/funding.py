@@ -7,14 +7,17 @@ of the channel's id, and its `reference` is the peer and the amount, by which a 
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
+from heapq import nlargest
 
 from assent._client.fees import Fee
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, life_ms
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
+from assent._client.payments.coins import CoinSet, Use
 from assent._client.payments.drafting import AttemptTerms, record_of, selector_for
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.repeats import was_broadcast
@@ -23,15 +26,25 @@ from assent._client.state import SyncedWallet
 from cluster.errors import ChainError
 from cluster.records.payments import PaymentKind, Role, StopReason, StopRecord
 from curve import tagged_hash
+from lightning.values import MAX_HTLCS
+from policy.judging.exit_coins import FEE_COINS, channels_covered
 from policy.profile.wording import sats
 from taproot import CHANGE, Coin, WalletPath
 from taproot import Payment as Output
 from taproot.choose import Draft
 
-__all__ = ["Funding", "channel_of", "funding_of", "load", "release", "withdraw"]
+__all__ = ["Funding", "channel_of", "exit_coins_sats", "funding_of", "load", "release", "withdraw"]
 
 _LEAST_EXIT_SATS = 2_000
 """What an exit costs at the lowest fee rate. The members' policies demand more, and say how much."""
+
+
+def exit_coins_sats(coins: CoinSet, without: Collection[Coin] = ()) -> list[int]:
+    """Return the amounts of the coins that can pay for a forced close, as far as this client knows."""
+    spent = {coin.outpoint for coin in without}
+    # Members pay with a frozen coin too, but never with unconfirmed change.
+    unused = (*coins.by_use[Use.AVAILABLE], *coins.by_use[Use.FROZEN])
+    return [it.coin.amount_sats for it in unused if it.height and it.ripe and it.coin.outpoint not in spent]
 
 
 def channel_of(wallet: SyncedWallet, payment_id: bytes, reference: bytes) -> bytes:
@@ -109,8 +122,31 @@ class Funding:
 
     def preview(self, rate_kvb: int) -> tuple[Draft, int]:
         """Return a draft with the fee and the coins, and what stays in the wallet. Raise ChainError if too little."""
+        return self._preview(refresh(self.wallet.ledger), rate_kvb, ())
+
+    def leaving_exit_coins(self, shown: Draft, rate_kvb: int, channels: int) -> tuple[Draft, int] | None:
+        """Return a preview that leaves more for the exits of this many channels, if `shown` leaves too little."""
+        state = refresh(self.wallet.ledger)
+        selector = self._selector(state, rate_kvb, None)
+
+        def left(draft: Draft) -> list[int]:
+            return nlargest(FEE_COINS, exit_coins_sats(selector.coins, draft.coins))
+
+        if channels_covered(None, MAX_HTLCS, left(shown)) >= channels:
+            return None
+        coins = sorted((held.coin for held in selector.candidates.values()), key=lambda it: -it.amount_sats)
+        spare_sats, spared, best = sum(it.amount_sats for it in coins) - self.amount_sats, list[Coin](), None
+        for coin in coins:
+            if len(spared) < FEE_COINS and coin.amount_sats < spare_sats:
+                with suppress(ChainError):
+                    best = self._preview(state, rate_kvb, [*spared, coin])
+                    spared.append(coin)
+                    spare_sats -= coin.amount_sats
+        return best if best is not None and sum(left(best[0])) > sum(left(shown)) else None
+
+    def _preview(self, state: PaymentState, rate_kvb: int, spared: Sequence[Coin]) -> tuple[Draft, int]:
         script = self.wallet.known.wallet.public.script(WalletPath(CHANGE, 0))  # as long as a funding script
-        return self._draft(refresh(self.wallet.ledger), script, rate_kvb, None, ())
+        return self._draft(state, script, rate_kvb, None, (), spared)
 
     def hold(self, payment_id: bytes, script: bytes, rate_kvb: int, closing_index: int, shown: Draft) -> None:
         """Draft the transaction that pays `script` like the preview `shown`, and store it without an instruction."""
@@ -147,6 +183,7 @@ class Funding:
         rate_kvb: int,
         closing_index: int | None,
         shown: Sequence[Coin],
+        spared: Sequence[Coin] = (),
     ) -> tuple[Draft, int]:
         selector = self._selector(state, rate_kvb, closing_index)
         replaced = self._replaced()
@@ -158,8 +195,13 @@ class Funding:
         inputs = selector.conflicting(guards, kept if selector.candidates.keys() >= set(kept) else ())
         required = [selector.candidates[outpoint].coin for outpoint in inputs]
         name = self.wallet.known.wallet.charter.name
+        usable = {
+            point: it for point, it in selector.candidates.items() if point in inputs or it.coin not in spared
+        }
         try:
-            draft = selector.pay(required, [Output(script, self.amount_sats)], confirmed_only=True)
+            draft = replace(selector, candidates=usable).pay(
+                required, [Output(script, self.amount_sats)], confirmed_only=True
+            )
         except ChainError as error:
             if error.code != "insufficient-funds":
                 raise

@@ -125,6 +125,7 @@ class _Opener:
                 if warn_if_host_needed(link, status, wallet.progress) and self._rate_kvb and command.confirm:
                     command.confirm()
                 self._confirm()
+                self._leave_exit_coins(status)
                 payment_id = self._negotiate(link, status)
             command.payment_id = payment_id
             if load(wallet, payment_id)[1].is_held:
@@ -135,9 +136,18 @@ class _Opener:
     def _confirm(self) -> None:
         if self._rate_kvb:
             return
-        wallet, (node_id, address) = self.command.wallet, self.opening.peer
-        self._rate_kvb = choose_rate(wallet, self.opening.fee)
-        self._shown, left_sats = self.funding.preview(self._rate_kvb)
+        self._rate_kvb = choose_rate(self.command.wallet, self.opening.fee)
+        self._show(*self.funding.preview(self._rate_kvb))
+
+    def _leave_exit_coins(self, status: Status) -> None:
+        """Choose other coins if the open channels need these. The first preview is made before the host is asked."""
+        assert self._shown is not None  # the user has confirmed it
+        channels = sum(it.stage in {Stage.FUNDING, Stage.FUNDED} for it in status.state.channels)
+        if better := self.funding.leaving_exit_coins(self._shown, self._rate_kvb, channels):
+            self._show(*better)
+
+    def _show(self, draft: Draft, left_sats: int) -> None:
+        wallet, (node_id, address), self._shown = self.command.wallet, self.opening.peer, draft
         wallet.progress(
             OpeningPlanned(node_id.hex(), address, self.opening.amount_sats, self._shown.fee_sats, left_sats)
         )
