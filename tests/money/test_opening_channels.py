@@ -11,6 +11,7 @@ from worlds.paper_money import Pocket, a_home
 
 from assent._client.channels.cancelling import tidying
 from assent._client.channels.funding import withdraw
+from assent._client.channels.health import free_coins_sats
 from assent._client.channels.host_reliance import HostNeeded
 from assent._client.channels.verifying import check_fundable
 from assent._client.payment_state.ledger import Ledger
@@ -151,6 +152,30 @@ def test_a_repeat_opens_a_second_channel_only_with_again(host):
     second = host.open("--again")
     assert host.open("--again")["id"] == second["id"] != first["id"]
     assert host.count(OpenChannel) == 2
+
+
+def test_a_further_funding_leaves_the_coins_that_the_open_channel_needs(host):
+    host.open(amount=f"{COIN_SATS - 600_000}sat")
+    host.confirm()
+    for sats in (20_000, 20_000, 200_000):
+        host.pocket.earn(sats)
+    # Two inputs would be cheapest, and would leave only the two small coins.
+    host.open(amount="630000sat")
+    [funding] = host.pocket.node.pool.values()
+    assert sum(sats for _, sats in funding.pays) < 640_000
+
+
+def test_the_client_counts_no_unconfirmed_change_as_an_exit_coin(host, monkeypatch):
+    seen, sync = [], PaymentCommand.sync
+
+    def look(command):
+        sync(command)
+        seen.append(free_coins_sats(command.wallet, 1))
+
+    monkeypatch.setattr(PaymentCommand, "sync", look)
+    host.open()
+    host.open()
+    assert (seen[0], seen[-1]) == ([COIN_SATS], [])
 
 
 def test_only_a_certified_close_lets_a_repeat_open_another(host):

@@ -8,8 +8,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 
+from assent._client.channels.funding import exit_coins_sats
 from assent._client.channels.host_link import HostLink
-from assent._client.payments.coins import Use, classify
+from assent._client.payments.coins import classify
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, stored_wallet
 from cluster.admin.channel_figures import (
@@ -64,9 +65,7 @@ def free_coins_sats(wallet: SyncedWallet, tip: int) -> list[int] | None:
         return None
     state = wallet.ledger.state()
     with wallet.book.reading():
-        by_use = classify(wallet, state).by_use
-    # Members pay for an exit with a frozen coin too.
-    return [held.coin.amount_sats for held in (*by_use[Use.AVAILABLE], *by_use[Use.FROZEN])]
+        return exit_coins_sats(classify(wallet, state))
 
 
 def without_host(wallet: Wallet, last: ChannelHealth | None) -> ChannelHealth:
