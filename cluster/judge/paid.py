@@ -7,6 +7,7 @@ that has ended. The record index finds those by payment hash, intent and payee.
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field
 
@@ -36,6 +37,11 @@ class _Wallet:
     since_ms: int = 0
     tally: Tally | None = None
     tally_since_ms: int = 0
+    is_over: Callable[[PaymentBooked], bool] = lambda booked: False
+
+    def open_before(self, at_ms: int) -> Iterator[Paid]:
+        old = (booked for booked in self.open.values() if booked.budget_ms < at_ms)
+        return (_row(booked) for booked in old if not self.is_over(booked))
 
 
 class PaidByChannel:
@@ -53,6 +59,10 @@ class PaidByChannel:
     def open_of(self, wallet_id: bytes) -> Mapping[bytes, PaymentBooked]:
         """Return a wallet's payments whose end this node has not seen, by request id, oldest first."""
         return self._of(wallet_id).open
+
+    def follow_log(self, wallet_id: bytes, is_over: Callable[[PaymentBooked], bool]) -> None:
+        """Take the function that tells whether the wallet's log can no longer pay an open booking."""
+        self._of(wallet_id).is_over = is_over
 
     # Records.
 
@@ -132,7 +142,7 @@ class PaidByChannel:
             )
             for booked in wallet.open.values():
                 wallet.tally.add(_row(booked), booked.height)
-        wallet.tally.ahead_ms = ahead_ms
+        wallet.tally.ahead_ms, wallet.tally.open_before = ahead_ms, wallet.open_before
         return wallet.tally
 
     def unfailed(self, payment_hash: bytes) -> bytes | None:
@@ -151,7 +161,7 @@ class PaidByChannel:
         return self.unfailed(payment_hash) == request_id
 
     def known_of(self, facts: Facts, subject: Subject) -> Facts:
-        """Add to a request's facts what payments through channels have used: its invoices, payees and intent."""
+        """Add to a request's facts what payments through channels have used: invoices, payees, intent, budgets."""
         spend, wallet_id = subject.spend, subject.wallet.wallet_id
         lockups = dict(facts.lockups)
         for payment_hash in lockups:
@@ -163,7 +173,17 @@ class PaidByChannel:
         )
         booked = None if facts.intent is None else next(self._find(intent_mark(facts.intent.id)), None)
         used_by = booked.spend_id if isinstance(booked, PaymentBooked) else None
-        return replace(facts, lockups=lockups, paid_by_channel=paid, intent_paid_by=used_by)
+        book, clock = facts.book, facts.clock
+        if (
+            subject.is_channel_payment
+            and clock is not None
+            and book is not None
+            and book.payments is not None
+        ):
+            book = dataclasses.replace(
+                book, payments=book.payments.with_open_made(clock.now_ms, facts.height)
+            )
+        return replace(facts, book=book, lockups=lockups, paid_by_channel=paid, intent_paid_by=used_by)
 
     def _find(self, mark: bytes) -> Iterator[Body]:
         yield from reversed(self._recent.get(mark, ()))

@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
+from copy import copy
 
 from msgspec import Struct
 
@@ -43,6 +44,14 @@ def rolled_up(rows: Iterable[Paid], span_ms: int = MINUTE_MS) -> list[Paid]:
     return sorted(merged.values(), key=lambda row: row.at_ms)
 
 
+def _costs(row: Paid) -> dict[Scope, int]:
+    costs = dict.fromkeys((WALLET, Scope.initiator(row.initiator)), row.sats + row.fee_sats)
+    costs[Scope.recipient(row.payee)] = row.sats
+    if row.grant:
+        costs[Scope.grant(row.grant)] = row.sats
+    return costs
+
+
 class _Minutes:
     """Running totals by minute. `totals[i]` is the amount, count and fees of the minutes before `minutes[i]`."""
 
@@ -70,10 +79,13 @@ class Tally:
     """Sums payments by minute for each scope. A payment counts in a window if any part of its minute does.
 
     Rows are dated by the policy clock, and windows by the wall clock, which is `ahead_ms` behind it.
+    `open_before` yields the rows from before a policy time that can still be paid.
     """
 
     def __init__(self, rows: Iterable[Paid] = ()) -> None:
         self.ahead_ms = 0
+        self.open_before: Callable[[int], Iterable[Paid]] = lambda at_ms: ()
+        self._now: tuple[int, int | None] | None = None
         self._last: tuple[int, int | None] | None = None
         self._scopes: dict[Scope, _Minutes] = {}
         self._by_all: dict[bytes, _Minutes] = {}
@@ -104,19 +116,36 @@ class Tally:
             minutes.add(row.at_ms // MINUTE_MS, sign * sats, sign * row.count, sign * row.fee_sats)
 
     def _series(self, row: Paid) -> Iterator[tuple[_Minutes, int]]:
-        costs = [(scope, row.sats + row.fee_sats) for scope in (WALLET, Scope.initiator(row.initiator))]
-        costs.append((Scope.recipient(row.payee), row.sats))
-        if row.grant:
-            costs.append((Scope.grant(row.grant), row.sats))
-            if row.is_by_all:
-                yield self._by_all.setdefault(row.grant, _Minutes()), row.sats
-        for scope, sats in costs:
+        if row.grant and row.is_by_all:
+            yield self._by_all.setdefault(row.grant, _Minutes()), row.sats
+        for scope, sats in _costs(row).items():
             yield self._scopes.setdefault(scope, _Minutes()), sats
+
+    def with_open_made(self, now_ms: int, height: int | None = None) -> Tally:
+        """Return a view in which each payment that can still be paid counts as made at this wall time and height.
+
+        A verdict does not expire with time, so a host could otherwise save up the budgets of many windows.
+        """
+        view = copy(self)
+        view._now = now_ms + self.ahead_ms, height
+        return view
+
+    def _carried(self, minute: int, scope: Scope) -> list[Paid]:
+        """Return the rows from before a window's first minute that count in it all the same."""
+        rows = () if self._now is None else self.open_before(minute * MINUTE_MS)
+        return [row for row in rows if scope in _costs(row)]
 
     def usage(self, start_ms: int, scope: Scope = WALLET) -> Usage:
         """Return the amount, count and fees of the payments in `scope` since `start_ms`."""
-        minutes = self._scopes.get(scope)
-        return Usage() if minutes is None else minutes.since((start_ms + self.ahead_ms) // MINUTE_MS)
+        if scope not in self._scopes:
+            return Usage()
+        first = (start_ms + self.ahead_ms) // MINUTE_MS
+        usage, carried = self._scopes[scope].since(first), self._carried(first, scope)
+        return Usage(
+            usage.sum_sats + sum(_costs(row)[scope] for row in carried),
+            usage.count + len(carried),
+            usage.fees_sats + sum(row.fee_sats for row in carried),
+        )
 
     def by_all(self, grant_id: bytes) -> Usage:
         """Return the totals of the payments under a grant that every member had to approve."""
@@ -128,14 +157,14 @@ class Tally:
         if scope not in self._payees:
             return 0
         (newest, minutes), first = self._payees[scope], (start_ms + self.ahead_ms) // MINUTE_MS
-        return minutes.since(first).count - sum(
-            payee in newest and newest[payee] >= first for payee in besides
-        )
+        carried = {row.payee for row in self._carried(first, scope) if newest[row.payee] < first}
+        known = sum(payee in carried or (payee in newest and newest[payee] >= first) for payee in besides)
+        return minutes.since(first).count + len(carried) - known
 
     @property
     def last(self) -> Booking | None:
         """The time and height of the newest payment, as a booking without an amount."""
         if self._last is None:
             return None
-        at_ms, height = self._last
+        at_ms, height = self._now if self._now and any(self.open_before(self._now[0])) else self._last
         return Booking(_NO_ID, at_ms - self.ahead_ms, 0, (OutPoint(_NO_ID, 0),), height=height)

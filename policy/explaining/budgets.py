@@ -6,6 +6,7 @@ wallet's limit.
 
 from __future__ import annotations
 
+import dataclasses
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
@@ -190,6 +191,8 @@ def stand(
     counted, by_channel = as_counted(profile, wallet, start_ms), whose == THROUGH_CHANNELS
     part = payments_part if by_channel and counted is wallet else node_part
     book = book.of_kind(by_channel=by_channel) if rule.per is Per.KIND else book
+    if by_channel and book.payments is not None:
+        book = dataclasses.replace(book, payments=book.payments.with_open_made(clock.now_ms))
     used = measure.used(book.usage(start_ms, scope))
     exhausted = book.is_exhausted(start_ms)
     more_ms, all_ms = _time_until_free(

@@ -37,6 +37,7 @@ class PaymentEnds:
         self._payments: dict[bytes, Payment] = {}
         self._held: tuple[State | None, frozenset[Payment]] = None, frozenset()
         self._missed: tuple[State | None, tuple[bytes, ...]] = None, ()
+        paid.follow_log(membership.wallet_id, lambda booked: self.is_over(self.payment_in(booked)))
 
     def payment_in(self, booked: PaymentBooked) -> Payment:
         """Return the payment that an open booking is for."""

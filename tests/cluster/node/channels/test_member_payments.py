@@ -34,7 +34,9 @@ def test_the_ready_policy_approves_a_small_invoice_and_books_it_with_its_fee_cap
 
 def test_the_ready_policy_asks_above_its_amount_and_beyond_its_daily_sum(world):
     assert world.tags(world.order(50_001)) == {UNDECIDED}
-    assert [world.tags(world.order(50_000, cap=0)) for _ in range(4)] == [{None}] * 4
+    orders = [world.order(50_000, cap=0) for _ in range(4)]
+    assert [world.tags(order) for order in orders] == [{None}] * 4
+    world.succeed(*orders)
     assert world.tags(world.order(1, cap=0)) == {UNDECIDED}
     world.nodes.advance(DAY_MS + 60_000)
     assert world.tags(world.order(50_000)) == {None}
