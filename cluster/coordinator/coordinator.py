@@ -148,7 +148,7 @@ class Coordinator:
         self._activity = ActivityHandler(roster, self._presence, self.signing.jobs, self.people)
         self._carriers[Kind.ACTIVITY_QUERY] = self._activity
         self._carriers[Kind.MEMBERS] = self.members
-        self._desk = PaymentDesk(self.keygen.wallets, self.signing, self._closing, records)
+        self._desk = PaymentDesk(self.keygen.wallets, self.signing, self._closing, self.heads, records)
         self._hosting = Hosting(
             roster, identity.public, self._presence, self.keygen.wallets, self._desk, records, self.board
         )

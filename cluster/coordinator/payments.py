@@ -10,6 +10,7 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 
 from cluster.coordinator.closing import ClosingHandler
 from cluster.coordinator.job import Job, State
+from cluster.coordinator.relays import HeadForwarder
 from cluster.coordinator.signing import SigningHandler
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
@@ -80,9 +81,10 @@ class PaymentDesk:
         wallets: Mapping[bytes, Wallet],
         signing: SigningHandler,
         closing: ClosingHandler,
+        heads: HeadForwarder,
         chain: RecordLog,
     ) -> None:
-        self._wallets, self._signing, self._closing = wallets, signing, closing
+        self._wallets, self._signing, self._closing, self._heads = wallets, signing, closing, heads
         self.records = PaymentRecords(chain)
 
     def wallet(self, wallet_id: bytes) -> Wallet:
@@ -92,6 +94,10 @@ class PaymentDesk:
     def is_withdrawn(self, request: Message) -> bool:
         """Return True if the client has closed its request."""
         return self._closing.is_withdrawn(request)
+
+    def freeze_heard_ms(self, node: bytes, wallet_id: bytes) -> int | None:
+        """Return the monotonic time of a node's latest heartbeat if that calls a wallet frozen, or else None."""
+        return self._heads.frozen.get(node, {}).get(wallet_id)
 
     def open_job(self, request: Message, turn: Turn) -> bool:
         """Show a request to the members' owners and approvers. Return False if its client is over its quota."""

@@ -113,6 +113,8 @@ class HeadForwarder:
         self._newest: dict[bytes, dict[bytes, SignedMessage]] = {}
         self._given: dict[bytes, set[bytes]] = {}
         self._answer_at_ms: dict[bytes, int] = {}
+        self.frozen: dict[bytes, dict[bytes, int]] = {}
+        """By node, the wallets that its latest heartbeat calls frozen, with the monotonic time of that."""
 
     def newest(self, node: bytes) -> SignedMessage | None:
         """Return a node's latest signed heartbeat, or None."""
@@ -151,6 +153,8 @@ class HeadForwarder:
         """Handle a rollback-detection message: keep a heartbeat, or relay a query or reply about a node's log."""
         body = message.body
         if isinstance(body, Heartbeat):
+            frozen = (wallet.wallet_id for wallet in body.wallets if wallet.frozen)
+            self.frozen[message.header.sender] = dict.fromkeys(frozen, turn.now.monotonic_ms)
             self._beat(message, turn)
             return
         if isinstance(body, HeadAsk):

@@ -41,6 +41,9 @@ class Desk(Protocol):
     def is_withdrawn(self, request: Message) -> bool:
         """Return True if the client has closed its request."""
 
+    def freeze_heard_ms(self, node: bytes, wallet_id: bytes) -> int | None:
+        """Return the monotonic time of a node's latest heartbeat if that calls a wallet frozen, or else None."""
+
     def open_job(self, request: Message, turn: Turn) -> bool:
         """Show a request to the members' owners and approvers. Return False if its client is over its quota."""
 

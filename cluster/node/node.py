@@ -278,7 +278,8 @@ class Node(Handlers):
         due = self.signing.verdicts.tick(turn)
         wakes = [rest_due, None if due is None else now.monotonic_ms + max(0, due - now.wall_ms)]
         wakes.append(None if self.oracles is None else self.oracles.due(now))
-        if self._hello_at_ms is None or self._hello_at_ms <= now.monotonic_ms:
+        is_urgent = self.channels is not None and self.channels.is_heartbeat_due()
+        if is_urgent or self._hello_at_ms is None or self._hello_at_ms <= now.monotonic_ms:
             for coordinator in self._coordinators:
                 turn.send(Kind.HELLO, coordinator, self._hello(turn), session_id=REVISION)
             if self.heads.speaks:

@@ -20,6 +20,7 @@ from cluster.messages.closing import WITHDRAWN
 from lightning.log.certificates import check_payment_verdict
 from lightning.log.steps import PaymentVerdict
 from lightning.values import Refusal
+from policy.judging.channel_tags import FROZEN
 
 MAX_UNDECIDED_EACH = 3 * MAX_UNDECIDED // 4
 """The most payments of one client that wait for people, so that another client's can too."""
@@ -91,7 +92,7 @@ class Judging:
         if self._wallet.context.turn.now.wall_ms // 1_000 >= pending.invoice.expires_s:
             return _INVOICE_EXPIRED
         if not code and len(refusals) <= group.n - group.w:
-            return None
+            return why_frozen(self._wallet, pending)
         names = [self._wallet.members.name(i) for i, key in enumerate(group.members) if key in refusals]
         codes = sorted({code for codes in refusals.values() for code in codes})
         reason = f"{', '.join(names) or 'the members'} refused the payment ({', '.join(codes) or code})"
@@ -178,6 +179,20 @@ class Judging:
         except Refusal as refusal:
             return shown(refusal) if refusal.tag in _UNPAYABLE else None
         return None
+
+
+def why_frozen(wallet: WalletParts, pending: Pending) -> Refused | None:
+    """Return the reason to stop a payment if so many members report a freeze that w could not approve it now."""
+    group, desk = wallet.group, wallet.context.desk
+    heard = {i: desk.freeze_heard_ms(key, group.wallet_id) for i, key in enumerate(group.members)}
+    frozen = {index: at_ms for index, at_ms in heard.items() if at_ms is not None}
+    # Reports from before the payment may be from before a thaw. Members that are still frozen give no verdict.
+    if len(frozen) <= group.n - group.w or max(frozen.values()) < pending.started_ms:
+        return None
+    names = map(wallet.members.name, frozen)
+    return trouble(
+        FROZEN, f"the wallet is frozen at {', '.join(names)}; `assent status` there says for how long"
+    )
 
 
 def counting(replies: Mapping[int, PaymentJudged], w: int) -> tuple[PaymentVerdict, ...]:

@@ -86,6 +86,7 @@ class Ledger:
 
     def start(self, pending: Pending) -> None:
         """Take a payment on."""
+        pending.started_ms = self._wallet.context.now_ms
         self._store(Started(pending.request.signed), [pending.id])
         if pending.stop is not None:
             self._store(Stopped(pending.id, pending.stop), [pending.id])

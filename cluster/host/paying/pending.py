@@ -35,6 +35,8 @@ class Pending:
     """Why it waits."""
     stop: Refused | None = None
     """Why it gets no further HTLC. It ends when none is open."""
+    started_ms: int = 0
+    """When the host took it on, on the monotonic clock, or 0 if that was before a restart."""
     until_ms: int = 0
     """When its present stage is given up, on the monotonic clock."""
     ask_at_ms: int | None = 0

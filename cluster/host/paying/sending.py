@@ -10,7 +10,7 @@ from cluster.host.hosted import WalletParts
 from cluster.host.htlcs import Outgoing
 from cluster.host.paying import planning
 from cluster.host.paying.attempts import Attempt, Attempts
-from cluster.host.paying.judging import WAS_WITHDRAWN
+from cluster.host.paying.judging import WAS_WITHDRAWN, why_frozen
 from cluster.host.paying.ledger import Ledger
 from cluster.host.paying.pending import TRY_FOR_MS, Pending, trouble
 from cluster.host.paying.planning import Later
@@ -176,6 +176,8 @@ class Sending:
     def _check_time(self, pending: Pending, attempts: Attempts) -> None:
         """Raise Refusal if no further attempt may start. Waiting behind payments that succeed does not count."""
         planning.check_unexpired(self._wallet, attempts.payable)
+        if frozen := why_frozen(self._wallet, pending):
+            raise Refusal(frozen.tag, frozen.reason)
         waits = pending.trouble
         if not attempts.rounds and waits is not None and waits.tag != PayTrouble.PEER_AWAY:
             pending.until_ms = max(pending.until_ms, self._freed_at_ms + TRY_FOR_MS)

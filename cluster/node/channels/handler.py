@@ -71,6 +71,7 @@ class ChannelHandler:
         self.addresses = AddressHandler(identity.public, readers, self.fellows)
         self.exchanges: dict[bytes, Exchange] = {}
         Exchange.register(self.fellows, self.exchanges)
+        self._told_frozen: set[bytes] = set()
         self._reports: dict[bytes, Report] = {}
         self._reported: dict[tuple[bytes, bytes], tuple[Report, int]] = {}
         """By coordinator and wallet, the last report and the time at which it is due again."""
@@ -176,6 +177,11 @@ class ChannelHandler:
             self._report(wallet_id, self._reports[wallet_id], turn)
             self.exchanges[wallet_id].tick(self._reports[wallet_id], turn)
         return self._reports != before
+
+    def is_heartbeat_due(self) -> bool:
+        """Return True once after each freeze or thaw, of which the host must hear before it adds an HTLC."""
+        before, self._told_frozen = self._told_frozen, set(filter(self._judge.frozen, self.members))
+        return before != self._told_frozen
 
     def due(self) -> int | None:
         """Return the next deadline on the monotonic clock, or None."""
