@@ -105,8 +105,8 @@ class NodeQueries:
         plan, ticket = self._node.plan(subject_id), self._node.ticket(subject_id)
         if plan is not None:
             return self._plan(plan, lines)
-        if ticket is not None:
-            return self._ticket(ticket, now, lines)
+        if (request := ticket or self._node.signing.tickets.ended.get(subject_id)) is not None:
+            return self._ticket(request, now, lines)
         return find_changes(self._node, subject_id.hex(), policy_ms)[0]
 
     def _policy_query(self, request: PolicyQuery, now: Now) -> Struct:

@@ -16,6 +16,7 @@ from msgspec.structs import astuple, replace
 from cluster.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
 from cluster.records.journal import read
 from cluster.records.log import Body
+from cluster.records.members import Suspended
 from cluster.records.past import RecordLog, hash_mark, intent_mark, paid_mark, rollups_mark
 from cluster.records.snapshots import SnapshotRecord
 from cluster.requests.subject import Subject
@@ -51,6 +52,9 @@ class PaidByChannel:
         self._log = log
         self._wallets: dict[bytes, _Wallet] = {}
         self._recent: dict[bytes, list[Body]] = {}
+        self._suspended: list[bytes] = []
+        self._suspended_before: dict[bytes, int] = {}
+        """For each open booking, how many suspensions came before it."""
         self._keeps: tuple[Mapping[bytes, int], frozenset[bytes]] = {}, frozenset()
 
     def _of(self, wallet_id: bytes) -> _Wallet:
@@ -63,6 +67,10 @@ class PaidByChannel:
     def follow_log(self, wallet_id: bytes, is_over: Callable[[PaymentBooked], bool]) -> None:
         """Take the function that tells whether the wallet's log can no longer pay an open booking."""
         self._of(wallet_id).is_over = is_over
+
+    def suspended_after(self, booked: PaymentBooked) -> list[bytes]:
+        """Return the identity keys of the parties that were suspended after an open payment was booked."""
+        return self._suspended[self._suspended_before[booked.request_id] :]
 
     # Records.
 
@@ -80,6 +88,8 @@ class PaidByChannel:
                 wallet = self._of(wallet_id)
                 wallet.rolled, wallet.tally = [*wallet.rolled, entry], None
                 self._recent.update({paid_mark(wallet_id, row[1]): [entry] for row in entry.rows})
+            case Suspended():
+                self._suspended.append(entry.member)
             case SnapshotRecord():
                 self._put_away(entry)
             case _:
@@ -99,6 +109,7 @@ class PaidByChannel:
     def _book(self, booked: PaymentBooked, wallet_id: bytes) -> None:
         wallet = self._of(wallet_id)
         before, wallet.open[booked.request_id] = wallet.open.get(booked.request_id), booked
+        self._suspended_before.setdefault(booked.request_id, len(self._suspended))
         if wallet.tally is not None:
             if before is not None:
                 wallet.tally.remove(_row(before))
@@ -112,6 +123,7 @@ class PaidByChannel:
         booked = wallet.open.pop(request_id, None)
         if booked is None:
             return
+        del self._suspended_before[request_id]
         if wallet.tally is not None:
             wallet.tally.remove(_row(booked))
         if leaving_sats is not None:

@@ -217,7 +217,9 @@ class Node(Handlers):
         elif answer.subject in self.signing.tickets.whole:
             self.signing.verdicts.answer(answer, turn)
         elif (ended := self.signing.tickets.trace(answer.subject)) is not None:
-            raise ValueError(f"the request is {ended.state}, so it can no longer be approved or rejected")
+            booked = self.signing.tickets.booked.get(ended.wallet_id)
+            if answer.yes or booked is None or not booked.reject(ended, turn):
+                raise ValueError(f"the request is {ended.state}, so it can no longer be approved or rejected")
         else:
             raise ValueError("this node has no request, proposed wallet or policy change with that id")
 

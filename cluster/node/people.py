@@ -32,8 +32,10 @@ class People:
         if self._roster.has_left(open_inner(signed_reply, Kind.PERSON_SAYS).header.sender):
             return  # the coordinator may not know that yet
         reply = read_person(signed_reply, self._roster, turn.now.wall_ms)
-        if self._tickets.trace(message.header.request_id) is not None:
-            return  # the request has ended, so the reply has no effect
+        if (ended := self._tickets.trace(message.header.request_id)) is not None:
+            if booked := self._tickets.booked.get(ended.wallet_id):
+                booked.hear(ended, reply, turn)
+            return  # a reply has no effect on any other ended request
         ticket = self._tickets.of(message)
         subject = ticket.subject
         check_person_about(

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
 
 from cluster.judge.judgement import Judge, Judgement, OwnerReply, PeerReplies, Replies
 from cluster.machine.turn import Turn
@@ -59,6 +60,9 @@ from policy.judging.rescuing import is_rescue
 from policy.judging.tags import awaits_chain
 from taproot import OutPoint
 
+if TYPE_CHECKING:
+    from cluster.node.channels.payment_withdrawals import Withdrawals
+
 MAX_REQUEST_LIFE_MS = 7 * 24 * 3_600_000
 """The longest lifetime of a request, regardless of the expiry in its header."""
 
@@ -98,7 +102,8 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self.people = PeopleReplies()
         self.refusals = PeerRefusals()
         self.commitments = Commitments()
-        self._answers: dict[bytes, StoredOwnerReply] = {}
+        self.booked: dict[bytes, Withdrawals] = {}  # by channel wallet
+        self.answers: dict[bytes, StoredOwnerReply] = {}
         self._replied_spends: dict[bytes, bytes] = {}
         self._waits = Waits()
         self._notified: dict[tuple[bytes, str], None] = {}
@@ -174,7 +179,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         """
         spend_id, freezes, psbt_id = ticket.subject.spend_id, self._freeze_count(ticket), ticket.psbt_id
         begun = ticket.state is State.MAY_BE_SIGNED
-        reply = self._answers.get(spend_id)
+        reply = self.answers.get(spend_id)
         if reply is not None and reply.psbt_id != psbt_id:
             reply = reply.active_rejection
         is_valid = reply is not None and (
@@ -232,8 +237,9 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         since_ms = wall_ms - self.kept_ms
         recent = (item for item in self.ended.values() if item.expires_at_ms >= since_ms)
         retained |= {self._spend_of(item) for item in recent if item.state != State.BOOKED}
+        retained |= {booked.spend_id for wallet in self.booked.values() for booked in wallet.open.values()}
         retained |= {
-            spend_id for spend_id, reply in self._answers.items() if reply.active_rejection is not None
+            spend_id for spend_id, reply in self.answers.items() if reply.active_rejection is not None
         }
         retained |= self.people.refused | self._waits.spend_ids
         notified = {request_id for request_id, _ in list(self._notified)[-MAX_NOTICES:]}
@@ -278,7 +284,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self._notified = {key: None for key in self._notified if key[0] not in self.chosen}
         super().put_away(snapshot)
         for spend_id in spends:
-            self._answers.pop(spend_id, None)
+            self.answers.pop(spend_id, None)
             self.people.forget(spend_id)
 
     # Records.
@@ -291,15 +297,9 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
             case JudgedRecord():
                 self._judged(self.whole[entry.request_id], entry)
             case AnswerRecord():
-                self._answered(self.whole[entry.request_id], entry)
-            case ApproverReplyRecord(word=word):
-                message = stored_message(word)
-                assert isinstance(message.body, ApproverReply)
-                freezes = self._judge.holds.count_at(wallet_id, message.body.said_at_ms)
-                ticket = self.whole[message.header.request_id]
-                self._replied_spends[ticket.request_id] = message.body.spend_id
-                until_ms = 0 if ticket.state is State.CLOSED else ticket.expires_at_ms
-                self.people.keep(message, entry.policy_ms, until_ms, freezes, ticket.psbt_id)
+                self._answered(entry)
+            case ApproverReplyRecord():
+                self._replied(entry, wallet_id)
             case WaitRecord():
                 self._waits.start(entry, self.live())
             case PeerRefusedRecord():
@@ -359,17 +359,33 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         until_ms = entry.at_ms + FAILED_WINDOW_MS
         self._failed(ticket, max(until_ms, ticket.expires_at_ms) if ticket.said_no else until_ms)
 
-    def _answered(self, ticket: Ticket, entry: AnswerRecord) -> None:
+    def _replied(self, entry: ApproverReplyRecord, wallet_id: bytes) -> None:
+        message = stored_message(entry.word)
+        assert isinstance(message.body, ApproverReply)
+        if message.header.request_id in self.ended:  # the rejection of a booked payment
+            self.people.keep(message, entry.policy_ms, 0, 0, b"")
+            return
+        freezes = self._judge.holds.count_at(wallet_id, message.body.said_at_ms)
+        ticket = self.whole[message.header.request_id]
+        self._replied_spends[ticket.request_id] = message.body.spend_id
+        until_ms = 0 if ticket.state is State.CLOSED else ticket.expires_at_ms
+        self.people.keep(message, entry.policy_ms, until_ms, freezes, ticket.psbt_id)
+
+    def _answered(self, entry: AnswerRecord) -> None:
         """Apply the owner's reply. An approval reopens a request that the owner had rejected, unless it is closed."""
         reply = OwnerReply(
             entry.yes, entry.policy_ms, entry.matched, unlocked=isinstance(entry, UnlockedAnswerRecord)
         )
+        if entry.request_id in self.ended:  # the rejection of a booked payment
+            self.answers[entry.spend_id] = StoredOwnerReply(reply, 0, 0, b"", None)
+            return
+        ticket = self.whole[entry.request_id]
         freezes = self._judge.holds.count(ticket.wallet.wallet_id)
-        before = self._answers.get(entry.spend_id)
+        before = self.answers.get(entry.spend_id)
         rejection = before.active_rejection if before is not None and entry.yes else None
         if rejection is not None and rejection.psbt_id == ticket.psbt_id:
             rejection = None
-        self._answers[entry.spend_id] = StoredOwnerReply(
+        self.answers[entry.spend_id] = StoredOwnerReply(
             reply, ticket.expires_at_ms, freezes, ticket.psbt_id, rejection
         )
         self._replied_spends[ticket.request_id] = entry.spend_id
@@ -398,9 +414,9 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         others = (t for t in self.live() if t.judged is not None and t.judged.spend_id == spend_id)
         if spend_id is None or any(other.psbt_id == ticket.psbt_id for other in others):
             return
-        reply = self._answers.get(spend_id)
+        reply = self.answers.get(spend_id)
         if reply is not None and reply.psbt_id == ticket.psbt_id:
-            self._answers[spend_id] = replace(reply, until_ms=0)
+            self.answers[spend_id] = replace(reply, until_ms=0)
         self.people.expire(spend_id, ticket.psbt_id)
 
     def _failed(self, ticket: Ticket, until_ms: int) -> None:

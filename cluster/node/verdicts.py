@@ -11,7 +11,7 @@ from collections.abc import Container, Mapping
 from cluster.judge.judgement import Judge, Judgement
 from cluster.judge.suspensions import NOT_A_MEMBER
 from cluster.machine.step import ApprovalPrompt, Notice
-from cluster.machine.turn import Turn
+from cluster.machine.turn import About, Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
 from cluster.messages.kinds import (
     MAX_CODES,
@@ -28,7 +28,7 @@ from cluster.node.chain import store_chain_facts
 from cluster.node.owner_commands import Answer
 from cluster.node.rescue_gate import check_asker, may_ask
 from cluster.node.swaps import store_swaps
-from cluster.node.ticket import State, Ticket
+from cluster.node.ticket import State, Ticket, TicketTrace
 from cluster.node.tickets import Tickets, reply_gone, send_for_ticket
 from cluster.node.vault import Batch, Vault, nonces_of
 from cluster.peers.heads import HeadHandler
@@ -93,12 +93,12 @@ class Verdicts:
         inner = open_inner(request, Kind.REQUEST)
         coordinator = message.header.sender
         if self._roster.has_left(inner.header.sender):  # the coordinator may not know that yet
-            self._send_unstored(inner, coordinator, (NOT_A_MEMBER,), turn)
+            self._send_unstored(inner.header, coordinator, (NOT_A_MEMBER,), turn)
             return
         check_asker(self._roster, inner)
         wallet = self._wallets.get(inner.header.wallet_id)
         if wallet is None and self._roster.first.node(self._me):
-            self._send_unstored(inner, coordinator, ("request-wallet",), turn)
+            self._send_unstored(inner.header, coordinator, ("request-wallet",), turn)
             return
         if wallet is None or not wallet.may_sign:
             # others may learn first that the wallet is ready, or that this newcomer holds a share of it
@@ -110,13 +110,10 @@ class Verdicts:
             return
         ended = self._tickets.trace(inner.header.request_id)
         if ended is not None:
-            # The other members may need this node's approval of a payment, to check their conditions.
-            decision = Decision.APPROVE if ended.state == State.BOOKED else Decision.REFUSE
-            codes, digest = ended.judged if ended.state == State.BOOKED else ended.codes, ended.policy_digest
-            self._send_unstored(inner, coordinator, codes, turn, ended.spend_id, digest, decision)
+            self.send_ended(ended, coordinator, turn)
             return
         if inner.header.expires_at_ms < turn.now.wall_ms:
-            self._send_unstored(inner, coordinator, ("request-expired",), turn)
+            self._send_unstored(inner.header, coordinator, ("request-expired",), turn)
             return
         if self._tickets.crowded(inner.header.sender, turn.now.wall_ms, is_payment=carries_order(inner)):
             self._busy(inner, coordinator, 60_000, turn)
@@ -124,13 +121,13 @@ class Verdicts:
         try:
             subject = parse_request(wallet, inner)
         except BadRequest as bad:
-            self._send_unstored(inner, coordinator, (bad.code,), turn)
+            self._send_unstored(inner.header, coordinator, (bad.code,), turn)
             return
         if wallet.charter.participant(self._me) not in subject.route.nodes:
-            self._send_unstored(inner, coordinator, ("request-leaf",), turn)
+            self._send_unstored(inner.header, coordinator, ("request-leaf",), turn)
             return
         if not may_ask(self._roster, self._judge, subject):
-            self._send_unstored(inner, coordinator, ("request-stranger",), turn)
+            self._send_unstored(inner.header, coordinator, ("request-stranger",), turn)
             return
         ticket = self._tickets.take(subject, inner, turn)
         self.judge_again(ticket, turn)
@@ -143,9 +140,17 @@ class Verdicts:
         if ticket.judgement.asks_owner:
             turn.ask(self.question(ticket))
 
+    def send_ended(self, ended: TicketTrace, coordinator: bytes, turn: Turn) -> None:
+        """Refuse an ended request, unless it is a booked payment, whose approval other members may need."""
+        is_booked = ended.state == State.BOOKED and ended.wallet_id in self._tickets.booked
+        codes = self._tickets.booked[ended.wallet_id].codes(ended) if is_booked else ended.codes
+        decision = Decision.APPROVE if is_booked and not codes else Decision.REFUSE
+        codes = ended.judged if decision is Decision.APPROVE else codes
+        self._send_unstored(ended, coordinator, codes, turn, ended.spend_id, ended.policy_digest, decision)
+
     def _send_unstored(
         self,
-        inner: Message,
+        about: About,
         coordinator: bytes,
         codes: tuple[str, ...],
         turn: Turn,
@@ -168,7 +173,7 @@ class Verdicts:
             policies=(),
             expires_at_ms=turn.now.wall_ms + VERDICT_LIFE_MS,
         )
-        turn.send_about(inner.header, Kind.VERDICT, coordinator, verdict)
+        turn.send_about(about, Kind.VERDICT, coordinator, verdict)
 
     def _busy(self, inner: Message, coordinator: bytes, retry_after_ms: int, turn: Turn) -> None:
         turn.send_about(inner.header, Kind.BUSY, coordinator, Busy(retry_after_ms))

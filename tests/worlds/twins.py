@@ -84,7 +84,7 @@ def lasting(node: Node, now_ms: int) -> dict[str, Any]:
             if one.live
         },
         "ended": tickets.ended | {i: trace_of(one) for i, one in tickets.whole.items() if not one.live},
-        "owner's words": tickets._answers,
+        "owner's words": tickets.answers,
         "people's words": tickets.people._stated,
         "spends spoken of": tickets._replied_spends,
         "waits": tickets._waits,

@@ -112,6 +112,11 @@ class Judging:
             check(proposal)
             self._check_chain(proposal)
             self.decisions.store(Approved(proposal, now_ms, client), turn)
+        elif membership.state.channel(proposal.channel) is None:
+            if self._judge.frozen(membership.wallet_id):
+                raise Refusal(tags.FROZEN, "the wallet is frozen; thaw it first")
+            if client := self.decisions.approved[proposal].client:
+                self._check_not_suspended(client)
         return Judged(sign_verdict(membership.group, proposal, membership.index, membership.sign))
 
     def _opener(self, order: AskVerdict, turn: Turn) -> bytes:

@@ -16,6 +16,7 @@ from cluster.node.channels.funding_gate import FundingGate
 from cluster.node.channels.membership import Membership
 from cluster.node.channels.payment_ends import PaymentEnds
 from cluster.node.channels.payment_quorums import PaymentQuorums
+from cluster.node.channels.payment_withdrawals import Withdrawals
 from cluster.node.signing import SigningHandler
 from cluster.node.ticket import State, Ticket
 from cluster.records.channel_payments import PaymentBooked
@@ -49,13 +50,16 @@ class Payments:
         self._tickets, self._verdicts = signing.tickets, signing.verdicts
         self._quorums = PaymentQuorums(membership, judge, signing.orders)
         self.ends = PaymentEnds(membership, self._paid, signing, has_preimage)
+        self._withdrawals = Withdrawals(membership, judge, signing, self.ends)
 
     def ask_payment(self, order: AskPayment, turn: Turn) -> PaymentJudged:
-        """Book and approve a payment, or raise Refusal. A repeat gets the same verdict until the payment ends."""
+        """Book and approve a payment, or raise Refusal. A repeat gets the same verdict, unless that is withdrawn."""
         membership, message = self._membership, self._open(order.request)
         booked = self._paid.open_of(membership.wallet_id).get(message.header.request_id)
         if booked is None:
             booked = self._book(self._approved(message, turn), order.approvals, turn)
+        elif codes := self._withdrawn(booked):
+            raise _refusal(codes)
         elif order.approvals and self._quorums.may_do_without_some(booked, len(order.approvals)):
             booked = replace(booked, at_ms=turn.now.wall_ms, is_by_all=False)
             turn.store(booked, membership.wallet_id)
@@ -77,6 +81,10 @@ class Payments:
         if returning.may_have_approved(membership.group, state, membership.index, payment):
             raise Refusal(tags.PAYMENT_LAPSED, "this member was restored, and may have approved the payment")
         return Judged(sign_verdict(membership.group, Lapsed(payment), membership.index, membership.sign))
+
+    def _withdrawn(self, booked: PaymentBooked) -> tuple[str, ...]:
+        trace = self._tickets.trace(booked.request_id)
+        return (tags.PAYMENT_REQUEST,) if trace is None else self._withdrawals.codes(trace)
 
     def _is_newcomer(self) -> bool:
         group = self._membership.group

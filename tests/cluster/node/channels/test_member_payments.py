@@ -101,9 +101,10 @@ def test_a_restarted_member_defers_a_payment_until_it_sees_the_chain(world):
     assert world.tags(order, [0]) == {None}
 
 
-def test_a_freeze_stops_new_payments_but_not_a_booked_one(world):
+def test_a_freeze_stops_new_payments_but_not_one_that_the_log_has_approved(world):
     order = world.order()
     step = world.pay(order)
+    world.commit(step)
     world.nodes.answer(world.members[0].name, Freeze(world.wallet_id))
     assert world.tags(world.order(), [0]) == {"policy-frozen"}
     assert world.pay(order) == step
