@@ -61,7 +61,7 @@ from policy.judging.tags import awaits_chain
 from taproot import OutPoint
 
 if TYPE_CHECKING:
-    from cluster.node.channels.payment_withdrawals import Withdrawals
+    from cluster.node.booked import BookedPayments
 
 MAX_REQUEST_LIFE_MS = 7 * 24 * 3_600_000
 """The longest lifetime of a request, regardless of the expiry in its header."""
@@ -102,7 +102,7 @@ class Tickets(RequestStore[Ticket, TicketTrace]):
         self.people = PeopleReplies()
         self.refusals = PeerRefusals()
         self.commitments = Commitments()
-        self.booked: dict[bytes, Withdrawals] = {}  # by channel wallet
+        self.booked: dict[bytes, BookedPayments] = {}  # by channel wallet
         self.answers: dict[bytes, StoredOwnerReply] = {}
         self._replied_spends: dict[bytes, bytes] = {}
         self._waits = Waits()
