@@ -96,13 +96,14 @@ def test_a_member_reports_the_rest_of_the_whole_grant():
     assert node._judge.left_of(grant, node.keygen.wallets[world.wallet_id]).sum_sats == 700
 
 
-def test_a_velocity_limit_counts_open_and_paid_payments_until_its_window_has_passed():
+def test_a_velocity_limit_counts_paid_payments_for_its_window_and_open_ones_beyond():
     world = Payers(text=policy(APPROVE, "[{window: 24h, sum: 2_000sat}]"))
     assert pay_all(world, [world.order(495)]) == 495
     assert world.tags(world.order(500)) == {None}
     assert world.tags(world.order(1, cap=0)) == {"policy-velocity-sum"}
     world.nodes.advance(DAY_MS + 60_000)
-    assert world.tags(world.order(995)) == {None}
+    assert world.tags(world.order(995)) == {"policy-velocity-sum"}
+    assert world.tags(world.order(490)) == {None}
 
 
 @pytest.mark.parametrize("is_logged", [True, False])

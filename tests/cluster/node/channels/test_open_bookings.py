@@ -1,6 +1,7 @@
 """A host cannot save up verdicts, because a booking stays in every window while the log can still pay it."""
 
 import pytest
+from worlds.channel_members import TIP
 from worlds.paying_members import DAY_MS, Payers, node_key, policy
 
 from cluster.admin.policy_tools import _budgets
@@ -75,3 +76,14 @@ def test_a_booking_whose_lapse_a_member_has_missed_leaves_the_window():
     next_day(world)
     assert world.members[3].member.payments.ends.unsettled()
     assert world.tags(world.order(40_000), [3]) == {None}
+
+
+def test_an_open_booking_is_the_last_spend_for_the_blocks_between_spends(monkeypatch):
+    world = Payers(text=policy(APPROVE, "unlimited\n  pace: {min_blocks: 2}"))
+    first = world.order()
+    assert world.tags(first) == {None}
+    monkeypatch.setattr("worlds.channel_members.TIP", TIP + 10)
+    next_day(world)
+    assert world.tags(world.order()) == {"policy-blocks-between"}
+    world.succeed(first)
+    assert world.tags(world.order()) == {None}
