@@ -5,9 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 from msgspec import Struct
-from msgspec.structs import replace
 
-from assent._client.freezes import freeze_as_approver, freeze_everywhere
+from assent._client.freezes import freeze_as_approver, freeze_as_owner
 from assent._device.members.devices import node_named
 from assent._device.members.voters import ApproverVoter, NodeVoter, Voter
 from assent._device.policies import active_texts
@@ -18,6 +17,7 @@ from cluster.errors import ClusterError
 from cluster.joining.set_ups import is_plain_address
 from cluster.members.thefts import ever_held
 from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.wallets.charter import Charter
 
 __all__ = ["FREEZE_MS", "Secured", "secure_wallets"]
 
@@ -43,46 +43,55 @@ class Secured(Struct, frozen=True):
 
 def secure_wallets(voter: Voter, names: Sequence[str]) -> tuple[Secured, ...]:
     """Freeze everywhere each wallet in which a named node has ever held a share. A failure is in the result."""
-    board, secured = voter.board(), []
+    board = voter.board()
     stolen = {node.identity for name in names if (node := node_named(board, name))}
-    for first, charter in zip(board.charters.values(), board.current_charters(), strict=True):
-        if stolen & ever_held(board.history, first):
-            others = [board.roster.name_of(m.identity) for m in charter.members if m.identity not in stolen]
-            secured.append(
-                replace(_secure(voter, charter.name, others), is_for_channels=is_channel_wallet(first))
-            )
+    pairs = zip(board.charters.values(), board.current_charters(), strict=True)
+    charters = [charter for first, charter in pairs if stolen & ever_held(board.history, first)]
+    wallets = [charter.name for charter in charters]
+    try:
+        outcomes = _freeze(voter, wallets) if wallets else {}
+    except ClusterError as error:
+        outcomes = dict.fromkeys(wallets, _Outcome({}, str(error)))
+    secured = []
+    for charter in charters:
+        others = [board.roster.name_of(m.identity) for m in charter.members if m.identity not in stolen]
+        secured.append(_secured(voter, charter, others, outcomes.get(charter.name, _Outcome({}))))
     return tuple(secured)
 
 
-def _secure(voter: Voter, wallet: str, others: Sequence[str]) -> Secured:
-    frozen, trouble, left_ms = set(), "", 0
-    try:
-        if isinstance(voter, NodeVoter):
-            # This holds even if the freeze everywhere is used up.
-            if not any(known.name == wallet and known.frozen_by_owner for known in voter.node.wallets()):
-                voter.node.freeze(wallet)
-            frozen.add(voter.shown().me)
-        receipts = _ask_all(voter, wallet)
-        frozen.update(name for name, receipt in receipts.items() if receipt.left_ms)
-        left_ms = max((receipt.left_ms for receipt in receipts.values()), default=0)
-    except ClusterError as error:
-        trouble = str(error)
+class _Outcome(Struct, frozen=True):
+    receipts: Mapping[str, Receipt]
+    trouble: str = ""
+    is_frozen_here: bool = False
+
+
+def _freeze(voter: Voter, wallets: Sequence[str]) -> dict[str, _Outcome]:
+    """Freeze all wallets in one go, since each would otherwise wait for the stolen node's receipt for the last."""
+    if isinstance(voter, ApproverVoter):
+        results = freeze_as_approver(voter.connection, voter.board().roster, wallets, FREEZE_MS)
+        return {result.wallet: _Outcome(result.taken) for result in results}
+    assert isinstance(voter, NodeVoter)  # the only other kind
+    frozen, outcomes = freeze_as_owner(voter.node, wallets, FREEZE_MS), {}
+    for wallet in frozen.wallets:
+        trouble, spread = str(frozen.troubles.get(wallet.name, "")), wallet.frozen_everywhere
+        receipts = {} if trouble or spread is None else spread.taken
+        outcomes[wallet.name] = _Outcome(receipts, trouble, wallet.frozen_by_owner)
+    return outcomes
+
+
+def _secured(voter: Voter, charter: Charter, others: Sequence[str], outcome: _Outcome) -> Secured:
+    frozen = {name for name, receipt in outcome.receipts.items() if receipt.left_ms}
+    if outcome.is_frozen_here:
+        frozen.add(voter.shown().me)
     return Secured(
-        wallet,
+        charter.name,
         tuple(name for name in others if name in frozen),
         tuple(name for name in others if name not in frozen),
-        _rescue_address(voter.node, wallet) if isinstance(voter, NodeVoter) else None,
-        trouble,
-        left_ms,
+        _rescue_address(voter.node, charter.name) if isinstance(voter, NodeVoter) else None,
+        outcome.trouble,
+        max((receipt.left_ms for receipt in outcome.receipts.values()), default=0),
+        is_channel_wallet(charter),
     )
-
-
-def _ask_all(voter: Voter, wallet: str) -> Mapping[str, Receipt]:
-    if isinstance(voter, NodeVoter):
-        spread = freeze_everywhere(voter.node, wallet, FREEZE_MS).frozen_everywhere
-        return {} if spread is None else spread.taken
-    assert isinstance(voter, ApproverVoter)  # the only other kind
-    return freeze_as_approver(voter.connection, voter.board().roster, wallet, FREEZE_MS).taken
 
 
 def _rescue_address(node: Node, wallet: str) -> str | None:

@@ -68,7 +68,8 @@ def _way_out(wallet: Secured, *, has_coordinator: bool) -> str:
         return f"  the stolen share stays valid, and a channel wallet cannot move; {first}{how_to_empty(wallet.name)}"
     wait = f"wait {remaining(wallet.left_ms)} for the other nodes' freeze to end, " if wallet.left_ms else ""
     first = "" if has_coordinator else "replace the coordinator and the client, "
-    move = f"{first}{wait}run `assent thaw` here, and then `assent wallet move --wallet {wallet.name}` on a client"
+    which = f"--wallet {wallet.name}"
+    move = f"{first}{wait}run `assent thaw {which}` here, and then `assent wallet move {which}` on a client"
     if wallet.rescue_to == "":
         return f"  the stolen share stays valid, and this node's policy has no rescue address; {move}"
     where = ", on a client" if has_coordinator else "; `assent rescue --help` tells how to connect the nodes"
