@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Self
 
 from assent._calls import UnlockedKeys, check_seconds, check_type, locate, passphrase_required
-from assent._client.freezes import freeze_channel_wallets, freeze_everywhere, wallets_to_thaw
+from assent._client.freezes import freeze_as_owner, wallets_to_thaw
 from assent._device.approvals import check_approval, find_matter, with_fingerprint
 from assent._device.policies import change_waits
 from assent._device.profile_files import read_profile_files, read_profile_text
@@ -89,24 +89,21 @@ class Node(ControlledNode):
         return super().refuse(find_matter(self, subject_id).id)
 
     def freeze(self, wallet: str = "", *, everywhere_ms: int = 0) -> FreezeState:
-        """Block spending from a wallet at this node until `thaw`. Without a name, also from the channel wallets.
+        """Block spending from a wallet at this node until `thaw`. Without a name, from every wallet.
 
         With `everywhere_ms`, the other nodes block it too, for that long (at most 30 days), and nobody can lift
-        that. The call then waits up to 15 seconds for their replies.
+        that. The call then waits up to 15 seconds for their replies. The result describes the first wallet.
         """
         check_type(str, wallet=wallet)
         check_type(int, everywhere_ms=everywhere_ms)
-        if not everywhere_ms:
-            freeze_channel_wallets(ControlledNode(self.datadir), wallet, 0)
-            return super().freeze(wallet)
         if everywhere_ms > MAX_FREEZE_MS:
             raise UsageError("a freeze lasts at most 30 days", code="duration-too-long")
-        check_seconds(everywhere_ms=everywhere_ms / 1000)
-        freeze_channel_wallets(ControlledNode(self.datadir), wallet, everywhere_ms)
-        return freeze_everywhere(ControlledNode(self.datadir), wallet, everywhere_ms)
+        if everywhere_ms:
+            check_seconds(everywhere_ms=everywhere_ms / 1000)
+        return freeze_as_owner(ControlledNode(self.datadir), [wallet], everywhere_ms).checked()
 
     def thaw(self, wallet: str = "", signer: Signer | None = None) -> FreezeState:
-        """Lift the owner's freeze at this node. A freeze by another node or an approver lasts until it expires."""
+        """Lift the owner's freeze of a wallet, or of all, at this node. A freeze by others lasts until it expires."""
         check_type(str, wallet=wallet)
         node, signer = ControlledNode(self.datadir), signer or self._signer()
         replies = [node.thaw(name, signer) for name in wallets_to_thaw(node, wallet)]

@@ -96,7 +96,7 @@ class Node(Process):
         return self._call(requests.ListSigned(wallet)).signed
 
     def freeze(self, wallet: str = "", *, everywhere_ms: int = 0) -> replies.FreezeState:
-        """Block spending from a wallet at this node until `thaw`.
+        """Block spending from a wallet, or without a name from all, at this node until `thaw`.
 
         If `everywhere_ms` is not 0, also ask the other nodes to block it for that long.
         """

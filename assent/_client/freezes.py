@@ -1,32 +1,26 @@
-"""Freeze a wallet (block all signing for a time) at every node, as a node's owner or as an approver."""
+"""Freeze wallets (block all signing for a time) at every node, as a node's owner or as an approver."""
 
 from __future__ import annotations
 
 import os
 import time
+from collections.abc import Sequence
+from contextlib import suppress
 
 from msgspec import Struct
-from msgspec.structs import replace
 
 from assent._client.approver import LOOK_S
 from assent.node import Node
-from cluster.admin.facts import no_wallet, several_wallets
-from cluster.admin.replies import FreezeState, FrozenEverywhere, NodeWallet, Receipt
-from cluster.errors import ClusterError, PeerError, Waiting
+from cluster.admin.facts import all_called, no_wallet
+from cluster.admin.replies import FreezeState, NodeWallet, Receipt
+from cluster.devices.person_freezes import FreezeView
+from cluster.errors import ClusterError, PeerError, StateError, UsageError, Waiting
 from cluster.process.device_connection import PersonConnection, now
 from cluster.roster.roster import Roster
-from cluster.wallets.channel_wallet import channels_beside, meant
+from cluster.wallets.channel_wallet import covered, meant
 from cluster.wallets.wallet import Wallet
 
-__all__ = [
-    "ApproverFreeze",
-    "freeze_channel_wallets",
-    "freeze_channel_wallets_as_approver",
-    "wallets_to_thaw",
-    "await_receipts",
-    "freeze_as_approver",
-    "freeze_everywhere",
-]
+__all__ = ["ApproverFreeze", "OwnerFreeze", "freeze_as_approver", "freeze_as_owner", "wallets_to_thaw"]
 
 RECEIPTS_S = 15.0
 """Seconds to wait for the nodes to confirm a freeze."""
@@ -60,112 +54,121 @@ class ApproverFreeze(Struct, frozen=True):
                 *(name for name, receipt in self.taken.items() if not receipt.left_ms),
             ]
             raise Waiting(
-                f"too few nodes froze the wallet: {self.threshold} of the others could still sign; run this command "
-                f"again, and ask the owners of {', '.join(unfrozen) or 'the nodes'} to run `assent freeze`",
+                f"too few nodes froze the wallet {self.wallet}: {self.threshold} of the others could still sign; "
+                "run this command again, "
+                f"and ask the owners of {', '.join(unfrozen) or 'the nodes'} to run `assent freeze`",
                 code="freeze-incomplete",
             )
 
 
-def freeze_everywhere(node: Node, wallet: str, duration_ms: int) -> FreezeState:
-    """Stop all nodes from signing for a wallet, at the request of the owner of `node`.
+class OwnerFreeze(Struct, frozen=True):
+    """The result of an owner's freeze.
 
-    `node` freezes the wallet itself, and asks its peers to freeze it for `duration_ms`. This function waits
-    briefly for their confirmations. Afterwards, `node` keeps asking any peer that has not replied.
+    Attributes:
+        wallets: the wallets that it covers, with channel wallets last.
+        troubles: by wallet name, why it was not frozen, or the other nodes were not asked.
+        not_frozen: the names of the node's wallets that can still pay.
     """
-    reply = node.freeze(wallet, everywhere_ms=duration_ms)
-    return replace(reply, frozen_everywhere=await_receipts(node, reply.wallet))
+
+    wallets: list[NodeWallet]
+    troubles: dict[str, ClusterError]
+    not_frozen: list[str]
+
+    def checked(self) -> FreezeState:
+        """Return the first wallet's state. Raise any trouble, except that of a channel wallet that is frozen here."""
+        chief = meant("", self.wallets, _facts)
+        for wallet in self.wallets:
+            if wallet.name in self.troubles and (wallet in chief or not wallet.frozen_by_owner):
+                raise self.troubles[wallet.name]
+        first = self.wallets[0]
+        freezes = first.frozen_by_owner, first.frozen_by, first.frozen_everywhere
+        return FreezeState(first.name, first.rescue, bool(first.frozen), *freezes)
 
 
-def await_receipts(node: Node, wallet: str) -> FrozenEverywhere:
-    """Wait briefly until all peers have answered the freeze that `node` has just asked of them."""
+def freeze_as_owner(node: Node, names: Sequence[str], everywhere_ms: int = 0) -> OwnerFreeze:
+    """Freeze the named wallets at `node`, where "" means all. Unless `everywhere_ms` is 0, ask its peers too.
+
+    This waits briefly for their confirmations. Afterwards, `node` keeps asking any peer that has not replied.
+    """
+    chosen, troubles = _covered(names, node.wallets()), dict[str, ClusterError]()
+    # Each wallet is named, so that each has its own result, also at a node that still runs an earlier release.
+    calls = [(wallet.name, 0) for wallet in chosen if not wallet.frozen_by_owner]
+    calls += ((wallet.name, everywhere_ms) for wallet in chosen if everywhere_ms)
+    if not calls:
+        node.freeze(chosen[0].name)  # the node refuses, since nothing would change
+    for name, duration_ms in calls:
+        try:
+            node.freeze(name, everywhere_ms=duration_ms)
+        except ClusterError as error:
+            troubles[name] = error
+    if everywhere_ms and "" in names:
+        with suppress(StateError, UsageError):  # no wallet is left, unless only peers hold one
+            node.freeze(everywhere_ms=everywhere_ms)
+    wallets = _await_receipts(node, {name for name, duration_ms in calls if duration_ms} - troubles.keys())
+    return OwnerFreeze(
+        _covered(names, wallets), troubles, [wallet.name for wallet in wallets if not wallet.frozen]
+    )
+
+
+def _await_receipts(node: Node, names: set[str]) -> list[NodeWallet]:
+    """Return the node's wallets once all peers have answered the freezes of the named ones, or the time is up."""
     deadline = time.monotonic() + RECEIPTS_S
     while True:
-        [spread] = [known.frozen_everywhere for known in node.wallets() if known.name == wallet]
-        assert spread is not None  # set by that freeze
-        if not spread.not_heard_of or time.monotonic() >= deadline:
-            return spread
+        wallets = node.wallets()
+        spreads = (wallet.frozen_everywhere for wallet in wallets if wallet.name in names)
+        if not any(spread and spread.not_heard_of for spread in spreads) or time.monotonic() >= deadline:
+            return wallets
         time.sleep(_POLL_S)
 
 
-def freeze_channel_wallets(node: Node, name: str, everywhere_ms: int) -> dict[str, str]:
-    """Freeze the channel wallets too if no wallet is named, since they fund channels without asking.
-
-    Return, by wallet, why the other nodes could not be asked, or "". This does not wait for them.
-    """
-    troubles = {}
-    for wallet in [] if name else channels_beside(name, node.wallets(), _facts):
-        troubles[wallet.name] = ""
-        if not wallet.frozen_by_owner:
-            node.freeze(wallet.name)  # this holds even if the freeze everywhere is used up
-        try:
-            if everywhere_ms:
-                node.freeze(wallet.name, everywhere_ms=everywhere_ms)
-        except ClusterError as error:
-            troubles[wallet.name] = str(error)
-    return troubles
-
-
 def wallets_to_thaw(node: Node, name: str) -> list[str]:
-    """Return the wallet that `name` means and, if it is empty, the frozen channel wallets. Raise as the node would."""
-    wallets = node.wallets()
-    chosen = meant(name, wallets, _facts)
-    if len(chosen) != 1:
-        raise several_wallets([wallet.name for wallet in chosen]) if chosen else no_wallet(name)
-    frozen = [
-        wallet for wallet in (*chosen, *channels_beside(name, wallets, _facts)) if wallet.frozen_by_owner
-    ]
-    return [wallet.name for wallet in frozen or chosen]
+    """Return the covered wallets that the owner has frozen, or else the first, about which the node says why not."""
+    chosen = _covered([name], node.wallets())
+    return [wallet.name for wallet in chosen if wallet.frozen_by_owner] or [chosen[0].name]
+
+
+def _covered(names: Sequence[str], wallets: Sequence[NodeWallet]) -> list[NodeWallet]:
+    if chosen := [wallet for name in names for wallet in covered(name, wallets, _facts)]:
+        return chosen
+    raise no_wallet(names[0])
 
 
 def _facts(wallet: NodeWallet) -> tuple[str, str]:
     return wallet.name, wallet.scheme
 
 
-def freeze_channel_wallets_as_approver(
-    connection: PersonConnection, roster: Roster, name: str, duration_ms: int
-) -> list[ApproverFreeze]:
-    """Freeze the channel wallets too if no wallet is named. Call `freeze_as_approver` first, which loads them."""
-    charters = [wallet.charter for wallet in connection.person.wallets.values()]
-    beside = channels_beside(name, charters, lambda charter: (charter.name, charter.spec))
-    return [freeze_as_approver(connection, roster, charter.name, duration_ms) for charter in beside]
-
-
 def freeze_as_approver(
-    connection: PersonConnection, roster: Roster, name: str, duration_ms: int
-) -> ApproverFreeze:
-    """Send a signed freeze request to every node of a wallet, and wait briefly for the nodes to confirm it."""
-    wallet = _find_wallet(connection, name)
-    view, step = connection.person.freeze(wallet, duration_ms, now(), os.urandom(32))
-    connection.send(step)
-    connection.wait(lambda: view.answered, RECEIPTS_S)
+    connection: PersonConnection, roster: Roster, names: Sequence[str], duration_ms: int
+) -> list[ApproverFreeze]:
+    """Ask every node to freeze the named wallets, where "" means all, and wait briefly for the confirmations."""
+    views = []
+    for wallet in [wallet for name in names for wallet in _find_wallets(connection, name)]:
+        view, step = connection.person.freeze(wallet, duration_ms, now(), os.urandom(32))
+        connection.send(step)
+        views.append(view)
+    connection.wait(lambda: all(view.answered for view in views), RECEIPTS_S)
+    return [_result(view, roster) for view in views]
+
+
+def _result(view: FreezeView, roster: Roster) -> ApproverFreeze:
+    charter = view.wallet.charter
     taken = {
         roster.name_of(node): Receipt(receipt.code, receipt.left_ms)
         for node, receipt in view.receipts.items()
     }
-    members = [roster.name_of(member.identity) for member in wallet.charter.members]
+    members = [roster.name_of(member.identity) for member in charter.members]
     silent = [member for member in members if member not in taken]
-    return ApproverFreeze(
-        wallet.charter.name, wallet.charter.t, taken, silent, view.blocks_signing, view.liars
-    )
+    return ApproverFreeze(charter.name, charter.t, taken, silent, view.blocks_signing, view.liars)
 
 
-def _find_wallet(connection: PersonConnection, name: str) -> Wallet:
-    """Return the wallet called `name`, or the only wallet if `name` is empty, among those verified on this device."""
+def _find_wallets(connection: PersonConnection, name: str) -> list[Wallet]:
+    """Return the wallets that `name` covers, among those verified on this device."""
     person = connection.person
-
-    def matches() -> list[Wallet]:
-        return meant(name, person.wallets.values(), lambda wallet: (wallet.charter.name, wallet.charter.spec))
-
     for _ in connection.rounds():
-        if name and matches():
+        if any(wallet.charter.name == name for wallet in person.wallets.values()):
             break  # a freeze is urgent, and a wallet that is already known cannot change
         connection.send(person.look(set(), now(), os.urandom(32)))
         connection.wait(lambda: person.is_loaded, LOOK_S)
-    wallets = matches()
     if not person.wallets and not person.has_listed:
         raise PeerError(connection.silence, code="coordinator-unreachable")
-    if not wallets:
-        raise no_wallet(name)
-    if len(wallets) > 1:
-        raise several_wallets(sorted(wallet.charter.name for wallet in wallets))
-    return wallets[0]
+    return all_called(name, person.wallets.values())

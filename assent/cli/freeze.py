@@ -5,15 +5,9 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 
 import click
+from msgspec import to_builtins
 
-from assent._client.freezes import (
-    await_receipts,
-    freeze_as_approver,
-    freeze_channel_wallets,
-    freeze_channel_wallets_as_approver,
-    freeze_everywhere,
-    wallets_to_thaw,
-)
+from assent._client.freezes import OwnerFreeze, freeze_as_approver, freeze_as_owner, wallets_to_thaw
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.output import Output
@@ -21,14 +15,15 @@ from assent.cli.owner import confirm, owner_signer
 from assent.cli.people import as_person
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.replies import FreezeState, Receipt
+from cluster.admin.replies import FreezeState, Hold, Receipt
 from cluster.errors import UsageError
 from cluster.process.config import read_config
+from cluster.wallets.channel_wallet import is_channel_scheme
 from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["freeze", "thaw"]
 
-_wallet_option = click.option("--wallet", default="", help="Name of the wallet, if there are several.")
+_wallet_option = click.option("--wallet", default="", help="Name of one wallet. The default is every wallet.")
 
 
 @click.command()
@@ -54,7 +49,7 @@ def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
     """Stop all spending from a wallet, at this node or at every node.
 
     This node refuses every payment until you run `assent thaw`. An emergency sweep with `assent rescue` still
-    works. Without --wallet, a channel wallet is frozen too; its channels can still be closed by force.
+    works. Without --wallet, every wallet is frozen. Channels can still be closed by force.
 
     With --everywhere, the other nodes also freeze the wallet, but only for a limited time. Set that time with
     --for; a node's policy may shorten it. Nobody can lift the other nodes' freeze early. Each node and approver
@@ -72,20 +67,10 @@ def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
     if read_config(datadir).role == "person":
         _freeze_as_approver(call, wallet, duration_ms)
         return
-    node = Node(datadir)
-    beside = freeze_channel_wallets(node, wallet, duration_ms if everywhere else 0)
-    try:
-        reply = freeze_everywhere(node, wallet, duration_ms) if everywhere else node.freeze(wallet)
-        if everywhere and (spread := reply.frozen_everywhere) is not None:
-            _print_receipts(call.output, spread.taken, spread.not_heard_of)
-            if spread.not_heard_of:
-                call.output.talk(
-                    "  this node keeps asking them; `assent status` shows who has not confirmed yet"
-                )
-        _print_result(call.output, reply, "frozen")
-    finally:
-        for name, trouble in beside.items():
-            _print_channel_wallet(call.output, node, name, trouble, everywhere=everywhere)
+    result = freeze_as_owner(Node(datadir), [wallet], duration_ms if everywhere else 0)
+    _print_wallets(call.output, result, everywhere=everywhere)
+    _warn_of_others(call.output, result.not_frozen)
+    _print_result(call.output, result.checked(), "frozen", [each.name for each in result.wallets])
 
 
 @click.command()
@@ -96,8 +81,8 @@ def freeze(call: Call, *, wallet: str, everywhere: bool, length: str) -> None:
 def thaw(call: Call, *, wallet: str, yes: bool) -> None:
     """Lift your freeze of a wallet at this node.
 
-    A freeze by another node or an approver cannot be lifted; it lasts until it expires. Without --wallet, a channel
-    wallet is thawed too.
+    A freeze by another node or an approver cannot be lifted; it lasts until it expires. Without --wallet, every
+    wallet is thawed.
 
     \b
     Examples:
@@ -107,53 +92,66 @@ def thaw(call: Call, *, wallet: str, yes: bool) -> None:
     names = wallets_to_thaw(node, wallet)
     confirm(call, f"Allow spending from wallet {' and '.join(names)} again?", "not thawed", skip=yes)
     signer = owner_signer(call, node)
-    first, *beside = (node.thaw(name, signer) for name in names)
-    _print_result(call.output, first, "thawed")
-    for reply in beside:
-        call.output.talk(f"also thawed: channel wallet {reply.wallet}")
-        _print_holds(call.output, reply)
+    replies = [node.thaw(name, signer) for name in names]
+    for reply in replies:
+        _print_holds(call.output, reply.wallet, reply.frozen_by)
+    _print_result(call.output, replies[0], "thawed", names)
 
 
-def _print_channel_wallet(output: Output, node: Node, name: str, trouble: str, *, everywhere: bool) -> None:
-    output.talk(f"also frozen at this node: channel wallet {name}; its channels stay open")
-    if trouble:
-        output.talk(f"  the other nodes were NOT asked: {trouble}", Level.WARNING)
-    elif everywhere:
-        spread = await_receipts(node, name)
-        _print_receipts(output, spread.taken, spread.not_heard_of)
+def _print_wallets(output: Output, result: OwnerFreeze, *, everywhere: bool) -> None:
+    for wallet in (wallet for wallet in result.wallets if wallet.frozen_by_owner):
+        trouble, spread = result.troubles.get(wallet.name), wallet.frozen_everywhere
+        if trouble or len(result.wallets) > 1:
+            channels = "; its channels stay open" if is_channel_scheme(wallet.scheme) else ""
+            output.talk(f"wallet {wallet.name} is frozen at this node{channels}")
+        if trouble:
+            output.talk(f"  the other nodes were NOT asked: {trouble}", Level.WARNING)
+        elif everywhere and spread is not None:
+            _print_receipts(output, spread.taken, spread.not_heard_of)
+            if spread.not_heard_of:
+                output.talk("  this node keeps asking them; `assent status` shows who has not confirmed yet")
+        _print_holds(output, wallet.name, wallet.frozen_by)
 
 
-def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
-    with as_person(call) as (connection, roster):
-        result = freeze_as_approver(connection, roster, wallet, duration_ms)
-        beside = freeze_channel_wallets_as_approver(connection, roster, wallet, duration_ms)
-    _print_receipts(call.output, result.taken, result.not_heard_of)
-    facts = {name: getattr(result, name) for name in ("wallet", "taken", "not_heard_of", "stopped", "liars")}
-    call.output.give(facts, f"{'frozen' if result.stopped else 'NOT STOPPED'}: {result.wallet}")
-    for other in beside:
-        call.output.talk(
-            f"{'also frozen' if other.stopped else 'NOT STOPPED'}: channel wallet {other.wallet}"
-        )
-        _print_receipts(call.output, other.taken, other.not_heard_of)
-    for each in (result, *beside):
-        each.check()
-    if result.liars < result.threshold:
-        call.output.talk(
-            f"  the freeze holds unless {result.liars} of these nodes are dishonest; run this command again, "
-            "or ask the owners of the other nodes to run `assent freeze`",
+def _warn_of_others(output: Output, names: Sequence[str]) -> None:
+    if names:
+        output.talk(
+            f"warning: this does not freeze {', '.join(names)}; without --wallet, it covers every wallet",
             Level.WARNING,
         )
 
 
-def _print_result(output: Output, reply: FreezeState, action: str) -> None:
-    _print_holds(output, reply)
-    output.give(reply, f"{action}: {reply.wallet}")
+def _freeze_as_approver(call: Call, wallet: str, duration_ms: int) -> None:
+    with as_person(call) as (connection, roster):
+        results = freeze_as_approver(connection, roster, [wallet], duration_ms)
+        known = {each.charter.name for each in connection.person.wallets.values()}
+    names = [result.wallet for result in results]
+    for result in results:
+        if len(results) > 1:
+            call.output.talk(f"wallet {result.wallet}")
+        _print_receipts(call.output, result.taken, result.not_heard_of)
+        if result.stopped and result.liars < result.threshold:
+            call.output.talk(
+                f"  the freeze holds unless {result.liars} of these nodes are dishonest; run this command again, "
+                "or ask the owners of the other nodes to run `assent freeze`",
+                Level.WARNING,
+            )
+    _warn_of_others(call.output, sorted(known.difference(names)))
+    facts = {key: getattr(results[0], key) for key in ("wallet", "taken", "not_heard_of", "stopped", "liars")}
+    lines = (f"{'frozen' if result.stopped else 'NOT STOPPED'}: {result.wallet}" for result in results)
+    call.output.give(facts | {"wallets": names}, "\n".join(lines))
+    for result in results:
+        result.check()
 
 
-def _print_holds(output: Output, reply: FreezeState) -> None:
-    for freeze in reply.frozen_by:
+def _print_result(output: Output, first: FreezeState, action: str, names: Sequence[str]) -> None:
+    output.give(to_builtins(first) | {"wallets": names}, "\n".join(f"{action}: {name}" for name in names))
+
+
+def _print_holds(output: Output, wallet: str, holds: Sequence[Hold]) -> None:
+    for freeze in holds:
         output.talk(
-            f"  {freeze.who} also froze it: {_hours(freeze.left_ms)} left, which nobody can shorten",
+            f"  {freeze.who} also froze {wallet}: {_hours(freeze.left_ms)} left, which nobody can shorten",
             Level.WARNING,
         )
 

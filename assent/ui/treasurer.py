@@ -280,8 +280,8 @@ class _Link:
     def _freeze(self, request: requests.FreezeWallet) -> Facts:
         if not 0 < request.everywhere_ms <= MAX_FREEZE_MS:
             raise UsageError("everywhere_ms must be above 0 and at most 30 days", code="invalid-field")
-        frozen = freeze_as_approver(
-            self.connection, self.person.roster, request.wallet, request.everywhere_ms
+        frozen, *_ = freeze_as_approver(
+            self.connection, self.person.roster, [request.wallet], request.everywhere_ms
         )
         self._catch_up()
         return {"wallet": frozen.wallet, **self._views.freeze_facts(self.wallet(frozen.wallet))}

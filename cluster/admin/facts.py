@@ -9,7 +9,7 @@ from cluster.admin.replies import AddressWindow, Complaint, GrantLeftHere, Grant
 from cluster.errors import StateError, UsageError
 from cluster.requests.drills import DRILL_DUE_MS
 from cluster.roster.roster import Roster
-from cluster.wallets.channel_wallet import meant
+from cluster.wallets.channel_wallet import covered, meant
 from cluster.wallets.charter import Charter
 from cluster.wallets.wallet import Wallet
 from policy.judging.grants import Grant
@@ -17,6 +17,7 @@ from taproot import CHANGE, RECEIVE, Network, payee_text
 
 __all__ = [
     "address_window",
+    "all_called",
     "called",
     "complaints_shown",
     "grant_facts",
@@ -49,6 +50,13 @@ def called(name: str, wallets: Iterable[C]) -> C:
     if len(matches) > 1:
         raise several_wallets(wallet.charter.name for wallet in matches)
     return matches[0]
+
+
+def all_called(name: str, wallets: Iterable[C]) -> list[C]:
+    """Return the wallets that `covered` chooses. Raise StateError if there is none."""
+    if matches := covered(name, wallets, lambda wallet: (wallet.charter.name, wallet.charter.spec)):
+        return matches
+    raise no_wallet(name)
 
 
 def address_window(wallet: Wallet) -> AddressWindow:

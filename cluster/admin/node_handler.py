@@ -16,7 +16,7 @@ from msgspec import Struct
 
 from cluster.admin import bundles, replies, requests
 from cluster.admin.channel_requests import ApproveExit, ApproveHost
-from cluster.admin.facts import address_window, called
+from cluster.admin.facts import address_window, all_called, called
 from cluster.admin.member_requests import MEMBER_REQUESTS, AnswerMembers
 from cluster.admin.node_facts import grants_facts, wallet_of_node
 from cluster.admin.node_queries import NodeQueries, Query
@@ -45,8 +45,7 @@ from cluster.node.owner_commands import (
     QuarantineEnded,
     Thaw,
 )
-from cluster.node.wallet_proposals import WalletProposal
-from cluster.records.log import Record
+from cluster.records.log import NO_WALLET, Record
 from policy.budget.clock import SLACK_MS
 from policy.reading.alarms import MAX_FREEZE_MS
 
@@ -88,7 +87,7 @@ class NodeHandler:
             requests.ConfirmClock: self._confirm_clock,
             requests.ConfirmDate: self._confirm_date,
             requests.FreezeWallet: self._freeze,
-            requests.ThawWallet: self._thaw,
+            requests.ThawWallet: self._freeze,
             requests.GiveGrant: self._give_grant,
             requests.EndGrant: self._end_grant,
             requests.SetPolicy: self._set_policy,
@@ -202,23 +201,20 @@ class NodeHandler:
             return replies.DateConfirmation(False), None
         return replies.DateConfirmation(True), self._run(ClockConfirmed(), now, entropy)
 
-    def _freeze(self, request: requests.FreezeWallet, now: Now, entropy: bytes) -> Result:
-        """Freeze a wallet. Freezing cannot release funds, so the request needs no signature from the owner."""
-        plan = called(request.wallet, self._view.keyed_plans())
-        if request.everywhere_ms > MAX_FREEZE_MS:
-            raise UsageError("everywhere_ms must be at most 30 days", code="invalid-field")
-        step = self._run(Freeze(plan.charter.wallet_id, request.everywhere_ms), now, entropy)
-        return self._freeze_state(plan, now), step
-
-    def _thaw(self, request: requests.ThawWallet, now: Now, entropy: bytes) -> Result:
-        plan = called(request.wallet, self._view.keyed_plans())
-        step = self._run(Thaw(plan.charter.wallet_id), now, entropy)
-        return self._freeze_state(plan, now), step
-
-    def _freeze_state(self, plan: WalletProposal, now: Now) -> replies.FreezeState:
+    def _freeze(
+        self, request: requests.FreezeWallet | requests.ThawWallet, now: Now, entropy: bytes
+    ) -> Result:
+        """Freeze or thaw the named wallet, or all, and describe the first. Only a thaw needs the owner's signature."""
+        plan = all_called(request.wallet, self._view.keyed_plans())[0]
+        command: Freeze | Thaw = Thaw(plan.charter.wallet_id if request.wallet else NO_WALLET)
+        if isinstance(request, requests.FreezeWallet):
+            if request.everywhere_ms > MAX_FREEZE_MS:
+                raise UsageError("everywhere_ms must be at most 30 days", code="invalid-field")
+            command = Freeze(command.wallet_id, request.everywhere_ms)
+        step = self._run(command, now, entropy)
         wallet = wallet_of_node(self._node, self._judge, plan, now)
         freezes = (wallet.frozen_by_owner, wallet.frozen_by, wallet.frozen_everywhere)
-        return replies.FreezeState(wallet.name, wallet.rescue, bool(wallet.frozen), *freezes)
+        return replies.FreezeState(wallet.name, wallet.rescue, bool(wallet.frozen), *freezes), step
 
     def _give_grant(self, request: requests.GiveGrant, now: Now, entropy: bytes) -> Result:
         step = self._run(GrantGiven(request.grant, request.signature), now, entropy)

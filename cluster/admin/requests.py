@@ -155,14 +155,14 @@ class ListSigned(Request[replies.SignedSpends], frozen=True, tag="signed"):
 
 
 class FreezeWallet(Request[replies.FreezeState], frozen=True, tag="freeze"):
-    """Freeze a wallet on this node. Unless `everywhere_ms` is 0, also ask its peers to freeze it for that long."""
+    """Freeze a wallet on this node, or all. Unless `everywhere_ms` is 0, also ask its peers to do so for that long."""
 
     wallet: Text
     everywhere_ms: Millis
 
 
 class ThawWallet(Request[replies.FreezeState], frozen=True, tag="thaw"):
-    """Unfreeze a wallet that this node's owner froze. Freezes requested by others remain."""
+    """Unfreeze a wallet that this node's owner froze, or all. Freezes requested by others remain."""
 
     needs_proof = True
     wallet: Text

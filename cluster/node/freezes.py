@@ -10,7 +10,7 @@ freeze early.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from cluster.judge.frozen import ONCE_IN_MS, Hold
 from cluster.judge.judgement import Judge
@@ -20,9 +20,10 @@ from cluster.messages.codec import BadMessage, Message, WrongParty
 from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRequest
 from cluster.messages.kinds import Kind
 from cluster.node.owner_commands import Freeze, Thaw
+from cluster.peers.heartbeats import Peer
 from cluster.records.freezes import FreezeIssued, FreezeMoved, FreezeReceived
 from cluster.records.journal import FrozenRecord, ThawedRecord
-from cluster.records.log import Body
+from cluster.records.log import NO_WALLET, Body
 from cluster.requests.approvals import CLOCK_SKEW_MS, check_cluster, open_relayed
 from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
@@ -63,6 +64,7 @@ class FreezeHandler:
         self._judge = judge
         self._wallets = wallets
         self.issued: dict[bytes, Issued] = {}
+        self.peers: Mapping[bytes, Peer] = {}
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Note, from a log record, that this node asked the other nodes to freeze a wallet."""
@@ -73,14 +75,33 @@ class FreezeHandler:
     # Owner commands.
 
     def send(self, command: Freeze | Thaw, turn: Turn) -> None:
-        """Freeze or thaw the wallet here, and freeze it at all nodes if requested. Raises ValueError if not
-        possible.
-        """
+        """Freeze or thaw here, and freeze at all nodes if requested. Raise ValueError if that changes no wallet."""
+        if command.wallet_id != NO_WALLET:
+            self._obey(command, turn)
+            return
+        commands = [replace(command, wallet_id=wallet_id) for wallet_id in self._wallets]
+        if isinstance(command, Freeze) and command.everywhere_ms:
+            commands += map(Freeze, self._wallets)  # this holds even if the freeze everywhere is used up
+            commands += (Freeze(wallet_id, command.everywhere_ms) for wallet_id in self._held_by_peers())
+        errors = []
+        for each in commands:
+            try:
+                self._obey(each, turn)
+            except ValueError as error:
+                errors.append(error)
+        if errors and len(errors) == len(commands):
+            raise errors[0]
+
+    def _held_by_peers(self) -> list[bytes]:
+        """Return the ids of the wallets in peers' heartbeats. A phone knows of a channel wallet only from those."""
+        return sorted({w.wallet_id for peer in self.peers.values() if peer.beat for w in peer.beat.wallets})
+
+    def _obey(self, command: Freeze | Thaw, turn: Turn) -> None:
         wallet_id = command.wallet_id
-        if wallet_id not in self._wallets:
+        everywhere_ms = command.everywhere_ms if isinstance(command, Freeze) else 0
+        if wallet_id not in self._wallets and not (everywhere_ms and wallet_id in self._held_by_peers()):
             raise ValueError("this node has no such wallet")
         own = self._judge.holds.own(wallet_id)
-        everywhere_ms = command.everywhere_ms if isinstance(command, Freeze) else 0
         if isinstance(command, Thaw) and not own:
             by_others = self._judge.frozen(wallet_id)
             text = (
@@ -91,7 +112,7 @@ class FreezeHandler:
             raise ValueError("the wallet is already frozen")
         if everywhere_ms:
             self._issue(wallet_id, everywhere_ms, turn)
-        if isinstance(command, Freeze) is bool(own):
+        if isinstance(command, Freeze) is bool(own) or wallet_id not in self._wallets:
             return
         freezes, now_ms = isinstance(command, Freeze), turn.now.wall_ms
         turn.store(FrozenRecord(now_ms, "its owner froze it") if freezes else ThawedRecord(now_ms), wallet_id)
@@ -219,10 +240,9 @@ class FreezeHandler:
 
     def missing(self, issued: Issued) -> tuple[bytes, ...]:
         """Return the identity keys of the wallet's other nodes that have not acknowledged this freeze."""
-        members = self._wallets[issued.wallet_id].charter.members
-        return tuple(
-            m.identity for m in members if m.identity != self._me and m.identity not in issued.receipts
-        )
+        wallet = self._wallets.get(issued.wallet_id)
+        nodes = wallet.charter.members if wallet else self._roster.nodes
+        return tuple(n.identity for n in nodes if n.identity not in {self._me, *issued.receipts})
 
     # Clock changes, which must not shorten a freeze.
 

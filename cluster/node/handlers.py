@@ -152,7 +152,7 @@ class Handlers:
 
     def _connect(self) -> None:
         """Give handlers what they need of those that are built after them."""
-        self.members.check = self.dealing.check
+        self.members.check, self.freezes.peers = self.dealing.check, self.beats.peers
         self.keygen.fitness = lambda: Fitness(
             self.members.counts_delays,
             not self.heads.anchor_fault,

@@ -83,7 +83,7 @@ class ClockConfirmed:
 
 @dataclass(frozen=True, slots=True)
 class Freeze:
-    """A command to refuse every spend from a wallet at this node until it is thawed.
+    """A command to refuse every spend from a wallet at this node until it is thawed. `NO_WALLET` means all.
 
     `everywhere_ms` is how long the other nodes are asked to freeze it too, or 0 to leave them alone.
     """
@@ -94,7 +94,7 @@ class Freeze:
 
 @dataclass(frozen=True, slots=True)
 class Thaw:
-    """A command to end this node's own freeze of a wallet."""
+    """A command to end this node's own freeze of a wallet, or with `NO_WALLET` of all."""
 
     wallet_id: bytes
 

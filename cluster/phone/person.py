@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 
 from cluster.admin.answered import Answered
-from cluster.admin.facts import called
+from cluster.admin.facts import all_called
 from cluster.admin.request_details import approvals_at_approver
 from cluster.admin.request_fields import text_of
 from cluster.admin.requests import FreezeWallet
@@ -164,12 +165,15 @@ class PhonePerson:
         return {"answered": yes, "about": self._views.describe(view)}
 
     async def _freeze(self, request: FreezeWallet) -> dict[str, object]:
-        """Ask every node to freeze a wallet. Freezing cannot release funds, so it needs no passkey."""
-        wallet = called(request.wallet, self.wallets)
+        """Ask every node to freeze a wallet, or all. Freezing cannot release funds, so it needs no passkey."""
+        wallets = all_called(request.wallet, self.wallets)
         if not 0 < request.everywhere_ms <= MAX_FREEZE_MS:
             raise UsageError("an approver's freeze needs a duration of at most 30 days", code="invalid-field")
-        await self.running.do(
-            lambda now, entropy: self.person.freeze(wallet, request.everywhere_ms, now, entropy)[1]
-        )
+
+        def act(wallet: Wallet, now: Now, entropy: bytes) -> Step:
+            return self.person.freeze(wallet, request.everywhere_ms, now, entropy)[1]
+
+        for wallet in wallets:
+            await self.running.do(partial(act, wallet))
         await self._store_freezes()
-        return {"wallet": wallet.charter.name, **self._views.freeze_facts(wallet)}
+        return {"wallet": wallets[0].charter.name, **self._views.freeze_facts(wallets[0])}

@@ -74,13 +74,10 @@ def how_to_empty(name: str) -> str:
     )
 
 
-def channels_beside(
-    name: str, wallets: Iterable[_Item], facts: Callable[[_Item], tuple[str, str]]
-) -> list[_Item]:
-    """Return the channel wallets that `meant` passes over because no name was given."""
-    every = list(wallets)
-    chosen = {facts(wallet)[0] for wallet in meant(name, every, facts)}
-    return [] if name or len(chosen) != 1 else [wallet for wallet in every if facts(wallet)[0] not in chosen]
+def covered(name: str, wallets: Iterable[_Item], facts: Callable[[_Item], tuple[str, str]]) -> list[_Item]:
+    """Return the wallets that a freeze or a thaw covers: the named one, or else all, with channel wallets last."""
+    matches = (wallet for wallet in wallets if name in {"", facts(wallet)[0]})
+    return sorted(matches, key=lambda wallet: is_channel_scheme(facts(wallet)[1]))
 
 
 def channel_quorum(charter: Charter) -> int:

@@ -195,3 +195,15 @@ def test_a_treasurers_freeze_is_shown_and_resent_after_a_restart_until_it_ends(a
     app.world.advance(2 * DAY_MS)
     app.open()
     assert frozen() == (False, None)
+
+
+@pytest.mark.parametrize("app", ["tess"], indirect=True)
+def test_a_treasurers_freeze_without_a_name_covers_every_wallet(app):
+    app.world.restart("client")
+    app.world.make_wallet(1, "successor")
+    app.world.stop("client")
+    app.serve(30)
+    app.act("ask", request={"do": "freeze", "everywhere_ms": DAY_MS})
+    app.serve()
+    wallets = app.act("ask", request={"do": "wallets"})["wallets"]
+    assert [wallet["blocks_signing"] for wallet in wallets] == [True, True]

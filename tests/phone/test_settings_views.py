@@ -257,6 +257,20 @@ def test_a_freeze_says_who_can_still_sign_and_when_it_is_over(handler, looked):
     assert "frozen" not in phone.text
 
 
+def test_one_press_freezes_every_wallet(handler, looked):
+    at = handler()
+    at.worker.goes_on(lambda: at.world.make_wallet(1, "successor"))
+    opens(at.phone, "Freeze and recover")
+    at.phone.reads("All wallets")
+    looked(at.phone, "safety-wallets")
+    at.phone.press("Freeze on this device")
+    at.phone.reads("Payments can still be signed without this device")
+    assert [wallet["frozen_by_owner"] for wallet in at.worker.ask({"do": "wallets"})["wallets"]] == [
+        True,
+        True,
+    ]
+
+
 def test_a_treasurer_freezes_all_devices_and_sees_who_has_answered(handler, looked):
     at = handler()
     phone, asked = at.phone, []

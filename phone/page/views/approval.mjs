@@ -25,9 +25,9 @@ async function approve(app, one, number) {
   await follow(app, one);
 }
 
-// A node freezes itself, which its owner can undo. The next view offers to freeze all nodes, which nobody can undo.
+// A node freezes all its wallets, which its owner can undo. The next view offers to freeze all nodes, which nobody can undo.
 async function freeze(app, wallet) {
-  if (app.state.role === "node") await app.ask({ do: "freeze", wallet });
+  if (app.state.role === "node") await app.ask({ do: "freeze", wallet: "" });
   await app.go("frozen", { wallet }, { replace: true });
 }
 

@@ -1,4 +1,4 @@
-// Freezes a wallet on this device or on all devices, says who can still sign, and explains recovery.
+// Freezes wallets on this device or on all devices, says who can still sign, and explains recovery.
 import { banner, button, card, command, confirmed, el, facts, folded, notice, row, rows } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { day, firstDevice, length } from "../words.mjs";
@@ -39,12 +39,12 @@ const reasons = (wallet) => [
 
 const isForChannels = ({ scheme }) => / LN1 /.test(scheme);
 
-// A freeze covers one wallet, and a channel wallet funds channels without asking. A phone is never its member.
-function channelsNotice(status) {
-  const known = status.wallets.filter(isForChannels), open = known.filter((wallet) => !freezeOf(status, wallet).isBegun);
-  if (!status.wallets.some((wallet) => freezeOf(status, wallet).isBegun)) return false;
-  if (open.length > 0) return open.map(({ name }) => notice("warn", t("safety.channels.open", { wallet: name })));
-  return known.length === 0 && hasChannels() && notice("warn", el("p", {}, t("safety.channels.elsewhere")),
+// Name the wallets that a freeze has left out. A phone is no member of a channel wallet, and cannot see its state.
+function othersNotice(status) {
+  const open = status.wallets.filter((wallet) => !freezeOf(status, wallet).isBegun);
+  if (open.length === status.wallets.length) return false;
+  if (open.length > 0) return open.map((wallet) => notice("warn", t(isForChannels(wallet) ? "safety.channels.open" : "safety.other.open", { wallet: wallet.name })));
+  return !status.wallets.some(isForChannels) && hasChannels() && notice("warn", el("p", {}, t("safety.channels.elsewhere")),
     command("assent freeze --everywhere", t("safety.channels.command", { first: firstDevice() })));
 }
 
@@ -63,27 +63,35 @@ export function frozenBanner(app, status, wallet) {
   return count > 0 && banner(isBlocked ? "frozen" : "warn", t(key, { wallet: wallet.name }), t(`${key}.lead`), () => app.go("safety"));
 }
 
-const freeze = (app, wallet, ms) => async () => {
+// The name "" means every wallet.
+const freeze = (app, name, ms) => async () => {
   if (ms && !(await confirmed(t("safety.everywhere.ask"), t("safety.everywhere.terms"), t("safety.everywhere.yes")))) return;
-  await app.ask({ do: "freeze", wallet: wallet.name, everywhere_ms: ms });
+  await app.ask({ do: "freeze", wallet: name, everywhere_ms: ms });
   await app.again();
 };
 
-function everywhere(app, wallet) {
-  const wait = wallet.frozen_everywhere ? ONCE_IN_MS - (wallet.frozen_everywhere.age_ms ?? 0) : 0;
+function everywhere(app, wallets, name = "") {
+  const wait = Math.min(...wallets.map(({ frozen_everywhere: last }) => (last ? ONCE_IN_MS - (last.age_ms ?? 0) : 0)));
   const terms = el("p", { class: "soft" }, t("safety.everywhere.terms"));
-  if (wait <= 0) return [button(t("safety.everywhere"), freeze(app, wallet, FREEZE_MS), "wrong"), terms];
-  return issued(wallet) ? terms : el("p", { class: "soft" }, t("safety.everywhere.used", { length: length(wait) }));
+  if (wait <= 0) return [button(t("safety.everywhere"), freeze(app, name, FREEZE_MS), "wrong"), terms];
+  return wallets.every(issued) ? terms : el("p", { class: "soft" }, t("safety.everywhere.used", { length: length(wait) }));
+}
+
+function buttons(app, status, wallets, name = "") {
+  const unfreeze = async () => { await app.proven({ do: "thaw", wallet: name }); await app.again(); };
+  return [
+    status.heads && wallets.some((wallet) => !wallet.frozen_by_owner) && button(t("safety.here"), freeze(app, name, 0), "no"),
+    status.heads && wallets.some((wallet) => wallet.frozen_by_owner) && button(t("safety.unfreeze"), unfreeze, "no key"),
+    app.state.role !== "viewer" && everywhere(app, wallets, name),
+  ];
 }
 
 function walletCard(app, status, wallet) {
   const found = freezeOf(status, wallet);
-  const unfreeze = async () => { await app.proven({ do: "thaw", wallet: wallet.name }); await app.again(); };
   return card(
     el("h2", {}, wallet.name),
     found.isBegun ? state(wallet, found) : el("p", {}, t(status.heads ? "safety.open" : "safety.open.no-share")),
-    status.heads && (wallet.frozen_by_owner ? button(t("safety.unfreeze"), unfreeze, "no key") : button(t("safety.here"), freeze(app, wallet, 0), "no")),
-    app.state.role !== "viewer" && everywhere(app, wallet));
+    status.wallets.length > 1 ? folded(t("safety.only", { wallet: wallet.name }), buttons(app, status, [wallet], wallet.name)) : buttons(app, status, [wallet]));
 }
 
 let lentUntil = 0;
@@ -120,7 +128,8 @@ export async function safety(app) {
     lead: [t("safety.lead"), status.heads && [" ", t("safety.unfreeze.needs")]],
     back: app.back,
     body: [
-      channelsNotice(status),
+      othersNotice(status),
+      status.wallets.length > 1 && card(el("h2", {}, t("safety.all")), buttons(app, status, status.wallets)),
       status.wallets.map((wallet) => walletCard(app, status, wallet)),
       status.heads && app.has("backup") && rows(status.wallets.map(({ name }) => row(t("safety.backup"), name, () => app.go("backup", { wallet: name })))),
       recovery(app),
@@ -138,8 +147,8 @@ export async function frozen(app, { wallet: name }) {
   return {
     title: t(`frozen.title.${found.isBlocked ? "blocked" : isAlone ? "here" : found.isBegun ? "partly" : "open"}`),
     lead: [t("frozen.lead", { wallet: name }), !found.isBlocked && !issued(wallet) && [" ", t("frozen.advice")]],
-    body: [card(state(wallet, found)), channelsNotice(status)],
-    acts: [everywhere(app, wallet), button(t("do.done"), app.home, found.isBlocked ? "" : "quiet")],
+    body: [card(state(wallet, found)), othersNotice(status)],
+    acts: [everywhere(app, status.wallets), button(t("do.done"), app.home, found.isBlocked ? "" : "quiet")],
   };
 }
 frozen.live = true;

@@ -44,12 +44,12 @@ def test_freeze_and_thaw_cover_the_channel_wallet_unless_a_wallet_is_named(home,
     assert run(["freeze", "--json", *AT_NODE]) == 0
     assert (json.loads(capsys.readouterr().out)["wallet"], frozen(home)) == ("vault", BOTH)
     assert run(["thaw", *AT_NODE, *PASS]) == 0
-    assert "also thawed: channel wallet channels" in capsys.readouterr().err
+    assert "thawed: channels" in capsys.readouterr().out
     assert not frozen(home)
     assert run(["freeze", "--wallet", "vault", *AT_NODE]) == 0
     assert frozen(home) == {"vault"}
-    assert run(["freeze", *AT_NODE]) != 0
-    assert "also frozen at this node: channel wallet channels" in capsys.readouterr().err
+    assert run(["freeze", *AT_NODE]) == 0
+    assert frozen(home) == BOTH
     assert run(["thaw", "--wallet", "vault", *AT_NODE, *PASS]) == 0
     assert frozen(home) == {"channels"}
     assert run(["thaw", *AT_NODE, *PASS]) == 0

@@ -158,12 +158,11 @@ def test_a_backup_speaks_of_shares_only_if_they_changed_and_calls_only_the_prese
     assert "unfinished" in events[0].describe()
 
 
-@pytest.mark.parametrize(("wallet", "code"), [("typo", "unknown-wallet"), ("", "ambiguous-wallet")])
-def test_thaw_checks_the_wallet_before_it_asks(replaced, terminal, monkeypatch, capsys, wallet, code):
+def test_thaw_checks_the_wallet_before_it_asks(replaced, terminal, monkeypatch, capsys):
     node = SimpleNamespace(wallets=lambda: call(replaced, "node0", ListWallets()).wallets)
     monkeypatch.setattr(freeze, "Node", lambda datadir: node)
-    run(["thaw", "--json", "--wallet", wallet])
-    assert code in capsys.readouterr().out and not terminal
+    run(["thaw", "--json", "--wallet", "typo"])
+    assert "unknown-wallet" in capsys.readouterr().out and not terminal
     run(["thaw", "--wallet", "later"])
     assert terminal == ["Allow spending from wallet later again?"]
 

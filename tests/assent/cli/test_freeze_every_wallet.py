@@ -1,0 +1,122 @@
+"""Without a name, a freeze and a thaw cover every wallet: old and new ones, and those for channels."""
+
+import json
+from contextlib import nullcontext
+from types import SimpleNamespace
+
+import pytest
+from msgspec.structs import replace
+from worlds.channel_keys import channel_charter, equip
+from worlds.homely import AT_NODE, PASS, Home
+from worlds.policed import FRIENDS, PolicedWorld
+
+import assent
+from assent._client import freezes
+from assent._device.members.thefts import secure_wallets
+from assent._device.members.voters import NodeVoter
+from assent.cli.commands import run
+from assent.node import Node
+from cluster.admin.node_handler import NodeHandler
+from cluster.errors import StateError
+
+pytestmark = pytest.mark.slow
+
+ALL = {"vault", "successor", "channels", "shop"}
+DAY_MS = 86_400_000
+
+
+@pytest.fixture
+def home(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr(freezes, "RECEIPTS_S", 0)
+    home = Home.make(tmp_path, FRIENDS, people={"ann": ("board",)})
+    world = home.world
+    world.make_wallet(1, "successor")
+    equip(world)
+    world.charter = lambda index, name: channel_charter(world, index, name)
+    world.make_wallet(2, "channels")
+    world.make_wallet(3, "shop")
+    world.run(ms=6_000)
+    with home.running():
+        yield home
+
+
+def frozen(world, name="node0"):
+    node = world.node(name)
+    return {wallet.charter.name for key, wallet in node.keygen.wallets.items() if node._judge.frozen(key)}
+
+
+def test_the_commands_cover_every_wallet_and_a_name_says_what_it_leaves(home, capsys):
+    assert run(["freeze", "--wallet", "vault", *AT_NODE]) == 0
+    warning = capsys.readouterr().err
+    assert frozen(home.world) == {"vault"} and all(name in warning for name in ALL - {"vault"})
+    assert run(["freeze", "--json", *AT_NODE]) == 0
+    assert set(json.loads(capsys.readouterr().out)["wallets"]) == frozen(home.world) == ALL
+    assert run(["freeze", *AT_NODE]) == 3
+    assert run(["thaw", "--wallet", "shop", *AT_NODE, *PASS]) == 0
+    assert frozen(home.world) == ALL - {"shop"}
+    assert run(["thaw", *AT_NODE, *PASS]) == 0
+    assert not frozen(home.world)
+
+
+@pytest.mark.parametrize("kind", [assent.Node, Node], ids=["program", "control verb"])
+def test_a_freeze_everywhere_that_is_used_up_for_one_wallet_holds_up_no_other(home, kind):
+    node, sign = kind(home.datadir), home.world.seats["node0"].identity.sign
+    node.freeze("vault", everywhere_ms=DAY_MS)
+    assert node.freeze().frozen and frozen(home.world) == ALL
+    assert not node.thaw("", sign).frozen and not frozen(home.world)
+    with pytest.raises(StateError) if kind is assent.Node else nullcontext():
+        node.freeze(everywhere_ms=DAY_MS)
+    home.world.run(ms=1_000)
+    assert frozen(home.world) == frozen(home.world, "node1") == ALL
+
+
+def test_an_approver_asks_for_every_wallet_before_waiting_for_a_silent_node(home, monkeypatch):
+    world, asked = home.world, set()
+
+    def wait(until, timeout_s):
+        asked.add(len(world.person("ann").freezes.views))
+        world.run(until, ms=2_000)
+
+    connection = SimpleNamespace(
+        person=world.person("ann"),
+        rounds=lambda: range(1),
+        send=lambda step: world.perform("ann", step),
+        wait=wait,
+    )
+    monkeypatch.setattr(freezes, "now", lambda: world.now)
+    monkeypatch.setattr("assent.cli.freeze.read_config", lambda datadir: SimpleNamespace(role="person"))
+    monkeypatch.setattr("assent.cli.freeze.as_person", lambda call: nullcontext((connection, world.roster)))
+    world.stop("node2")
+    assert run(["freeze", *AT_NODE]) == 0
+    assert (frozen(world, "node1"), asked) == (ALL, {0, len(ALL)})
+
+
+def test_a_theft_freezes_every_wallet_before_waiting_for_the_stolen_node(home, monkeypatch):
+    seen = []
+    monkeypatch.setattr(
+        freezes, "time", SimpleNamespace(monotonic=lambda: seen.append(frozen(home.world)) or 0)
+    )
+    voter = NodeVoter(Node(home.datadir), lambda: home.world.seats["node0"].identity.sign)
+    assert {wallet.name for wallet in secure_wallets(voter, ["node2"])} == seen[0] == ALL
+
+
+def test_a_node_without_a_share_of_the_channel_wallet_freezes_it_at_its_members():
+    """A phone is such a node, and its app sends this request."""
+    world = PolicedWorld(FRIENDS, 2, 4)
+    world.make_wallet()
+    equip(world)
+    charter = channel_charter(world)
+    world.charter = lambda index, name: replace(charter, members=charter.members[:3])
+    world.make_wallet(1, "channels")
+    world.run(ms=11_000)
+    world.stop("node1")
+    phone = world.node("node3")
+    handler, request = NodeHandler(phone, b"", phone._judge), {"do": "freeze", "everywhere_ms": DAY_MS}
+    world.perform("node3", handler.handle(request, world.now, world.entropy())[1])
+    world.run(ms=1_000)
+    assert (frozen(world, "node3"), frozen(world)) == ({"vault"}, {"vault", "channels"})
+    for name in ("coord", "node3", "node1"):
+        world.restart(name)
+    world.run(ms=40_000)
+    assert frozen(world, "node1") == {"vault", "channels"}
