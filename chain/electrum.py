@@ -13,6 +13,7 @@ from typing import Any
 
 from btclib.tx import Tx
 
+from chain.branches import proven_transaction
 from chain.connection import parsing_reply
 from chain.electrum_histories import SUBSCRIBE, Entry, Histories, script_hash
 from chain.electrum_session import ErrorReply, Session
@@ -126,11 +127,7 @@ class Electrum(Server):
         )
         with parsing_reply(self.where):
             tx = self._verify_merkle_proof(name, height, raw, proof)
-            return (
-                unsigned(tx.raw),
-                int(proof["pos"]),
-                tuple(bytes.fromhex(node)[::-1] for node in proof["merkle"]),
-            )
+            return unsigned(tx.raw), int(proof["pos"]), _branch_of(proof)
 
     def _proven(self, entries: Sequence[Entry]) -> Iterator[tuple[int, int, ChainTx]]:
         """Fetch each transaction and verify its merkle proof. Yield (height, position in the block, transaction)."""
@@ -149,16 +146,13 @@ class Electrum(Server):
 
     def _verify_merkle_proof(self, txid: str, height: int, raw: str, proof: dict[str, Any]) -> ChainTx:
         tx = Tx.parse(bytes.fromhex(raw))
-        node_hash, position = tx.id[::-1], int(proof["pos"])
-        # A 64-byte "transaction" could be an inner node of the merkle tree.
-        if tx.id.hex() != txid or len(tx.serialize(include_witness=False)) == 64 or position < 0:
+        if tx.id.hex() != txid:
             raise ValueError("received another transaction than was requested")
-        for sibling_hex in proof["merkle"]:
-            sibling = bytes.fromhex(sibling_hex)[::-1]
-            node_hash = double_sha256(sibling + node_hash if position & 1 else node_hash + sibling)
-            position >>= 1
-        if position or node_hash != self._header_store.merkle_root_at(height):
-            raise ValueError(f"{txid} is not in block {height}")
+        stripped, root = tx.serialize(include_witness=False), self._header_store.merkle_root_at(height)
+        try:
+            proven_transaction(stripped, int(proof["pos"]), _branch_of(proof), root)
+        except ValueError as error:
+            raise ValueError(f"{txid} is not in block {height}: {error}") from None
         return ChainTx.of(tx)
 
     # Sending.
@@ -198,3 +192,7 @@ class Electrum(Server):
         """Close the connection to the server and the local block header database."""
         self._session.close()
         super().close()
+
+
+def _branch_of(proof: dict[str, Any]) -> tuple[bytes, ...]:
+    return tuple(bytes.fromhex(node)[::-1] for node in proof["merkle"])
