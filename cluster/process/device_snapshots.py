@@ -22,6 +22,7 @@ from cluster.records.payments import (
     AttemptRecord,
     PaymentRecord,
     QueuedRecord,
+    RenewedRecord,
     SettledRecord,
     StopRecord,
 )
@@ -51,6 +52,7 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | PaymentRecord
         | QueuedRecord
         | AttemptRecord
+        | RenewedRecord
         | StopRecord
         | SettledRecord
         | ComplaintRecord

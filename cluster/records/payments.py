@@ -137,6 +137,17 @@ class AttemptRecord(Body, frozen=True):
     instruction: SignedMessage | None
 
 
+class RenewedRecord(Body, frozen=True):
+    """The client's new key signed an instruction of its old key again. Nothing else about the payment changes.
+
+    It is that of the attempt `txid` or, if that is empty, of the payment's `QueuedRecord` or `ChannelOrderRecord`.
+    """
+
+    payment: Bytes16
+    txid: bytes
+    instruction: SignedMessage
+
+
 class StopRecord(Body, frozen=True):
     """A payment was stopped for good or, if `txid` is not empty, only that attempt. `detail` explains a failure."""
 
@@ -240,6 +251,7 @@ RECORD_KINDS: dict[str, type[Body]] = {
     "payment": PaymentRecord,
     "payment-queued": QueuedRecord,
     "payment-attempt": AttemptRecord,
+    "payment-renewed": RenewedRecord,
     "payment-stop": StopRecord,
     "payment-settled": SettledRecord,
     "address-key": AddressKeyRecord,

@@ -5,10 +5,12 @@ from __future__ import annotations
 import hashlib
 from sqlite3 import Connection
 
+from msgspec.structs import replace
+
 from assent._client.payment_state import channel_tables, queue
 from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_address_key
 from assent._client.payment_state.model import fingerprint
-from cluster.messages.codec import encode, open_inner
+from cluster.messages.codec import decode, encode, open_inner
 from cluster.messages.kinds import Kind, Request
 from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord, UsedRecord, read
 from cluster.records.log import Body, Record
@@ -16,8 +18,10 @@ from cluster.records.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
     AttemptRecord,
+    ChannelOrderRecord,
     PaymentRecord,
     QueuedRecord,
+    RenewedRecord,
     SettledRecord,
     StopReason,
     StopRecord,
@@ -84,11 +88,18 @@ _REBUILT = (
     *("channel_payment", "own_invoice"),
 )
 
+_INSTRUCTED: tuple[tuple[str, str, type[AttemptRecord | QueuedRecord | ChannelOrderRecord]], ...] = (
+    ("payment_attempt", "txid", AttemptRecord),
+    ("payment_queue", "x''", QueuedRecord),
+    ("channel_payment", "x''", ChannelOrderRecord),
+)
+"""Each table that holds instructions, with the SQL for a row's txid and the type of its body."""
+
 _PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final", "token-revoked"})
 """The kinds of record after which a payment that was planned earlier must be planned again."""
 
 INDEXED_KINDS = _PAYMENT_KINDS | {
-    *("payment-queued", "payment-settled", "request", "closed"),
+    *("payment-queued", "payment-renewed", "payment-settled", "request", "closed"),
     *("address", "address-key", "used", *TOKEN_KINDS, *CHANNEL_KINDS),
 }
 
@@ -139,6 +150,8 @@ def _index_for_programs(db: Connection, entry: Body, body: bytes, *, is_restored
     match entry:
         case QueuedRecord():
             queue.index_queued(db, entry, body)
+        case RenewedRecord():
+            _index_renewed(db, entry)
         case TokenRecord():
             queue.index_token(db, entry)
         case TokenRevokedRecord():
@@ -194,6 +207,16 @@ def _index_attempt(db: Connection, entry: AttemptRecord, body: bytes) -> None:
     queue.note_drafted(db, entry)
     if raw:
         queue.note_signed(db, _hash(entry.psbt))
+
+
+def _index_renewed(db: Connection, entry: RenewedRecord) -> None:
+    """Replace an instruction. A record without one gets none, since that would release a held funding."""
+    for table, txid, kind in _INSTRUCTED:
+        query = f"SELECT number, body FROM {table} WHERE payment = ? AND {txid} = ?"  # noqa: S608
+        for number, body in db.execute(query, (entry.payment, entry.txid)).fetchall():
+            if (step := decode(body, kind)).instruction is not None:
+                renewed = encode(replace(step, instruction=entry.instruction))
+                db.execute(f"UPDATE {table} SET body = ? WHERE number = ?", (renewed, number))  # noqa: S608
 
 
 def _index_stop(db: Connection, entry: StopRecord, body: bytes, *, is_restored: bool) -> None:
