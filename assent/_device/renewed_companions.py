@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from assent._client.boards import known_board
+from assent._client.payments.renewing import reissue_instructions
 from assent._client.tokens import reissue_tokens
 from assent._device.datadir import make_part
 from cluster.keys.sealed import cost_of
@@ -74,6 +75,7 @@ def _change_keys(party: Party, member: Member, seed: Seed, sealed: bytes) -> Non
     if member.kind == "client":
         party.append(_closing_records(party))
         reissue_tokens(party, keys)
+        reissue_instructions(party, keys)
     write_private(party.datadir.seed_file, sealed)
     # Last, because this file shows whether the change is still due.
     write_public(public_file(party.datadir), write_public_part(part, keys.identity()))

@@ -6,6 +6,7 @@ passphrase must therefore not be enough to make it request a signature.
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from dataclasses import dataclass
 from typing import TypeVar
@@ -22,6 +23,7 @@ from cluster.records.payments import (
     PaymentKind,
     PaymentRecord,
     QueuedRecord,
+    RenewedRecord,
     Role,
 )
 from cluster.requests.instructions import is_instruction, sign_instruction
@@ -60,8 +62,19 @@ class Authority:
 
     def has_signed(self, payment: PaymentRecord, step: _Step) -> bool:
         """Return True if this client signed exactly this record of this payment."""
+        return self._is_signed_by(self.identity.public, payment, step)
+
+    def renew(self, payment: PaymentRecord, step: _Step, old_key: bytes) -> RenewedRecord | None:
+        """Return this client's instruction for a step, or None unless its earlier key signed exactly that step."""
+        if not self._is_signed_by(old_key, payment, step):
+            return None
+        signed = sign_instruction(self.identity, self.cluster_id, self.wallet_id, _digest(payment, step))
+        txid = step.txid if isinstance(step, AttemptRecord) else b""
+        return RenewedRecord(time.time_ns() // 1_000_000, payment.id, txid, signed)
+
+    def _is_signed_by(self, key: bytes, payment: PaymentRecord, step: _Step) -> bool:
         return step.instruction is not None and is_instruction(
-            step.instruction, self.identity.public, self.cluster_id, self.wallet_id, _digest(payment, step)
+            step.instruction, key, self.cluster_id, self.wallet_id, _digest(payment, step)
         )
 
     def check(self, payment: Payment, step: _Step) -> None:

@@ -7,6 +7,7 @@ from dataclasses import dataclass, replace
 
 from msgspec import structs
 
+from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
@@ -20,6 +21,7 @@ from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
 from assent.events import Event
 from cluster.errors import StateError
+from cluster.members.predecessors import earlier_keys
 from cluster.records.log import Body
 from cluster.records.payments import AttemptRecord, PaymentKind, PaymentRecord, Role, StopReason, StopRecord
 from taproot import Network, OutPoint
@@ -137,11 +139,21 @@ def commit(
         records += plan.stops
         if plan.attempt is not None:
             records.append(authority.sign(plan.payment, plan.attempt))
+        else:
+            records += _renewed(ledger, plan, authority)
         wallet.locks.take(plan.payment.id)
         if records:
             ledger.append(records)
             refresh(ledger)
     return plan
+
+
+def _renewed(ledger: Ledger, plan: Plan, authority: Authority) -> list[Body]:
+    """Return a new instruction for a repeated command whose attempt an earlier key of this client has signed."""
+    if plan.followed is None or ledger.party is None or ledger.party.board is None:
+        return []
+    keys = earlier_keys(ledger.party.board.history, authority.identity.public)
+    return [record for key in keys if (record := authority.renew(plan.payment, plan.followed, key))]
 
 
 def following(wallet: SyncedWallet, payment_id: bytes, txid: bytes) -> Plan:

@@ -1,0 +1,129 @@
+"""Open payments go on after the client has changed its key. Another party's key stands in for the old one."""
+
+from contextlib import contextmanager
+from dataclasses import replace
+
+import pytest
+from msgspec import structs
+from worlds.btcd import MINER
+from worlds.paper_money import POLICY, a_home
+from worlds.paper_queue import QueuePocket, submission
+
+from assent._client.payments.authority import Authority
+from assent._client.payments.batches import form_batches
+from assent._client.payments.renewing import reissue_instructions
+from assent._client.tokens import reissue_tokens, revoke_token
+from cluster.process.party import opened
+from cluster.records.payments import RenewedRecord
+
+NOW = ("--wait", "0s")
+PAY = ("pay", MINER, "30_000sat", "--fee", "2sat/vB", "--key", "rent", *NOW)
+
+
+@pytest.fixture
+def pocket(tmp_path, monkeypatch, capsys):
+    home = a_home(tmp_path, policy=POLICY.replace("then: approve", "then: ask"))
+    made = QueuePocket(home, monkeypatch, capsys)
+    made.earn(*[1_000_000] * 4)
+    made("balance")
+    return made
+
+
+@contextmanager
+def signing_as(pocket, seat="node0"):
+    real, identity = Authority.of, pocket.world.seats[seat].identity
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr(Authority, "of", lambda *args: replace(real(*args), identity=identity))
+        yield
+
+
+def token_of_both_keys(pocket):
+    token = pocket.token()
+    with opened(pocket.datadir) as party:
+        reissue_tokens(party, pocket.world.keys["node0"])
+    return token
+
+
+def change_over(pocket):
+    """Return how many instructions were signed again."""
+    with opened(pocket.datadir) as party:
+        party.part = structs.replace(party.part, identity=pocket.world.seats["node0"].identity.public)
+        height = party.store.height
+        reissue_instructions(party, pocket.world.keys["client"])
+        return party.store.height - height
+
+
+def approve_until(pocket, is_done):
+    with pocket.serving():
+        assert pocket.serve(60, lambda: [*map(pocket.answer, pocket.questions())] == [] and is_done())
+
+
+def test_a_repeated_command_goes_on(pocket):
+    with signing_as(pocket):
+        pocket(*PAY, fails=5)
+    assert [change_over(pocket), change_over(pocket)] == [1, 0]
+    assert pocket(*PAY, fails=5)["error"]["code"] == "awaiting-approval"
+
+
+@pytest.mark.parametrize("loses_database", [False, True])
+def test_queued_payments_and_batches_are_paid_once(pocket, loses_database):
+    pocket.configure("batch_every: 1s")
+    token = token_of_both_keys(pocket)
+    with signing_as(pocket):
+        pocket.submit(submission(1, token), *(submission(n, token, batch=True) for n in (2, 3, 4)))
+        with pocket.program() as (wallet, authority):
+            assert form_batches(wallet.ledger, authority, 0, 10) == 1
+        pocket.submit(submission(5, token, batch=True))
+    assert change_over(pocket) == 6
+    for file in pocket.datadir.path.glob("coins-*") if loses_database else ():
+        file.unlink()
+    assert pocket.codes(submission(1, token)) == ["known"]
+    pocket("cancel", pocket.info(3).id, *NOW)
+    approve_until(pocket, lambda: pocket.payees() == [1, 2, 4, 5])
+
+
+@pytest.mark.parametrize("command", ["bump", "cancel"])
+def test_a_replacement_goes_on_and_its_payment_is_unchanged(pocket, command):
+    with signing_as(pocket):
+        pocket(*PAY, fails=5)
+        approve_until(pocket, lambda: pocket.info("rent").status == "broadcast")
+        pocket(command, "--fee", "9sat/vB", *NOW, fails=5)
+    before, [first] = pocket.info("rent"), pocket.node.pool
+    assert change_over(pocket) == (2 if command == "bump" else 1)
+    assert pocket.info("rent") == before
+    approve_until(pocket, lambda: first not in pocket.node.pool)
+
+
+def test_nothing_forged_or_stopped_is_signed_again(pocket):
+    with signing_as(pocket):
+        pocket(*PAY, fails=5)
+        pocket("cancel", *NOW)
+    with signing_as(pocket, "node1"):
+        pocket.submit(submission(1))
+    assert change_over(pocket) == 0
+
+
+def test_only_the_owner_renews_the_cancellation_of_a_revoked_tokens_payment(pocket, monkeypatch):
+    token = token_of_both_keys(pocket)
+    with signing_as(pocket):
+        pocket.submit(submission(1, token))
+        approve_until(pocket, lambda: pocket.statuses(1) == ["broadcast"])
+        cancel = ("cancel", pocket.info(1).id, "--fee", "9sat/vB", *NOW)
+        pocket(*cancel, fails=5)
+        pocket.submit(submission(2, token))
+    revoke_token(pocket.datadir, "shop")
+    assert change_over(pocket) == 0
+    assert pocket(*cancel, fails=3)["error"]["code"] == "instruction-missing"
+    old_key = pocket.world.seats["node0"].identity.public
+    monkeypatch.setattr("assent._client.payments.plan.earlier_keys", lambda *_: [old_key])
+    assert pocket(*cancel, fails=5)["error"]["code"] == "awaiting-approval"
+
+
+def test_an_attempt_without_an_instruction_gets_none(pocket):
+    payment_id = bytes.fromhex(pocket(*PAY, fails=5)["payment"]["id"])
+    with pocket.program() as (wallet, _):
+        record = wallet.ledger.index.load(payment_id).attempts[0].record
+        held = structs.replace(record, instruction=None)
+        wallet.ledger.append([held, RenewedRecord(0, payment_id, record.txid, record.instruction)])
+        assert wallet.ledger.index.load(payment_id).attempts[0].record == held
+    assert change_over(pocket) == 0
