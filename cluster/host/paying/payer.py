@@ -98,7 +98,13 @@ class Payer:
                 continue
             if isinstance(found, Pending):
                 known.append(found)
-                if asks.are_withdrawn or self._wallet.context.desk.is_withdrawn(found.request):
+                # A removed key's request is only followed to its end. It must not start to pay.
+                is_inherited = found.client != message.header.sender
+                if (
+                    asks.are_withdrawn
+                    or is_inherited
+                    or self._wallet.context.desk.is_withdrawn(found.request)
+                ):
                     self._withdraw(found)
             elif found in ended or sum(map(len, ended)) < MAX_ANSWER_BYTES:
                 ended.setdefault(found, []).append(payment_id)
@@ -191,14 +197,18 @@ class Payer:
 
     def _take(self, payment_id: bytes, request: SignedMessage, message: Message) -> Pending | bytes:
         """Return the open payment with this id, which may be new, or the payload that ended it."""
-        outer = message.header
-        found = self._ledger.open.get(payment_id) or self._arrivals.find(outer.sender, payment_id)
-        if found is not None and found.client == outer.sender:
+        outer, roster = message.header, self._wallet.context.roster
+        client = header_of(request.letter).sender
+        # A client that has taken new keys keeps its name, and must still learn how its earlier requests ended.
+        if not (roster.has_left(client) and roster.name_of(client) == roster.name_of(outer.sender)):
+            client = outer.sender
+        found = self._ledger.open.get(payment_id) or self._arrivals.find(client, payment_id)
+        if found is not None and found.client == client:
             return found
         inner = _opened(request)
         header = inner.header
         if (header.sender, header.cluster_id, header.wallet_id) != (
-            outer.sender,
+            client,
             outer.cluster_id,
             outer.wallet_id,
         ):
