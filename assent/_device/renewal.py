@@ -264,10 +264,10 @@ def _old_key(datadir: DataDir) -> bytes:
     return own_identity_beside(datadir.beside(RETIRED).database)
 
 
-def check_forgettable(datadir: DataDir, moved: Collection[str]) -> Retirement:
-    """Return the old node's state. Raise an error unless only the `moved` wallets could still need that node."""
+def check_forgettable(datadir: DataDir, moved: Collection[str]) -> None:
+    """Raise an error unless only the `moved` wallets could still need the old node, and each new backup has a copy."""
     try:
-        return _forgettable(datadir, moved)
+        _forgettable(datadir, moved)
     except ClusterError as error:
         if error.code not in RESTARTING:
             raise
@@ -278,7 +278,7 @@ def check_forgettable(datadir: DataDir, moved: Collection[str]) -> Retirement:
         ) from None
 
 
-def _forgettable(datadir: DataDir, moved: Collection[str]) -> Retirement:
+def _forgettable(datadir: DataDir, moved: Collection[str]) -> None:
     if is_due(datadir):
         raise Waiting(
             "KEEP the old seed phrase: this device has not changed over to the new one yet; restart it with "
@@ -287,7 +287,7 @@ def _forgettable(datadir: DataDir, moved: Collection[str]) -> Retirement:
         )
     state = retirement(datadir)
     if state is None and datadir.beside(RETIRED).path.exists():
-        return Retirement((), ())  # an earlier deletion was interrupted
+        return  # an earlier deletion was interrupted
     if state is None and datadir.beside(SUCCESSOR).seed_file.exists():
         raise Waiting(
             "KEEP the old seed phrase: the change to the new one does not count yet; see `assent member list`",
@@ -295,10 +295,9 @@ def _forgettable(datadir: DataDir, moved: Collection[str]) -> Retirement:
         )
     if state is None:
         raise UsageError("this device has no node of an earlier seed phrase", code="no-old-words")
-    left = Retirement(state.unfinished, tuple(name for name in state.undealt if name not in moved))
-    if not left.is_over:
+    left = replace(state, undealt=tuple(name for name in state.undealt if name not in moved))
+    if not left.is_over or left.uncopied:
         raise (Waiting if left.unfinished else Refused)(left.describe(), code="old-words-needed")
-    return state
 
 
 def delete_retired(datadir: DataDir) -> None:

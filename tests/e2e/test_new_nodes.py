@@ -8,6 +8,7 @@ import shutil
 from collections.abc import Callable, Iterator
 from datetime import date, timedelta
 from pathlib import Path
+from tempfile import TemporaryDirectory
 
 import pytest
 from e2e.joined import ASKED, COMMON, FRIEND, OWN, QUICK, Devices, SyncedWallet, root_of
@@ -157,6 +158,14 @@ def owner(tmp_path: Path) -> Iterator[Owner]:
         devices.close()
 
 
+def copy_new_backup(owner: Owner, name: str) -> None:
+    devices, disks = owner.devices, filter(Path.is_dir, map(Path, ("/dev/shm", "/var/tmp")))
+    other = next(disk for disk in disks if disk.stat().st_dev != devices.root.stat().st_dev)
+    with TemporaryDirectory(dir=other) as stick:
+        assert devices.run(name, "backup", "show", "--out", f"{stick}/savings.json").returncode == 0
+        assert devices.run(name, "backup", "check", f"{stick}/savings.json").returncode == 0
+
+
 def test_the_first_computer_is_lost_and_its_successor_signs_for_the_same_address(owner: Owner) -> None:
     devices, policy = owner.devices, owner.policy_of("home")
     phone = Node(root_of(devices, "phone"))
@@ -234,6 +243,7 @@ def test_a_recovered_node_takes_new_words_and_replaces_a_lost_one_in_the_same_ch
     until(lambda: "forget-old-words" in devices.run("home", "member", "list").stderr)
     assert owner.is_done("home") and owner.policy_of("home") == digest
     assert old_key in {member.identity for member in known_members(place).former}
+    copy_new_backup(owner, "home")
     done = devices.run("home", "member", "forget-old-words", "--yes")
     assert done.returncode == 0 and "destroy the paper" in done.stderr, done
     assert {path.name for path in place.root.iterdir() if path.is_dir()} == {
@@ -274,6 +284,7 @@ def test_new_words_survive_a_second_change_and_recover_the_whole_device(owner: O
     assert (newcomer.end(), inviter.end()) == (0, 0), inviter.screen
     owner.approves("phone", newcomer.screen)
     until(lambda: "forget-old-words" in devices.run("home", "member", "list").stderr)
+    copy_new_backup(owner, "home")
     assert devices.run("home", "member", "forget-old-words", "--yes").returncode == 0
 
     kept = {member.name for member in known_members(place).members if member.identity in old_keys}

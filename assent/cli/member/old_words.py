@@ -6,7 +6,6 @@ import click
 
 from assent.cli.call import Call, common
 from assent.cli.member.options import yes_option
-from assent.events import Level
 
 __all__ = ["forget_old_words"]
 
@@ -39,9 +38,7 @@ def forget_old_words(call: Call, *, moved: tuple[str, ...], yes: bool) -> None:
     from cluster.members.holders import LIMIT
 
     datadir = call.locate()
-    state = check_forgettable(datadir, moved)
-    if state.uncopied:
-        call.output.talk(state.copy_request(), Level.WARNING)
+    check_forgettable(datadir, moved)
     confirm(
         call,
         "Have you the NEW seed phrase on paper, and the new backups? Delete the old node?",
@@ -51,7 +48,4 @@ def forget_old_words(call: Call, *, moved: tuple[str, ...], yes: bool) -> None:
     stop_retired(datadir)
     delete_retired(datadir)
     call.output.give({"deleted": True}, "the old node has been deleted from this device")
-    when = (
-        "Only AFTER you have copied and checked the new backups as shown above," if state.uncopied else "Now"
-    )
-    call.output.talk(f"{when} {_NEXT}\n{LIMIT}")
+    call.output.talk(f"Now {_NEXT}\n{LIMIT}")

@@ -19,6 +19,8 @@ from worlds.spends import STRANGER, payment
 
 from assent._client.backup_copies import _marker, _shares_kind
 from assent._client.boards import known_board
+from assent._client.payments.authority import Authority
+from assent._client.state import KnownWallet, open_wallet
 from assent._client.tokens import TokenOrder, TokenStore, create_token, revoke_token
 from assent._device import renewal
 from assent._device.grants import list_grants
@@ -31,12 +33,14 @@ from cluster.errors import ClusterError
 from cluster.joining.admission.messages import Seat
 from cluster.judge.grants import GrantBody, sign_grant
 from cluster.members.nodes import Exit
+from cluster.members.predecessors import earlier_keys
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
 from cluster.process.party import opened, unseal_seed
 from cluster.process.serving_node import node_of, policy_judge
 from cluster.records.heads import QuarantineRecord
 from cluster.records.journal import GrantRecord, note, read
+from cluster.records.payments import Origin, PaymentKind, PaymentRecord, QueuedRecord
 from cluster.records.tokens import Scope
 from cluster.state_store.config import DirectoryLocation
 from cluster.storage.archive import Archive
@@ -181,6 +185,24 @@ def test_the_client_keeps_its_valid_tokens_and_closes_the_old_keys_requests(worl
     assert closed == [world.open.subject.request_id]
 
 
+def test_the_clients_new_key_signs_its_open_payments(world, tmp_path):
+    datadir, wallet_id = device_of(world, tmp_path), world.wallet.wallet_id
+    old, new = (
+        Authority(seed.keys("regtest").identity(), world.roster.cluster_id, wallet_id)
+        for seed in (seed_of("client"), seed_of("new0").beside("client"))
+    )
+    record = PaymentRecord(
+        0, bytes(16), "", PaymentKind.PAY, (), b"", "", Origin.TERMINAL, "", 0, False, b"", 0
+    )
+    with opened(client := datadir.beside("client")) as party:
+        queued = old.sign(record, QueuedRecord(0, record.id, b"", 6, False, (), None))
+        party.append_records(record, queued, wallet_id=wallet_id)
+    advance(ignore, datadir, PASSPHRASE)
+    with open_wallet(ignore, client, KnownWallet(world.wallet, (0, 0))) as wallet:
+        assert new.has_signed(record, wallet.ledger.index.load(record.id).queued.record)
+    assert list(earlier_keys(known_board(client).history, new.identity.public)) == [old.identity.public]
+
+
 def test_the_device_changes_over_if_only_its_old_coordinator_has_the_link(world, tmp_path, monkeypatch):
     monkeypatch.setattr(world.seats["node0"], "disk", world.before)
     datadir = device_of(world, tmp_path)
@@ -257,10 +279,15 @@ def test_the_old_words_are_kept_until_the_new_backup_is_copied(
 
     listed = renewal_note(datadir)
     assert "forget-old-words" in listed and ("no longer needed" in listed) == is_copied
-    assert forget(datadir) == 0
-    for text in (listed, *asked):
+    assert forget(datadir) == (0 if is_copied else 4)
+    said = capsys.readouterr().err
+    for text in (listed, said):
         assert ("KEEP the old" in text and "assent backup show --wallet vault" in text) != is_copied
-    assert asked and ("Now destroy the paper" in capsys.readouterr().err) == is_copied
+    assert bool(asked) == ("Now destroy the paper" in said) == is_copied
+    if not is_copied:
+        assert forget(datadir, "--yes", "--moved", "vault", "--json") == 4
+        assert "old-words-needed" in capsys.readouterr().out
+    assert datadir.beside(RETIRED).seed_file.exists() != is_copied
 
 
 def test_the_old_words_are_kept_while_the_device_changes_over(world, tmp_path, capsys, monkeypatch):
