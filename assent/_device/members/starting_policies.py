@@ -29,11 +29,14 @@ from cluster.judge.profiles import Texts
 from cluster.members.board import Board
 from cluster.records.log import NO_WALLET
 from cluster.roster.roster import NodeEntry
+from cluster.wallets.channel_wallet import is_channel_wallet
 from policy.comparing.diff import Direction, compare
 from policy.linting.offline import offline
 from policy.profile.profile import Profile
 
 __all__ = ["Choice", "PolicySource", "check_needs_no_clock", "own_policies", "policy_lines", "profile_in"]
+
+_ByWallet = dict[bytes, StartingPolicy]
 
 _FOR_NEWCOMERS = {
     "solo": "solo",
@@ -101,27 +104,42 @@ class PolicySource:
     def __init__(self, node: Node | None, board: Board, *, is_air_gapped: bool = False) -> None:
         self._is_air_gapped = is_air_gapped
         self._node, self._board, self._network = node, board, board.roster.network
-        self._own = () if node is None else own_policies(node, board)
+        self._channel_wallets = {c.wallet_id: c for c in board.current_charters() if is_channel_wallet(c)}
+        own = () if node is None else own_policies(node, board)
+        self._own = tuple(policy for policy in own if policy.wallet_id not in self._channel_wallets)
+        self._own_for_channels = tuple(policy for policy in own if policy.wallet_id in self._channel_wallets)
         self._me = board.roster.name_of(board.me)
 
     def choose(self, name: str, predecessor: NodeEntry | None, given: Texts | None = None) -> Choice:
-        """Return the policies of the new node `name`. Raise UsageError if none is known or `given`."""
+        """Return the policies of the new node `name`. Raise UsageError if none is known or `given`.
+
+        The default policy is an ordinary wallet's, and `given` replaces only that.
+        """
         known, unknown = self._of_peer(predecessor) if predecessor else ({}, [])
+        default, kept = _most_common(self._ordinary(known)), known
         if given is not None:
-            choice = Choice((starting_policy(given, self._network),), "the policy from --policy")
-        elif predecessor is not None and known and not unknown:
-            return Choice(_compact(known), f"the policy of the old {predecessor.name}")
+            file = starting_policy(given, self._network)
+            choice, kept = (
+                Choice((file,), "the policy from --policy"),
+                self._kept_beside(file, known, default),
+            )
+        elif predecessor is not None and default is not None and not unknown:
+            others = {key: policy for key, policy in known.items() if policy != default}
+            return Choice(_merged((default,), others), f"the policy of the old {predecessor.name}")
         elif predecessor is not None and (is_spare := self._is_unheard_spare(predecessor)) is not None:
             choice = self._for_newcomer(name, predecessor, is_spare=is_spare)
-            return Choice(choice.policies, choice.origin, (_NOT_HEARD.format(name=predecessor.name),))
+            policies = _merged(choice.policies, self._for_channels(predecessor))
+            return Choice(policies, choice.origin, (_NOT_HEARD.format(name=predecessor.name),))
         else:
             choice = self._for_newcomer(name, predecessor)
-            inherited = {key: replace(policy, wallet_id=key) for key, policy in known.items()}
-            merged = {policy.wallet_id: policy for policy in choice.policies} | inherited
-            choice = Choice(tuple(merged.values()), choice.origin)
+        copied = self._for_channels(predecessor)
+        if profile_in(choice.policies[0]).channel_rules:  # it can serve the channel wallets too
+            copied = {key: own for key, own in copied.items() if given is None and own.wallet_id == key}
+        policies = _merged(choice.policies, copied | kept)
         if predecessor is None:
-            return choice
-        warnings = [*_looser(choice.policies[0], known.values(), predecessor.name)] if given else []
+            return Choice(policies, choice.origin)
+        replaced = (policy for key, policy in known.items() if key not in kept)
+        warnings = list(_looser(policies[0], replaced, predecessor.name))
         if unknown or not known:
             scope = f" for wallet {', '.join(unknown)}" if known else ""
             advice = "" if given else "; if you have its file, give it with --policy"
@@ -129,7 +147,34 @@ class PolicySource:
                 f"the policy of the old {predecessor.name}{scope} is not known here, or its payee files are not. "
                 f"Its successor gets {choice.origin} instead, which MAY BE LOOSER{advice}"
             )
-        return Choice(choice.policies, choice.origin, tuple(warnings))
+        return Choice(policies, choice.origin, tuple(warnings))
+
+    def _ordinary(self, by_wallet: _ByWallet) -> Policies:
+        return tuple(policy for key, policy in by_wallet.items() if key not in self._channel_wallets)
+
+    def _kept_beside(
+        self, file: StartingPolicy, known: _ByWallet, default: StartingPolicy | None
+    ) -> _ByWallet:
+        """Return the predecessor's policies that a file does not replace, if the new node can enforce them."""
+        uncovered = () if profile_in(file).channel_rules else self._channel_wallets
+        return {
+            key: policy
+            for key, policy in known.items()
+            if (policy != default or key in uncovered)
+            and not (self._is_air_gapped and any(offline(profile_in(policy))))
+        }
+
+    def _for_channels(self, predecessor: NodeEntry | None) -> _ByWallet:
+        """Return this node's policies for the channel wallets that the new node can come to hold."""
+        if self._is_air_gapped or not self._own:
+            return {}
+        own = {policy.wallet_id: policy for policy in self._own_for_channels}
+        return {
+            key: policy
+            for key, charter in self._channel_wallets.items()
+            if (predecessor is None or charter.participants([predecessor.identity]))
+            and profile_in(policy := own.get(key, self._own[0])).channel_rules
+        }
 
     def _digests_of(self, peer: NodeEntry) -> Mapping[str, str]:
         """Return the digests of a peer's policies by wallet name, if it has reported any since this node started."""
@@ -154,7 +199,7 @@ class PolicySource:
 
     def _kind_at(self, node: NodeEntry) -> str | None:
         """Return the name of the ready policy that this node or a peer has for all its wallets, or None."""
-        policies = self._own if node.identity == self._board.me else self._of_peer(node)[0].values()
+        policies = self._own if node.identity == self._board.me else self._ordinary(self._of_peer(node)[0])
         digests = {policy.digest for policy in policies}
         ready = self._ready(node.name) if len(digests) == 1 else ()
         return next((kind for kind, text in ready if self._digest_of(text) in digests), None)
@@ -177,7 +222,9 @@ class PolicySource:
     def _candidates(self, peer: NodeEntry) -> Iterator[StartingPolicy]:
         """Yield the policies that a peer may have, the ready ones first. Different texts can have one digest."""
         ready = (Texts(text) for _, text in self._ready(peer.name))
-        own = (_texts(policy, name) for policy in self._own for name in ("", peer.name))
+        own = (
+            _texts(policy, name) for policy in self._own + self._own_for_channels for name in ("", peer.name)
+        )
         for texts in dict.fromkeys((*ready, *own, *self._heard(peer.name))):
             with suppress(ValueError, ClusterError):
                 yield starting_policy(texts, self._network)
@@ -239,14 +286,15 @@ def _texts(policy: StartingPolicy, name: str) -> Texts:
     return Texts(text, policy.base, policy.payees)
 
 
-def _compact(by_wallet: Mapping[bytes, StartingPolicy]) -> Policies:
-    """Return the most common policy as the default, and the others as their wallets' own."""
-    policies = list(by_wallet.values())
-    default = max(policies, key=policies.count)
-    return (
-        default,
-        *(replace(policy, wallet_id=key) for key, policy in by_wallet.items() if policy != default),
-    )
+def _most_common(policies: Policies) -> StartingPolicy | None:
+    """Return the most common policy, and one with a `channels` section only if all have one."""
+    return max(policies, key=lambda p: (not profile_in(p).channel_rules, policies.count(p)), default=None)
+
+
+def _merged(policies: Policies, by_wallet: _ByWallet) -> Policies:
+    """Return `policies`, with those of `by_wallet` as their wallets' own."""
+    own = {key: replace(policy, wallet_id=key) for key, policy in by_wallet.items()}
+    return tuple(({policy.wallet_id: policy for policy in policies} | own).values())
 
 
 def _looser(new: StartingPolicy, earlier: Iterable[StartingPolicy], name: str) -> Iterator[str]:
