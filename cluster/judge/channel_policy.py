@@ -5,7 +5,8 @@ It applies at once, since the wallet has no address yet. Every later change take
 
 from __future__ import annotations
 
-from cluster.judge.profiles import Profiles, Texts
+from cluster.judge.carried_rules import with_own_rules
+from cluster.judge.profiles import Profiles, Texts, texts_of
 from cluster.records.journal import PolicyRecord
 from cluster.records.log import NO_WALLET
 from cluster.requests.policy_changes import rule_of
@@ -74,8 +75,8 @@ _ORACLES = (
 def first_channel_texts(profiles: Profiles, network: str, dealers: tuple[str, ...]) -> Texts | None:
     """Return the built-in policy with these dealers, or None if the node's own policy already has `channels:`.
 
-    It is as hard to change as the node's own policy, stays receive-only if that is, and keeps its oracles if they
-    attest blocks.
+    It is as hard to change as the node's own policy, and stays receive-only if that is. It keeps that policy's rescue,
+    deny rules and approvers, and its oracles if they attest blocks.
     """
     own = profiles.profile_for(NO_WALLET)
     if own is not None and own.channel_rules:
@@ -90,7 +91,9 @@ def first_channel_texts(profiles: Profiles, network: str, dealers: tuple[str, ..
         dealers=", ".join(map(_DEALER_CAP.format, dict.fromkeys(dealers))),
         change=_change_text(ChangeRule() if own is None else rule_of(own)),
     )
-    return Texts(text + _chain_text(None if own is None else own.oracles))
+    if own is None:
+        return Texts(text)
+    return with_own_rules(text + _chain_text(own.oracles), own, texts_of(profiles.kept[NO_WALLET]))
 
 
 def first_channel_policy(
@@ -113,7 +116,8 @@ def channel_policy_lines(profiles: Profiles, network: str, dealers: tuple[str, .
     return (
         "this node applies the built-in policy `channels` to it, instead of its own: it funds channels of up to "
         "0.02btc without asking you, accepts channels from any peer, pays invoices of up to 50_000sat through them "
-        "until 200_000sat in a day, and asks you about every other payment",
+        "until 200_000sat in a day, and asks you about every other payment, or the approvers of your own policy; "
+        "your rescue address and deny rules are copied",
         f"it trusts {' and '.join(dict.fromkeys(dealers))} to deal the secrets of channels that hold up to 0.5btc; "
         "a dealer that is hostile while it deals can take them",
         *cap,

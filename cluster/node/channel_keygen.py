@@ -32,9 +32,15 @@ def check_proposal(charter: Charter, spec: ChannelSpec, roster: Roster, fitness:
 
 
 def check_view(charter: Charter, roster: Roster, me: bytes, fitness: Fitness, profiles: Profiles) -> None:
-    """Raise BadMessage unless this node can watch channels, by its own chain backend or by oracles."""
+    """Raise BadMessage unless this node can make the wallet's policy and watch channels, by a backend or by oracles."""
     spec, own = channel_spec(charter), profiles.profile_for(NO_WALLET)
     assert spec is not None  # the caller has checked
+    try:
+        first_channel_policy(profiles, charter.network, (roster.name_of(me),), charter.wallet_id, 0)
+    except ValueError:  # with the copied rules, it can exceed the size of a policy file
+        raise BadMessage(
+            "channel-shape", "this node's rules cannot be copied; give its own policy a `channels` section"
+        ) from None
     rule = own.oracles if own is not None and own.oracles and own.oracles.by_filters else None
     if rule is not None and (fault := blinding_fault(rule, roster, charter, me, {})):
         raise BadMessage("channel-oracles", fault)

@@ -7,7 +7,7 @@ from profiles.shipped import shipped, texts
 
 from assent.cli.commands import run
 from cluster.judge.channel_policy import channel_policy_lines, first_channel_policy, first_channel_texts
-from cluster.judge.profiles import Profiles
+from cluster.judge.profiles import Profiles, Texts
 from cluster.records.log import NO_WALLET
 from cluster.requests.policy_changes import rule_of
 from cluster.settings.files import profile_of_texts
@@ -249,3 +249,33 @@ def test_a_policy_with_its_own_section_is_not_replaced():
     assert first_channel_policy(node_with("channels"), "regtest", ("thief",), WALLET, 5) is None
     assert "thief" not in " ".join(channel_policy_lines(node_with("channels"), "regtest", ("thief",)))
     assert "thief" in " ".join(channel_policy_lines(node_with("solo"), "regtest", ("thief",)))
+
+
+def protections(profile):
+    rules = [
+        (rule.name, rule.freeze, rule.notify, [(c.key, c.value) for c in (*rule.clauses, *rule.unless)])
+        for rule in profile.deny
+    ]
+    return rules, profile.rescue and profile.rescue.plain(), profile.base and protections(profile.base)
+
+
+@pytest.mark.parametrize("name", ["home", "phone", "intents", "enterprise/security", "enterprise/cold"])
+def test_it_keeps_the_rescue_and_the_deny_rules(name):
+    first = first_profile(node_with(name))
+    assert protections(first) == protections(shipped(name)) != ([], None, None)
+    assert not first.coins  # `own/0/7` would mean another address in this wallet
+
+
+def test_it_keeps_the_approvers_of_payments_but_not_those_of_the_vault():
+    assert first_profile(node_with("company")).tiers[-1].then == shipped("company").tiers[-1].then
+    ask = first_profile(node_with("enterprise/audit")).base.tiers[-1].then.ask
+    assert ask == shipped("enterprise/audit").base.tiers[1].then.ask
+
+
+def test_a_deny_rule_keeps_the_lists_that_it_uses_through_others():
+    own, profiles = texts("enterprise/security"), Profiles(profile_of_texts, "regtest")
+    base = own.base.replace("\nlists:\n", '\nlists:\n  far: ["script:51"]\n  near: [far]\n  unused: [own]\n')
+    own = Texts(own.text.replace("pays_any: blocked", "pays_any: near"), base)
+    profiles.adopt(own, NO_WALLET, at_ms=1, policy_ms=1)
+    first = first_profile(profiles)
+    assert protections(first) == protections(profiles.read(own)) and "unused" not in first.base.lists
