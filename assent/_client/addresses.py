@@ -22,6 +22,7 @@ from cluster.admin.replies import AddressWindow
 from cluster.devices.client_wallets import NO_REQUEST, Proposed
 from cluster.errors import ChainError, UsageError
 from cluster.members.thefts import deposit_warning
+from cluster.process.device_connection import check_member
 from cluster.process.party import Party, opened
 from cluster.records.journal import AddressRecord, UsedRecord
 from cluster.records.payments import MAX_KEY_CHARS, AddressKeyRecord
@@ -72,11 +73,13 @@ def hand_out_address(
     Raises:
         ChainError: the sync failed, and the wallet was recovered or imported, so any address may have been paid.
             Without `strict`, this is only a warning.
-        UsageError: the address would be beyond the gap limit.
+        UsageError: the wallet has been moved, or the address would be beyond the gap limit.
+        AuthenticationError: this device has been removed.
         StateError: an owner has not confirmed a backup of the wallet yet.
     """
     try:
         entry = wallets_of_client(party).of_wallet(wallet.known.wallet.wallet_id)
+        _check_may_hand_out(party, entry)
         # A stored height alone proves little: the first scan may have stopped halfway.
         is_unknown = _is_imported(entry) and (wallet.book.height < 0 or not entry.next_address)
         if strict and wallet.trouble and is_unknown:
@@ -98,6 +101,7 @@ def new_address(
     """Sync the client's wallet `name`, and then act as `hand_out_address`. Without `sync`, use what is stored."""
     with opened(datadir, "client") as party:
         entry = wallet_of(wallets_of_client(party), name)
+        _check_may_hand_out(party, entry)
         with WalletDb.opened(datadir, require_complete(entry.wallet)) as book:
             if not sync:
                 return _hand_out(party, entry, book, "the wallet was not synced")
@@ -117,10 +121,12 @@ def address_for_key(
 
     Raises:
         ChainError: the wallet was recovered or imported and never synced, so any address may have been paid.
-        UsageError: the key or the label is invalid, or the address would be beyond the gap limit.
+        UsageError: the key or the label is invalid, or a new address would be a moved wallet's or beyond the gap limit.
+        AuthenticationError: this device has been removed.
         StateError: an owner has not confirmed a backup of the wallet yet.
     """
     _check_key_and_label(key, label)
+    _check_not_removed(party)
     with wallet.ledger.locked():
         known = _known_address(party, wallet, key)
         new = known or _hand_out_for_key(party, wallet, key, for_program=for_program)
@@ -156,6 +162,7 @@ def last_address(datadir: DataDir, name: str) -> tuple[str, int] | None:
     """Return the last address that the client handed out, with its index, or None if there is none."""
     with opened(datadir, "client") as party:
         entry = wallet_of(wallets_of_client(party), name)
+        _check_not_removed(party)
     public, index = require_complete(entry.wallet).public, entry.next_address - 1
     return (public.address(WalletPath(RECEIVE, index)), index) if index >= 0 else None
 
@@ -164,6 +171,9 @@ def address_at(datadir: DataDir, name: str, index: int) -> str:
     """Return the receiving address at `index` of a client's wallet. New addresses will be above it."""
     with opened(datadir, "client") as party:
         entry = wallet_of(wallets_of_client(party), name)
+        _check_not_removed(party)
+        if index >= entry.next_address:
+            _check_may_hand_out(party, entry)
         with WalletDb.opened(datadir, require_complete(entry.wallet)) as book:
             return _record(party, entry, book, index)
 
@@ -197,6 +207,22 @@ def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) 
     return address_window(wallet)
 
 
+def _check_not_removed(party: Party) -> None:
+    if party.board is not None:
+        check_member(party)
+
+
+def _check_may_hand_out(party: Party, entry: Proposed) -> None:
+    _check_not_removed(party)
+    if entry.is_moved:
+        successor = wallets_of_client(party).by_id.get(entry.successors[-1])
+        instead = "its successor" if successor is None else f"wallet {successor.charter.name}"
+        raise UsageError(
+            f"wallet {entry.charter.name} has been moved, and hands out no new address; use {instead}",
+            code="wallet-moved",
+        )
+
+
 def _is_imported(entry: Proposed) -> bool:
     """Return True if the wallet existed before this client's record log knew of it."""
     return entry.request == NO_REQUEST
@@ -225,6 +251,7 @@ def _known_address(party: Party, wallet: SyncedWallet, key: str) -> NewAddress |
 
 def _hand_out_for_key(party: Party, wallet: SyncedWallet, key: str, *, for_program: bool) -> NewAddress:
     entry, book = wallets_of_client(party).of_wallet(wallet.ledger.wallet_id), wallet.book
+    _check_may_hand_out(party, entry)
     never_synced = wallet.ledger.synced_s is None
     if never_synced and _is_imported(entry):
         raise ChainError(

@@ -31,6 +31,7 @@ _CODES_BY_STATUS = {
         "cancel-whole-batch",
         "nothing-to-cancel",
         "wallet-incomplete",
+        "wallet-moved",
     ),
     410: ("cursor-expired",),
     413: ("body-too-large",),

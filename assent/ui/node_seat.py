@@ -130,7 +130,7 @@ class NodeSeat(Node):
 
 def _faults(reading: Reading) -> Iterator[str]:
     for code in faults_of(reading):
-        is_stopped = code in ("not-running", "not-answering")
+        is_stopped = code in ("not-running", "not-answering", "device-removed")
         yield f"{reading.role}-stopped" if is_stopped else code.value
     if reading.role is Role.NODE and isinstance(node := reading.status, NodeStatus):
         doubts = any(peer.doubt for peer in node.heads.peers)

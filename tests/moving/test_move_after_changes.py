@@ -54,8 +54,8 @@ def test_the_successor_of_a_stolen_node_holds_the_new_wallet_and_signs(started, 
 def test_no_device_invites_a_deposit_to_a_wallet_with_a_stolen_share(solo, way):
     solo.earn(BTC // 2)
     replace_phone(solo, way)
-    assert solo(*MOVE)["done"]
-    assert solo("receive", "--wallet", "savings")["synced"]
+    solo("status")
+    assert solo("receive", "--wallet", "savings")["address"]
     assert ("do not pay into wallet savings" in solo.said) is (way is Exit.STOLEN)
     for is_new in (True, False):
         assert solo("receive", "--wallet", "savings", "--key", "order-1")["is_new"] is is_new
@@ -81,7 +81,7 @@ def test_a_running_http_api_warns_of_a_theft_for_new_and_known_keys(solo):
     with api_of(solo) as api:
         assert api.post("addresses", {"key": "before"})["theft"] == ""
         replace_phone(solo)
-        solo(*MOVE)
+        solo("status")
         for key in ("before", "after"):
             assert "do not pay into wallet savings" in api.post("addresses", {"key": key})["theft"]
 

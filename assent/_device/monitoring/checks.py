@@ -42,6 +42,7 @@ class ReasonCode(StrEnum):
     WALLET_FAILING = "wallet-failing"
     VIEW_NOT_FRESH = "view-not-fresh"
     OWN_ORACLE_SILENT = "own-oracle-silent"
+    DEVICE_REMOVED = "device-removed"
 
 
 # Anybody who can connect may read these, so they are fixed texts without names, paths or addresses.
@@ -63,6 +64,7 @@ _TEXTS = {
     ReasonCode.BACKEND_UNREACHABLE: "the chain backend cannot be reached; see `assent chain test`",
     ReasonCode.CHAIN_STALE: "the chain backend has had no new block for hours; see `assent chain test`",
     ReasonCode.CHAIN_DISTRUSTED: "the chain backends disagree, or their tip went back; see `assent status`",
+    ReasonCode.DEVICE_REMOVED: "this device has been removed from the cluster; see `assent member list`",
     ReasonCode.WALLET_FAILING: "the wallet service cannot work on a wallet; read its log",
     ReasonCode.VIEW_NOT_FRESH: "a wallet has no fresh view of the chain, so rules on it wait; see `assent doctor`",
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
@@ -90,7 +92,7 @@ class Health(Struct, frozen=True):
 
 
 def health(datadirs: Iterable[DataDir], *, needs_service: bool = False) -> Health:
-    """Check the processes of these parties. This reads no database, and raises no ClusterError.
+    """Check the processes of these parties. This reads only a stopped client's records, and raises no ClusterError.
 
     With `needs_service`, even the wallet service of a client that is alone and has no service.yaml must be running.
     """
@@ -116,6 +118,8 @@ def faults_of(reading: Reading) -> list[ReasonCode]:
             return list(dict.fromkeys(_service_faults(service, reading.datadir.network)))
         case OracleStatus() as oracle if oracle.silent:
             return [ReasonCode.OWN_ORACLE_SILENT]
+        case None if reading.is_removed:
+            return [ReasonCode.DEVICE_REMOVED]
         case None if reading.failure and reading.is_required:
             is_stopped = reading.failure == "not-running"
             return [ReasonCode.NOT_RUNNING if is_stopped else ReasonCode.NOT_ANSWERING]

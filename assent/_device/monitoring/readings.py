@@ -16,7 +16,8 @@ from cluster.admin import requests
 from cluster.admin.replies import CoordinatorStatus, NodeStatus, WalletShown
 from cluster.errors import ClusterError, ConfigError, PeerError, StateError, UsageError
 from cluster.process.control_socket import control_call
-from cluster.process.party import public_file
+from cluster.process.device_connection import check_member
+from cluster.process.party import opened, public_file
 from cluster.roster.public_part import read_public_part
 from cluster.roster.roster import RosterError
 from cluster.storage.datadir import DataDir
@@ -57,6 +58,7 @@ class Reading:
         failure: the code of the error if the process did not answer, and otherwise "".
         status: None if the process did not answer, or is a wallet service too old to report its status.
         wallets: the wallets of a node or a coordinator.
+        is_removed: the party is a client or viewer that knows that it is no member any more.
     """
 
     datadir: DataDir
@@ -66,6 +68,7 @@ class Reading:
     failure: str = ""
     status: NodeStatus | CoordinatorStatus | ServiceStatus | OracleStatus | None = None
     wallets: tuple[WalletShown, ...] = ()
+    is_removed: bool = False
 
 
 def device_parties(datadir: DataDir, roles: Collection[Role] = ()) -> list[DataDir]:
@@ -149,7 +152,20 @@ def _ask(party: Reading) -> Reading:
                 reply = control_call(party.datadir.control_socket, {"do": "status"}, TIMEOUT_S)
                 return replace(party, status=convert(reply, OracleStatus))
     except ClusterError as error:
-        return replace(party, failure=error.code)
+        # A wallet service ends when it learns of its removal, so a running one needs no check.
+        is_removed = party.role is Role.SERVICE and error.code == "not-running" and _is_removed(party.datadir)
+        return replace(party, failure=error.code, is_removed=is_removed)
+
+
+def _is_removed(client: DataDir) -> bool:
+    try:
+        with client.lock():  # fails at once, where `opened` would wait for a command
+            pass
+        with opened(client, "client") as party:
+            check_member(party)
+    except ClusterError as error:
+        return error.code == "device-removed"
+    return False
 
 
 def _call(datadir: DataDir, request: requests.Request[_Reply]) -> _Reply:

@@ -17,7 +17,7 @@ const unreachable = (app, wallet, error) => ({
   body: [notice("warn", t("receive.no-address"), " ", error.message)],
   acts: [
     button(t("do.retry"), app.again),
-    button(t("receive.older"), () => app.go("receive", { wallet, taken: {} }, { replace: true }), "quiet"),
+    error.code !== "wallet-moved" && button(t("receive.older"), () => app.go("receive", { wallet, taken: {} }, { replace: true }), "quiet"),
   ],
 });
 
