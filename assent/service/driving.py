@@ -11,6 +11,7 @@ from assent._client.session import ClientSession
 from assent._client.stamps import file_id, file_stamp
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Event, Progress
+from assent.service.late_deposits import LateDeposits
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
 from cluster.keys.seed import ConnectionKeys
@@ -82,8 +83,13 @@ def _drive_until_outdated(
             database = file_id(datadir.coins_file(wallet_id))
             tidy = _tidying(client, wallet)
             worker = WalletWorker(client, wallet, requests, settings)
+            late = LateDeposits(client, wallet)
+            if client.book.of_wallet(wallet_id).is_moved:
+                worker.step()  # this syncs it, which no everyday command does any more
+                late.report()
             while worker.has_work() or service_file(datadir).exists():
                 time.sleep(_BUSY_LOOK_EVERY_S if worker.step() else _LOOK_EVERY_S)
+                late.report()
                 tidy()
                 check_files()
             tidy()  # `has_work` may have just found that a funding has expired

@@ -26,6 +26,8 @@ from assent.service.delivery.notices import event_notice
 from assent.service.delivery.posting import NotDelivered
 from cluster.messages.kinds import Kind
 from cluster.node.owner_commands import Answer
+from cluster.process.party import opened
+from cluster.records.moves import MoveRecord
 
 ASKING = POLICY.replace("then: approve", "then: ask")
 
@@ -196,3 +198,16 @@ def test_a_command_that_hangs_or_is_missing_is_a_failure(
     monkeypatch.setattr(channels, "_COMMAND_S", 0.05)
     with pytest.raises(NotDelivered):
         channels.run_command(command, NOTICE)
+
+
+def test_a_deposit_to_a_moved_wallet_is_announced_unasked(make: Make) -> None:
+    notified = make()
+    pocket = notified.pocket
+    pocket("balance")
+    assert notified.serve(3) == []
+    with opened(pocket.datadir) as party:
+        party.append_records(MoveRecord(0, bytes(32), True), wallet_id=pocket.wallet.wallet_id)
+    pocket.earn(70_000)
+    pocket("balance", "--wallet", "vault")
+    [text] = notified.serve(3)
+    assert text.endswith("assent wallet move --wallet vault")

@@ -60,12 +60,13 @@ def destinations(progress: Progress, datadir: DataDir, config: ServiceConfig) ->
 
 
 class _WalletList:
-    """The client's wallets by name, for any thread. The record log is read only when a wallet database appears."""
+    """The client's wallets by name, for any thread. `get` reads the record log only when a database appears."""
 
     def __init__(self, datadir: DataDir) -> None:
         self._datadir, self._lock, self._list_at = datadir, Lock(), 0.0
         self._files: set[Path] | None = None
         self._wallets: dict[str, Wallet] = {}
+        self._moved, self._moved_until = set[bytes](), 0.0
 
     def get(self) -> dict[str, Wallet]:
         with self._lock:
@@ -73,6 +74,14 @@ class _WalletList:
                 self._read()
                 self._list_at = time.monotonic() + _LIST_EVERY_S
             return self._wallets
+
+    def is_moved(self, wallet: Wallet) -> bool:
+        if time.monotonic() >= self._moved_until:  # a block can have thousands of deposits
+            with opened(self._datadir, "client") as party:
+                entries = wallets_of_client(party).wallets.values()
+            self._moved = {entry.charter.wallet_id for entry in entries if entry.is_moved}
+            self._moved_until = time.monotonic() + _LIST_EVERY_S
+        return wallet.wallet_id in self._moved
 
     def _read(self) -> None:
         files = set(self._datadir.path.glob("coins-*.sqlite3"))
@@ -183,7 +192,9 @@ class Destination:
         send = (
             partial(run_command, entry.command) if poster is None else partial(publish, poster, entry.token)
         )
-        return Notifier(entry, send, wallet, store, self._warn)
+        return Notifier(
+            entry, send, wallet, store, self._warn, partial(self._shared.wallets.is_moved, wallet)
+        )
 
     def _close(self, name: str) -> None:
         if name in self._open:

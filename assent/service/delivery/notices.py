@@ -12,11 +12,20 @@ from assent._client.payment_state.event_log import EventPayment, EventType, Wall
 from assent._client.signing_events import APPROVER_CODES, needs_owner
 from assent._client.verdicts import NodeVerdict
 from assent.service.delivery.posting import event_body
+from assent.service.late_deposits import late_deposit_advice
 from cluster.errors import one_line
 from cluster.messages.states import UNPROVEN
 from cluster.records.payments import Role
 
-__all__ = ["Asking", "Notice", "asked_in", "event_notice", "request_notice", "still_asking"]
+__all__ = [
+    "Asking",
+    "Notice",
+    "asked_in",
+    "event_notice",
+    "late_deposit_notice",
+    "request_notice",
+    "still_asking",
+]
 
 _SUBJECTS = {Role.PAY: "", Role.BUMP: "a higher fee for ", Role.CANCEL: "the cancellation of "}
 
@@ -98,6 +107,13 @@ def event_notice(event: WalletEvent, *, amounts: bool) -> Notice:
         assert event.deposit is not None
         text = f"a deposit{_amount(event.deposit.sats, amounts)} {happened}. See: assent history"
     return Notice(event, _in_wallet(event, text), needs_reply=False)
+
+
+def late_deposit_notice(event: WalletEvent, *, amounts: bool) -> Notice:
+    """Say that a moved wallet has received a deposit, and what to do."""
+    assert event.deposit is not None
+    text = f"a deposit{_amount(event.deposit.sats, amounts)} went to this moved wallet"
+    return Notice(event, _in_wallet(event, f"{text}; {late_deposit_advice(event.wallet)}"), needs_reply=False)
 
 
 def _named(payment: EventPayment, *, amounts: bool) -> str:

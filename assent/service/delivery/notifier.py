@@ -7,7 +7,7 @@ from collections import Counter, deque
 from collections.abc import Callable
 
 from assent._client.deliveries.store import DeliveryStore
-from assent._client.payment_state.event_log import WalletEvent
+from assent._client.payment_state.event_log import EventType, WalletEvent
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
@@ -19,6 +19,7 @@ from assent.service.delivery.notices import (
     Notice,
     asked_in,
     event_notice,
+    late_deposit_notice,
     request_notice,
     still_asking,
 )
@@ -58,7 +59,9 @@ class Notifier:
         wallet: Wallet,
         store: DeliveryStore,
         warn: Warn,
+        is_moved: Callable[[], bool],
     ) -> None:
+        self._is_moved = is_moved
         self._config, self._send, self._wallet, self._store, self._warn = config, send, wallet, store, warn
         self._ledger = Ledger(store.book, wallet.wallet_id, None, ignore)
         self._backlog = Backlog(store, self._is_wanted, warn)
@@ -104,7 +107,11 @@ class Notifier:
         return False
 
     def _is_news(self, event: WalletEvent) -> bool:
-        return event.type in self._config.only.events and now_ms() - event.time_ms < _STALE_MS
+        is_recent = now_ms() - event.time_ms < _STALE_MS
+        return is_recent and (event.type in self._config.only.events or self._is_late_deposit(event))
+
+    def _is_late_deposit(self, event: WalletEvent) -> bool:
+        return event.type is EventType.DEPOSIT_CONFIRMED and self._is_moved()
 
     def _handle(self, event: WalletEvent) -> bool:
         """Tell of an event, skip it, or leave it for later. Return True if a notification was sent."""
@@ -118,7 +125,8 @@ class Notifier:
             self._announce(event, asking)
             return True
         if self._is_news(event):
-            self._deliver(event_notice(event, amounts=self._config.amounts))
+            notice_of = late_deposit_notice if self._is_late_deposit(event) else event_notice
+            self._deliver(notice_of(event, amounts=self._config.amounts))
             return True
         self._done.add(event.cursor)
         return False
