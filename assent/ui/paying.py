@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from msgspec.structs import asdict
 
+from assent._client.relayed.cancelling import check_relayed_cancel
 from assent._client.relayed.connection import RelayError
 from assent.ui import acts
 from assent.ui.node_seat import NodeSeat
@@ -29,7 +30,7 @@ from cluster.phone.own_payments import OwnPayments
 from cluster.phone.typed import Typed
 from cluster.records.payments import MAX_NAME_CHARS
 from cluster.requests import wallet_payloads as payloads
-from cluster.requests.draft_checks import check_cancel, read_draft
+from cluster.requests.draft_checks import check_payees, read_draft
 from cluster.requests.phone_requests import Wish, expect
 from taproot import CHANGE, SpendOutput
 
@@ -109,8 +110,10 @@ class Paying:
         """Draft a withdrawal, or a transaction that pays only the wallet."""
         shown = self._fetch(name, payloads.DraftCancel(payment_id))
         about(shown.drafted, payment_id)
-        if shown.subject is not None:
-            check_cancel(shown.subject.spend)
+        if shown.subject is not None and self.is_relayed:
+            check_relayed_cancel(self.node, shown.subject, shown.drafted)
+        elif shown.subject is not None:
+            check_payees(shown.subject.spend, ())
         return {**self._offer(shown, (), self._weigh(shown)), "on_chain": shown.subject is not None}
 
     def pay(self, draft_id: str, owner: Owner) -> Facts:

@@ -113,6 +113,15 @@ class Answered:
             if is_wanted and (spend := asked.spend({wallet.wallet_id: wallet})) is not None:
                 yield asked, spend
 
+    def sharing_coins(self, wallet: Wallet, given: Spend) -> Iterator[Spend]:
+        """Yield a wallet's requested transactions, signed or not, that spend a coin of `given`."""
+        coins = {coin.outpoint for coin in given.inputs}
+        parents = {coin.txid for coin in coins}
+        for asked in self.newest():
+            spend = asked.spend({wallet.wallet_id: wallet}) if asked.mentions(parents) else None
+            if spend is not None and any(coin.outpoint in coins for coin in spend.inputs):
+                yield spend
+
     def has_paid(self, subject: Subject, payee: bytes, wallets: Mapping[bytes, Wallet]) -> bool:
         """Return True if the device approved another transaction of this wallet that pays `payee`."""
 

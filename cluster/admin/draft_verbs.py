@@ -1,8 +1,9 @@
-"""The read-only requests with which the dashboard asks its node about a draft. Only they load this module."""
+"""The read-only requests with which a front end asks its node about a draft. Only they load this module."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from typing import Any
 
 from msgspec import Struct
@@ -17,11 +18,11 @@ from cluster.judge.judgement import NO_REPLIES, Judge
 from cluster.judge.policy_judge import PolicyJudge
 from cluster.machine.step import Now
 from cluster.node.node import Node
-from cluster.requests.draft_checks import check_bump, read_draft
+from cluster.requests.draft_checks import check_bump, check_cancel, read_draft
 from cluster.requests.subject import Subject
 from taproot import Spend
 
-__all__ = ["DraftWeighed", "FindPsbt", "GetPayee", "WeighDraft", "answer_request"]
+__all__ = ["CheckCancel", "DraftWeighed", "FindPsbt", "GetPayee", "WeighDraft", "answer_request"]
 
 
 class DraftWeighed(Struct, frozen=True):
@@ -63,6 +64,19 @@ class WeighDraft(Request[DraftWeighed], frozen=True, tag="weigh-draft"):
     everything: Flag
 
 
+class CancelChecked(Struct, frozen=True):
+    """A cancellation conflicts with its payment."""
+
+
+class CheckCancel(Request[CancelChecked], frozen=True, tag="check-cancel"):
+    """Check by the node's own records that a PSBT cancels the transaction `txid`."""
+
+    wallet: Text
+    psbt: Hex
+    client: Id
+    txid: Text
+
+
 class GetPayee(Request[PayeeKnown], frozen=True, tag="payee"):
     """Look up a payee's script, which may be empty."""
 
@@ -76,7 +90,7 @@ class FindPsbt(Request[RequestIds], frozen=True, tag="find-psbt"):
     psbt_id: Id
 
 
-_VERBS = by_verb(WeighDraft, GetPayee, FindPsbt)
+_VERBS = by_verb(WeighDraft, CheckCancel, GetPayee, FindPsbt)
 
 
 def answer_request(
@@ -87,7 +101,7 @@ def answer_request(
     if isinstance(request, FindPsbt):
         live = node.signing.tickets.live()
         return RequestIds([ticket.request_id.hex() for ticket in live if ticket.psbt_id == request.psbt_id])
-    assert isinstance(request, WeighDraft | GetPayee)
+    assert isinstance(request, WeighDraft | CheckCancel | GetPayee)
     assert isinstance(judge, PolicyJudge)  # every running node has one
     wallet = called(request.wallet, node.keygen.wallets.values())
     book = judge.book_of(wallet.wallet_id)
@@ -95,6 +109,9 @@ def answer_request(
         listed = known_payees((), judge.profiles.profile_for(wallet.wallet_id))
         return PayeeKnown(book.paid_before(bytes.fromhex(request.script), b""), listed)
     subject = read_draft(wallet, request.psbt, request.client)
+    if isinstance(request, CheckCancel):
+        check_cancel(subject.spend, request.txid, partial(answered().sharing_coins, wallet))
+        return CancelChecked()
     spend, earlier_fee_sats = subject.spend, 0
     if request.bumps:
         earlier = _signed_spend(answered(), subject, request.bumps)

@@ -111,7 +111,7 @@ class NodeHandler:
             from cluster.admin.limit_verbs import answer_request  # imported late: only the page asks these
 
             return answer_request(self._node, self._judge, request, now), None
-        if request.get("do") in ("weigh-draft", "payee", "find-psbt"):
+        if request.get("do") in ("weigh-draft", "check-cancel", "payee", "find-psbt"):
             from cluster.admin import draft_verbs  # imported late: only the dashboard asks
 
             answered = partial(self._view.answered, now)

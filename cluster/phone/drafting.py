@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
+from functools import partial
 
 from msgspec.structs import asdict
 
@@ -173,10 +174,10 @@ class Drafting:
         self._shown = None
         wallet = called(name, self.running.wallets)
         client, drafted = await self._first.ask_newer(wallet, DraftCancel(payment_id), Drafted)
-        about(drafted, payment_id)
+        payment = about(drafted, payment_id)
         subject = read_draft(wallet, drafted.psbt, client) if drafted.psbt else None
         if subject is not None:
-            check_cancel(subject.spend)
+            check_cancel(subject.spend, payment.txid, partial(self.running.answered.sharing_coins, wallet))
         return {**self._show(Shown(wallet, subject, drafted), ()), "on_chain": subject is not None}
 
     def _show(self, shown: Shown, paid: Sequence[SpendOutput], *, is_offered: bool = True) -> Facts:

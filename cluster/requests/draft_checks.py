@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from cluster.errors import Misbehaviour, PeerError, Refused
 from cluster.messages.kinds import NO_ID, Request
@@ -73,10 +73,28 @@ def _without_change(spend: Spend) -> list[SpendOutput]:
     return [output for output in spend.outputs if output.path is None or output.path.branch != CHANGE]
 
 
-def check_cancel(spend: Spend) -> None:
-    """Raise Misbehaviour unless `spend` pays only the wallet itself."""
+def check_cancel(spend: Spend, txid: str | None, seen: Callable[[Spend], Iterable[Spend]]) -> None:
+    """Raise an error unless `spend` pays only the wallet itself, and spends a coin of the payment's transaction `txid`.
+
+    `seen` yields the transactions in this device's own records that share a coin with a given one.
+    """
     if spend.outputs_to_others:
         raise _mismatch("a cancellation that pays somebody")
+    rivals = {rival.txid_hex: rival for rival in seen(spend)}
+    if txid is None or txid not in rivals or txid == spend.txid_hex:
+        raise Refused(
+            "this device's records do not show that the drafted cancellation spends a coin of that payment; "
+            "cancel it on the first device",
+            code="cancel-unverified",
+        )
+    # A coin that only a fee bump added would leave the earlier version valid.
+    payees = _payees(rivals[txid])
+    if any(_payees(other) == payees and other.txid_hex not in rivals for other in seen(rivals[txid])):
+        raise _mismatch("a cancellation that leaves another version of the payment valid")
+
+
+def _payees(spend: Spend) -> set[bytes]:
+    return {output.script_pubkey for output in _without_change(spend)}
 
 
 def check_fee(spend: Spend, rate_kvb: int) -> None:

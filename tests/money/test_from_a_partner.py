@@ -16,7 +16,14 @@ from cluster.admin.sessions import Sessions
 from cluster.errors import Refused, Waiting
 from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.requests.phone_requests import read_phone_request, write_result
-from cluster.requests.wallet_payloads import AddressTaken, ConfirmDraft, DraftTransfer, Payee, TakeAddress
+from cluster.requests.wallet_payloads import (
+    AddressTaken,
+    ConfirmDraft,
+    DraftCancel,
+    DraftTransfer,
+    Payee,
+    TakeAddress,
+)
 from taproot import Network, WalletPath, script_to_address
 
 OTHER = script_to_address(RESCUE, Network.REGTEST)
@@ -215,3 +222,13 @@ def test_a_paid_key_is_not_called_not_paid_while_the_first_device_is_off(partner
     partner.reply = lambda question: WalletRelayReply("no-service")
     assert partner(*RENT, "--key", "rent", fails=7)["outcome"] is None
     assert partner(*RENT, fails=7)["outcome"] is None
+
+
+def test_a_cancellation_of_other_coins_is_not_confirmed(partner):
+    rent, other = partner(*RENT)["payment"]["id"], partner("pay", OTHER, "7_000sat")["payment"]["id"]
+    shown = partner.counter(DraftCancel(rent), "node0").payment
+    partner.lies(
+        DraftCancel, lambda wish: replace(partner.counter(DraftCancel(other), "node0"), payment=shown)
+    )
+    assert partner("cancel", rent, fails=4)["error"]["code"] == "cancel-unverified"
+    assert {payment["status"] for payment in partner("payments")["payments"]} == {"broadcast"}

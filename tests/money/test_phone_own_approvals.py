@@ -9,10 +9,12 @@ from msgspec.structs import replace
 from worlds.btcd import MINER
 from worlds.first_device import Release3Drafts
 from worlds.paper_money import a_home
+from worlds.spends import STRANGER, payment
 
 from cluster.errors import ClusterError
 from cluster.messages.kinds import Decision, Kind, Propose
 from cluster.phone.paying import Paying
+from cluster.requests.draft_checks import check_cancel, read_draft
 from cluster.requests.wallet_payloads import ConfirmDraft
 
 
@@ -135,3 +137,23 @@ def test_beside_release_3_the_phone_pays_and_says_what_needs_an_upgrade(home):
     assert error_code(paying.draft("vault", MINER, "40_000sat", 6, note="rent")) == "upgrade-needed"
     assert error_code(paying.draft_cancel("vault", "ab" * 16)) == "upgrade-needed"
     assert approve_draft(home, paying) == {"id": "", "payment": ""}
+
+
+def test_a_cancellation_must_spend_a_coin_of_the_payment(home):
+    paying = phone_with_drafts(home, *(payment(home.wallet, label=coin) for coin in ("another", "its")))
+    first_device, psbt = paying._first.carry, rent(home, "its")
+    request_arrives(home, paying, psbt)
+    txid = read_draft(home.wallet, psbt, bytes(32)).spend.txid_hex
+    first_device.payment = replace(first_device.payment, txid=txid)
+    assert error_code(paying.draft_cancel("vault", "ab" * 16)) == "cancel-unverified"
+    assert asyncio.run(paying.draft_cancel("vault", "ab" * 16))["on_chain"]
+
+
+def test_a_coin_that_only_a_bump_added_cancels_nothing(home):
+    def spend(**how):
+        return read_draft(home.wallet, payment(home.wallet, **how), bytes(32)).spend
+
+    first, bump, cancel = spend(script=STRANGER), spend(script=STRANGER, coins=2), spend()
+    with pytest.raises(ClusterError) as error:
+        check_cancel(cancel, bump.txid_hex, lambda given: [bump] if given is cancel else [first, bump])
+    assert error.value.code == "draft-mismatch"

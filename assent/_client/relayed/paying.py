@@ -14,6 +14,7 @@ from assent._client.payment_state.model import HOLDING, Status
 from assent._client.payments.events import ApproversExpected, WithdrawalPlanned
 from assent._client.payments.order import Order
 from assent._client.payments.results import Outcome, PaymentResult, outcome_of
+from assent._client.relayed.cancelling import check_relayed_cancel
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.views import info_of, result_of
 from assent._client.signing_events import (
@@ -29,7 +30,7 @@ from assent.events import Event, Level, Progress
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, error_of, one_line
 from cluster.records.payments import PaymentKind
 from cluster.requests.age_reports import reason_codes
-from cluster.requests.draft_checks import check_cancel, check_fee, check_payees, read_draft
+from cluster.requests.draft_checks import check_fee, check_payees, read_draft
 from cluster.requests.phone_requests import Wanted, Wish, expect
 from cluster.requests.subject import Subject
 from cluster.requests.wallet_payloads import (
@@ -183,7 +184,10 @@ class RelayedCommand:
             summary = f"payment {drafted.payment.id[:12]} ({one_line(drafted.payment.summary)})"
             self.progress(WithdrawalPlanned(summary, on_chain=subject is not None))
         if subject is not None:
-            _check(subject, order)
+            if order is None:
+                check_relayed_cancel(self.service.node, subject, drafted)
+            else:
+                _check(subject, order)
             if order is None or drafted.payment is None or drafted.payment.status != "signed":
                 check_fee(subject.spend, wish.rate_kvb)
             self._show(subject, order)
@@ -253,10 +257,7 @@ class RelayedCommand:
         return self.payment.id
 
 
-def _check(subject: Subject, order: Order | None) -> None:
-    if order is None:
-        check_cancel(subject.spend)
-        return
+def _check(subject: Subject, order: Order) -> None:
     payees = [Payment(output.script, output.sats) for output in order.outputs]
     check_payees(subject.spend, payees, everything=order.kind is PaymentKind.SWEEP)
 
