@@ -22,6 +22,7 @@ class ChannelWarningCode(StrEnum):
     PEER_AWAY = "peer-away"
     MEMBERS_ASLEEP = "members-asleep"
     BOOK_LOW = "book-low"
+    THEFT = "theft"
 
 
 class ChannelWarning(Struct, frozen=True):

@@ -1,12 +1,14 @@
-"""Tells why one of our own invoices could not be paid now."""
+"""Tells why one of our own invoices could not or should not be paid now."""
 
 from __future__ import annotations
 
 from assent._client.channel_warnings import ChannelWarning, ChannelWarningCode, too_little_capacity
+from assent._client.lanes import stored_history
 from assent._client.payment_state.channel_history import read_capacity
 from assent._client.state import SyncedWallet
+from cluster.members.thefts import deposit_warning
 
-__all__ = ["has_recent_warnings", "warnings_for"]
+__all__ = ["has_recent_warnings", "theft_warning", "warnings_for"]
 
 _RECENT_MS = 20_000
 
@@ -14,6 +16,15 @@ _RECENT_MS = 20_000
 def has_recent_warnings(wallet: SyncedWallet) -> bool:
     """Return True if this process has lately asked the host what keeps the channels from receiving."""
     return 0 <= wallet.ledger.now_ms() - wallet.channel_warnings[0] < _RECENT_MS
+
+
+def theft_warning(wallet: SyncedWallet) -> str:
+    """Return why nobody should pay an invoice of this wallet, or "" unless a stolen node has a share of it."""
+    party = wallet.ledger.party
+    if party is None or party.board is None:
+        return ""
+    with wallet.ledger.locked():
+        return deposit_warning(stored_history(party), wallet.known.wallet.first_charter)
 
 
 def warnings_for(wallet: SyncedWallet, amount_msat: int) -> tuple[ChannelWarning, ...]:

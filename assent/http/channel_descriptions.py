@@ -131,5 +131,6 @@ CHANNEL_SCHEMAS = {
         "paid_ms": "When it was paid, if it was.",
         "received_msat": "What has arrived, which may exceed the amount.",
         "preimage": "The payer's receipt, once it is paid.",
+        "theft": "In the reply to `POST invoices`, as for an address. Otherwise empty.",
     },
 }

@@ -23,6 +23,7 @@ from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
 from assent._client.payments.paging import page_of_payments, payment_with_id
 from assent._client.payments.results import PaymentInfo
+from assent._client.receivable import theft_warning
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
@@ -96,6 +97,8 @@ class DeviceLightning:
                 case payloads.GetChannelPayment():
                     return self._payment_shown(payment_with_id(wallet, bytes.fromhex(wish.payment)))
                 case payloads.MakeInvoice():
+                    if theft := theft_warning(wallet):  # the answer has no place for a warning
+                        raise Refused(theft, code="wallet-unsafe")
                     new = InvoiceWish(wish.amount_msat, wish.note, key=self._key(wish.key))
                     return _invoice_shown(create_invoice(client, wallet, new)[0])
                 case payloads.GetInvoice():

@@ -7,12 +7,13 @@ import time
 from enum import StrEnum
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from assent._client.channel_warnings import ChannelWarning
+from assent._client.channel_warnings import ChannelWarning, ChannelWarningCode
 from assent._client.invoice_wish import InvoiceWish
 from assent._client.payment_state.channel_index import StoredInvoice
 from assent._client.payments.channel_intake import check_channel_wallet
-from assent._client.receivable import warnings_for
+from assent._client.receivable import theft_warning, warnings_for
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
@@ -50,6 +51,7 @@ class OwnInvoice(Struct, frozen=True, kw_only=True):
     """An invoice of a channel wallet. Only its `preimage` makes it paid, and an expired one may yet prove to be.
 
     The preimage proves `amount_msat`. What `received_msat` has beyond that is the host's unverified account.
+    `theft` is set only by a call that creates the invoice or repeats its key, and is then as in `NewAddress`.
     """
 
     wallet: str
@@ -64,6 +66,7 @@ class OwnInvoice(Struct, frozen=True, kw_only=True):
     paid_ms: int | None
     received_msat: int
     preimage: str | None
+    theft: str = ""
 
 
 def create_invoice(client: ClientSession, wallet: SyncedWallet, wish: InvoiceWish) -> tuple[OwnInvoice, bool]:
@@ -78,12 +81,16 @@ def create_invoices(
     check_channel_wallet(wallet)
     from assent._client.channels.invoicing import issue
 
-    return [(_shown(wallet, stored), is_new) for stored, is_new in issue(client, wallet, wishes)]
+    issued, theft = issue(client, wallet, wishes), theft_warning(wallet)
+    return [(replace(_shown(wallet, stored), theft=theft), is_new) for stored, is_new in issued]
 
 
 def invoice_warnings(wallet: SyncedWallet, invoice: OwnInvoice) -> tuple[ChannelWarning, ...]:
-    """Return why paying an open invoice would fail or may, as the host last showed the channels."""
-    return warnings_for(wallet, invoice.amount_msat) if invoice.status is InvoiceStatus.OPEN else ()
+    """Return why an open invoice from `create_invoice` should not be paid, or why paying it would fail or may."""
+    theft = (ChannelWarning(ChannelWarningCode.THEFT, invoice.theft),) if invoice.theft else ()
+    return (
+        (*theft, *warnings_for(wallet, invoice.amount_msat)) if invoice.status is InvoiceStatus.OPEN else ()
+    )
 
 
 def find_invoice(wallet: SyncedWallet, name: str) -> OwnInvoice:
