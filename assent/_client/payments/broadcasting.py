@@ -99,7 +99,7 @@ class Broadcaster:
                 error := self._send(owner.id, txid, is_own=is_own)
             ) is not None and not attempt.has_evidence:
                 # Sending the child would only get it rejected as an orphan.
-                raise _uncertain(
+                raise self._uncertain(
                     attempt, "is signed, but spends the change of a payment that is in doubt", error
                 )
         if (error := self._send(payment.id, attempt.txid, is_own=is_own)) is not None:
@@ -177,12 +177,14 @@ class Broadcaster:
         self._wallet.sync()  # a new block may have the transaction, or a conflicting one
         with ledger.locked():
             state = ledger.state(payment_id)
-            current = state.best(state.payments[payment_id])
+            payment = state.payments[payment_id]
+            current = state.best(payment)
             if current is None or current.txid != attempt.txid or current.has_evidence:
                 return None
-            # One backend must not be able to stop a rescue, whose transaction the user can broadcast elsewhere.
-            is_rescue = state.payments[payment_id].record.kind is PaymentKind.RESCUE
-            if isinstance(fault, NotTaken) and not attempt.was_offered and not is_rescue:
+            # One backend must not be able to stop a rescue, whose transaction the user can broadcast elsewhere,
+            # or a funding, whose coins the members let nothing else spend.
+            is_kept = payment.record.kind is PaymentKind.RESCUE or payment.is_funding
+            if isinstance(fault, NotTaken) and not attempt.was_offered and not is_kept:
                 detail = str(fault)[:MAX_NOTE_CHARS]
                 ledger.append(
                     [StopRecord(state.now_ms, payment_id, attempt.txid, StopReason.REJECTED, detail)]
@@ -190,8 +192,8 @@ class Broadcaster:
                 refresh(ledger)
                 return None
         if attempt.was_broadcast:
-            return _uncertain(attempt, "was sent earlier, but may no longer be on the network", fault)
-        return _uncertain(attempt, "is signed, but may not have reached the network", fault)
+            return self._uncertain(attempt, "was sent earlier, but may no longer be on the network", fault)
+        return self._uncertain(attempt, "is signed, but may not have reached the network", fault)
 
     def _unreachable(self, attempt: Attempt, fault: Exception) -> ChainError | None:
         if attempt.has_evidence:
@@ -199,19 +201,20 @@ class Broadcaster:
                 self._wallet.progress(RebroadcastFailed(str(fault)))
             return None
         if attempt.was_offered:
-            return _uncertain(attempt, "is signed, but may not have reached the network", fault)
+            return self._uncertain(attempt, "is signed, but may not have reached the network", fault)
         return ChainError(f"the payment is signed, but sending it failed: {fault}", code="not-broadcast")
+
+    def _uncertain(self, attempt: Attempt, status: str, fault: Exception) -> ChainError:
+        payment = self._ledger.index.load(attempt.record.payments[0])
+        is_funding = payment is not None and payment.is_funding
+        advice = "a funding is sent again until it is mined" if is_funding else "`assent bump` raises the fee"
+        return ChainError(
+            f"{shown_txid(attempt.txid)} {status}: {fault}. It can still be mined, so do not pay another way; {advice}",
+            code="broadcast-uncertain",
+        )
 
 
 def state_version(ledger: Ledger) -> object:
     """Return a value that changes with whatever can keep a signed attempt from being broadcast."""
     height = ledger.book.height
     return ledger.stops_and_attempts, ledger.tip, height, ledger.book.hash_at(height)
-
-
-def _uncertain(attempt: Attempt, status: str, fault: Exception) -> ChainError:
-    return ChainError(
-        f"{shown_txid(attempt.txid)} {status}: {fault}. It can still be mined, so do not pay another way; "
-        "`assent bump` raises the fee",
-        code="broadcast-uncertain",
-    )
