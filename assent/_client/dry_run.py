@@ -15,9 +15,10 @@ from cluster.devices.dry_run import DryRunVerdicts
 from cluster.errors import AuthenticationError, PeerError, UsageError
 from cluster.messages.kinds import Decision, DryRunReply
 from cluster.process.device_connection import ClientConnection, now
+from cluster.requests.subject import Subject
 from taproot import CHANGE
 
-__all__ = ["Forecast", "Preview", "preview_plan"]
+__all__ = ["Forecast", "Preview", "forecast", "preview_plan"]
 
 _ANSWER_S = 3.0
 """How long to wait for the nodes that the coordinator reports as online."""
@@ -63,6 +64,17 @@ def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Pre
     subject = read_payment(wallet, attempt.psbt, attempt.leaf)
     for event in (SpendPrepared(subject.spend), *plan.notices):
         client.progress(event)
+    forecasts, trouble = forecast(client, subject)
+    spend = subject.spend
+    coins = tuple(str(coin.outpoint) for coin in spend.inputs)
+    change_sats = sum(
+        output.amount_sats for output in spend.outputs if output.path and output.path.branch == CHANGE
+    )
+    return Preview(coins, attempt.fee_sats, change_sats, attempt.vsize, forecasts, trouble)
+
+
+def forecast(client: ClientSession, subject: Subject) -> tuple[tuple[Forecast, ...], str]:
+    """Return each node's answer to a dry run of `subject`, and the error message if they could not be asked."""
     trial, trouble = DryRunVerdicts(subject), ""
     try:
         with client.line() as connection:
@@ -73,12 +85,7 @@ def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Pre
         trouble = str(error)
     roster = client.party.need_roster()
     forecasts = tuple(_forecast(roster.name_of(node), trial.said.get(node)) for node in trial.nodes)
-    spend = subject.spend
-    coins = tuple(str(coin.outpoint) for coin in spend.inputs)
-    change_sats = sum(
-        output.amount_sats for output in spend.outputs if output.path and output.path.branch == CHANGE
-    )
-    return Preview(coins, attempt.fee_sats, change_sats, attempt.vsize, forecasts, trouble)
+    return forecasts, trouble
 
 
 def _all_answered(connection: ClientConnection, trial: DryRunVerdicts) -> bool:
