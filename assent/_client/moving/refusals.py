@@ -5,12 +5,13 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
+from assent._client.payment_state.refused_coins import COIN_FROZEN
 from assent._client.signing_events import with_codes
 from cluster.errors import ClusterError, Refused, Waiting
 
 __all__ = ["Refusal"]
 
-_FROZEN, _COIN_FROZEN, _RECEIVE_ONLY = "policy-frozen", "policy-coin-frozen", "policy-receive-only"
+_FROZEN, _RECEIVE_ONLY = "policy-frozen", "policy-receive-only"
 _DESTINATION = "policy-destination"
 _FEES = frozenset({"policy-fee-max", "policy-fee-rate-max", "policy-fee-share"})
 _RENEWED = ("policy-velocity-", "policy-tier-velocity", "policy-blocks-between")
@@ -29,12 +30,12 @@ class Refusal:
     @property
     def is_about_coin(self) -> bool:
         """True if a policy freezes one of the part's coins, so that others may still be moved."""
-        return bool(self._nodes(_COIN_FROZEN))
+        return bool(self._nodes(COIN_FROZEN))
 
     @property
     def is_final(self) -> bool:
         """True if no smaller amount of the same coin can help."""
-        return all({_FROZEN, _COIN_FROZEN, _RECEIVE_ONLY} & set(codes) for codes in self.codes.values())
+        return all({_FROZEN, COIN_FROZEN, _RECEIVE_ONLY} & set(codes) for codes in self.codes.values())
 
     def error(self, wallet: str, successor: str, address: str) -> ClusterError:
         """Return the error that names the refusing nodes, and the command that lets the move go on."""

@@ -57,6 +57,10 @@ def remains_of(wallet: SyncedWallet, terms: Terms, script: bytes, refused: Colle
     with suppress(ChainError):  # the leaf's timelock blocks all of them
         unlocked = [held.coin for held in unlocked_coins(coins, terms.leaf).values()]
     allowed = [coin for coin in unlocked if coin.outpoint not in refused]
+    # Coins that were refused before this run are tried again, but last and apart from the others.
+    others = [coin for coin in allowed if not coins.is_refused(coin.outpoint)]
+    if terms.worth(others):
+        allowed, refused = others, {*refused, *filter(coins.is_refused, coins.objections)}
     movable = sorted(terms.worth(allowed), key=lambda coin: (-coin.amount_sats, coin.outpoint))
     if _total(movable) - terms.fee(len(movable), [script]) < DUST_SATS:
         movable = []

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.loading import Extent, load_state
 from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.refused_coins import RefusedCoins
 from assent._client.payment_state.tables import INDEXED_KINDS, clear, index_record
 from assent._client.payment_state.turns import LockTurns
 from assent._client.records import reading_records
@@ -61,6 +62,7 @@ class Ledger:
     def __init__(self, book: WalletDb, wallet_id: bytes, party: Party | None, progress: Progress) -> None:
         self.book, self.wallet_id, self.party = book, wallet_id, party
         self.index, self.swaps, self.labels = PaymentIndex(book), Swaps(book), Labels(book)
+        self.refused = RefusedCoins(book)
         self.tip: int | None = None
         self.extent = Extent.ALL
         self.last_reported: object = None

@@ -8,6 +8,7 @@ from enum import Enum
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
+from assent._client.payment_state.refused_coins import Objection
 from assent._client.payments.other_clients import taken_coins
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
@@ -36,18 +37,34 @@ class Use(Enum):
 class CoinSet:
     """A wallet's UTXOs, each under exactly one `Use`, with the state that decided it.
 
-    `taken` maps the reserved coins that other clients are spending to those clients' names.
+    `taken` maps the reserved coins that other clients are spending to those clients' names. `objections` has
+    the coins that the nodes may refuse. These keep their use, because a policy can have changed, but are tried last.
     """
 
     wallet: SyncedWallet
     state: PaymentState
     by_use: dict[Use, list[Utxo]]
     taken: dict[OutPoint, str]
+    objections: dict[OutPoint, Objection]
 
     @property
     def available(self) -> dict[OutPoint, Utxo]:
         """The coins that can be spent now."""
         return {held.coin.outpoint: held for held in self.by_use[Use.AVAILABLE]}
+
+    def objection(self, outpoint: OutPoint) -> Objection:
+        """Return how sure it is that the nodes refuse to spend a coin."""
+        return self.objections.get(outpoint, Objection.NONE)
+
+    def is_refused(self, outpoint: OutPoint) -> bool:
+        """Return True if the nodes are known to refuse every transaction with this coin."""
+        return self.objection(outpoint) is Objection.CERTAIN
+
+    @property
+    def refused_sats(self) -> int:
+        """The sum of the available coins that the nodes are known to refuse."""
+        coins = (held.coin for held in self.by_use[Use.AVAILABLE]) if self.objections else ()
+        return sum(coin.amount_sats for coin in coins if self.is_refused(coin.outpoint))
 
     def total_sats(self, use: Use) -> int:
         """Return the sum of the coins with this use."""
@@ -83,6 +100,10 @@ class CoinSet:
             )
         if frozen_sats := self.total_sats(Use.FROZEN):
             parts.append(f"{sats(frozen_sats)} is frozen, until `assent label COIN --thaw`")
+        if self.refused_sats:
+            parts.append(
+                f"{sats(self.refused_sats)} is in coins that the nodes have refused; `--coins` tries them again"
+            )
         if waiting_sats := self.total_sats(Use.UNCONFIRMED):
             parts.append(f"{sats(waiting_sats)} is waiting for confirmations{self._blocking_parent()}")
         return "; ".join(parts)
@@ -104,7 +125,7 @@ def classify(
     released: Collection[Payment] = (),
     chosen: Collection[OutPoint] = (),
 ) -> CoinSet:
-    """Sort the wallet's UTXOs by whether they can be spent now.
+    """Sort the wallet's UTXOs by whether they can be spent now. Whatever selects or counts spendable coins asks this.
 
     The payments `released` are about to be replaced or withdrawn. Their inputs count as unspent, and their change, with
     all that descends from it, does not count at all. No other client can reserve those inputs, or the coins that
@@ -135,7 +156,17 @@ def classify(
             taken[outpoint] = elsewhere[outpoint]
         else:
             by_use[Use.AVAILABLE if _is_ready(state, held) else Use.UNCONFIRMED].append(held)
-    return CoinSet(wallet, state, by_use, taken)
+    return CoinSet(wallet, state, by_use, taken, _objections(wallet, state, utxos))
+
+
+def _objections(
+    wallet: SyncedWallet, state: PaymentState, utxos: dict[OutPoint, Utxo]
+) -> dict[OutPoint, Objection]:
+    known = {point: said for point, said in wallet.ledger.refused.objections(state).items() if point in utxos}
+    # A policy can freeze a whole address.
+    paths = {utxos[point].coin.path for point, said in known.items() if said is Objection.CERTAIN}
+    beside = [point for point, held in utxos.items() if held.coin.path in paths] if paths else []
+    return dict.fromkeys(beside, Objection.POSSIBLE) | known
 
 
 def _inputs(wallet: SyncedWallet, state: PaymentState, payments: Iterable[Payment]) -> Iterable[Utxo]:

@@ -64,10 +64,11 @@ def draft_payment(
 ) -> Draft:
     """Build a transaction for `payment` that conflicts with all `guards`. A consolidation merges up to `most` coins."""
     if payment.kind is PaymentKind.CONSOLIDATE:
-        return _consolidation(selector, most)
+        return _consolidation(selector if terms.coins else selector.without_refused(), most)
     required = selector.conflicting(guards, sorted(terms.coins))
     if payment.kind is PaymentKind.SWEEP:
-        spare = [held.coin for outpoint, held in selector.candidates.items() if outpoint not in required]
+        allowed = selector.without_refused().candidates
+        spare = [held.coin for outpoint, held in allowed.items() if outpoint not in required]
         return selector.sweep(_coins(selector, required), spare, payment.outputs[0].script)
     if not terms.coins:
         required += selector.settling(required)

@@ -8,7 +8,8 @@ from dataclasses import dataclass, replace
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import FINAL_DEPTH, HOLDING, Attempt
-from assent._client.payments.coins import MAX_ANCESTORS, CoinSet
+from assent._client.payment_state.refused_coins import Objection, may_be_about_coins
+from assent._client.payments.coins import MAX_ANCESTORS, CoinSet, Use
 from assent._client.payments.wording import shown_txid
 from cluster.errors import ChainError
 from cluster.walletdb.database import Utxo
@@ -59,7 +60,7 @@ class Selector:
         if not (abandoned := list(_abandoned(state))):
             return []
         busy = {*required, *state.reserved}
-        worth = {coin.outpoint for coin in self.terms.worth(self._confirmed())}
+        worth = {coin.outpoint for coin in self.terms.worth(self._confirmed())} - self.coins.objections.keys()
         for attempt in abandoned:
             fitting = attempt.inputs & worth
             if fitting and not state.graph.conflicting(attempt.txid, busy):
@@ -69,7 +70,39 @@ class Selector:
     def pay(
         self, required: Sequence[Coin], outputs: Sequence[Output], *, confirmed_only: bool = False
     ) -> Draft:
-        """Pay `outputs` from `required`, adding confirmed coins as needed, and then the wallet's own change."""
+        """Pay `outputs` from `required`, adding confirmed coins as needed, and then the wallet's own change.
+
+        Coins that the nodes may refuse are added only if all the others, ready or not, are too few.
+        """
+        for doubted in sorted(set(self.coins.objections.values())):
+            try:
+                return self._below(doubted)._select(required, outputs, confirmed_only=confirmed_only)
+            except ChainError:
+                if self._suffice_later(doubted, outputs):
+                    raise
+        return self._select(required, outputs, confirmed_only=confirmed_only)
+
+    def without_refused(self) -> Selector:
+        """Return this selector without the coins that the nodes are known to refuse, unless it has no others."""
+        rest = self._below(Objection.CERTAIN)
+        return rest if rest.candidates else self
+
+    def _below(self, objection: Objection) -> Selector:
+        kept = {
+            point: held for point, held in self.candidates.items() if self.coins.objection(point) < objection
+        }
+        return replace(self, candidates=kept)
+
+    def _suffice_later(self, objection: Objection, outputs: Sequence[Output]) -> bool:
+        """Return True if the coins below `objection` would pay `outputs`, but some of them are not ready."""
+        unfrozen = (held.coin for use in Use if use is not Use.FROZEN for held in self.coins.by_use[use])
+        coins = self.terms.worth(
+            [coin for coin in unfrozen if self.coins.objection(coin.outpoint) < objection]
+        )
+        is_enough = sum(coin.amount_sats for coin in coins) > sum(output.amount_sats for output in outputs)
+        return is_enough and any(coin.outpoint not in self.candidates for coin in coins)
+
+    def _select(self, required: Sequence[Coin], outputs: Sequence[Output], *, confirmed_only: bool) -> Draft:
         inputs, taken = list(required), {coin.outpoint for coin in required}
         confirmed = [coin for coin in self._confirmed() if coin.outpoint not in taken]
         change = [] if confirmed_only else self._change(taken, sum(output.amount_sats for output in outputs))
@@ -119,9 +152,9 @@ class Selector:
         )
         return sorted(self.terms.worth(list(change)), key=rank)
 
-    def _preference(self, outpoint: OutPoint) -> tuple[bool, int, OutPoint]:
+    def _preference(self, outpoint: OutPoint) -> tuple[int, bool, int, OutPoint]:
         held = self.candidates[outpoint]
-        return bool(held.height), held.coin.amount_sats, outpoint
+        return -self.coins.objection(outpoint), bool(held.height), held.coin.amount_sats, outpoint
 
     @contextmanager
     def _explaining_shortfall(self, coins: Sequence[Coin]) -> Iterator[None]:
@@ -139,12 +172,16 @@ class Selector:
 
 
 def _abandoned(state: PaymentState) -> Iterator[Attempt]:
-    """Yield the stopped payments' attempts that could still be mined, unless they may be in a mempool."""
+    """Yield the stopped payments' attempts that could still be mined, unless they may be in a mempool.
+
+    A payment that may have been refused for a coin is left out, or that coin would spoil each later payment.
+    """
     for payment in state.driven:
         if (
             payment.stop is not None
             and not state.confirmations(payment)
             and state.status(payment) not in HOLDING
+            and not any(map(may_be_about_coins, payment.attempts))
         ):
             exposed = state.exposed(payment)
             yield from (a for a in payment.paying if a not in exposed and not state.graph.rivals(a.txid))

@@ -1,0 +1,114 @@
+"""What the nodes' refusals have shown about single coins. A client does not know the policies."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Mapping
+from enum import IntEnum
+
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Attempt, Payment
+from cluster.records.payments import StopReason
+from cluster.walletdb.database import WalletDb
+from policy.judging import tags
+from policy.judging.channel_tags import EXIT_COIN, FUNDING_KEPT
+from taproot import OutPoint
+
+__all__ = ["COIN_FROZEN", "Objection", "RefusedCoins", "may_be_about_coins", "refusal_codes"]
+
+COIN_FROZEN = "policy-coin-frozen"
+
+_ABOUT_COINS = frozenset(
+    {
+        COIN_FROZEN,
+        EXIT_COIN,
+        FUNDING_KEPT,
+        "policy-coins",
+        "policy-coins-any",
+        "foreign-input",
+        "input-beyond-gap",
+    }
+    | {tags.DENY, tags.UNLESS, tags.TIER, tags.FREEZE}  # these do not say which condition applied
+)
+
+_CODE = re.compile(r"[a-z]+(?:-[a-z]+)+")
+
+_TABLES = """
+CREATE TABLE IF NOT EXISTS refused_coin (txid BLOB, vout INTEGER, objection INTEGER, PRIMARY KEY (txid, vout))
+    STRICT, WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS examined_refusal (attempt INTEGER PRIMARY KEY) STRICT;
+"""
+
+
+class Objection(IntEnum):
+    """How sure it is that the nodes refuse every transaction with a coin."""
+
+    NONE = 0
+    POSSIBLE = 1
+    CERTAIN = 2
+
+
+def refusal_codes(attempt: Attempt) -> Counter[str]:
+    """Return how many nodes refused an attempt with each code."""
+    if attempt.stop is None or attempt.stop.reason is not StopReason.REFUSED:
+        return Counter()
+    said = Counter(
+        code for verdict in attempt.verdicts if verdict.decision == "refuse" for code in verdict.codes
+    )
+    # Verdicts are lost with the database. The stop's record lists the codes too, as far as they fit.
+    return said | Counter[str](_CODE.findall(attempt.stop.detail))
+
+
+def may_be_about_coins(attempt: Attempt) -> bool:
+    """Return True if an attempt was refused, and one of its coins may have been the reason."""
+    return not _ABOUT_COINS.isdisjoint(refusal_codes(attempt))
+
+
+class RefusedCoins:
+    """The objections to a wallet's coins, cached in its database."""
+
+    def __init__(self, book: WalletDb) -> None:
+        self._book = book
+        book.lay_out(_TABLES)
+
+    def objections(self, state: PaymentState) -> dict[OutPoint, Objection]:
+        """Return the coins to which the nodes may object. They may be spent already."""
+        known = {point: Objection.POSSIBLE for attempt in self.unexamined(state) for point in attempt.inputs}
+        for txid, vout, objection in self._book.rows("SELECT txid, vout, objection FROM refused_coin"):
+            known[OutPoint(txid, vout)] = Objection(objection)
+        for payment in state.driven:
+            if (
+                payment.is_funding and payment.stop is not None
+            ):  # members keep the coins of one that they signed
+                kept = (a for a in payment.attempts if a.raw and not state.graph.rivals(a.txid))
+                known |= {point: Objection.CERTAIN for attempt in kept for point in attempt.inputs}
+        return known
+
+    def unexamined(self, state: PaymentState) -> list[Attempt]:
+        """Return the attempts that were refused for a frozen coin, which nobody has tried to identify yet."""
+        stopped = (attempt for payment in state.driven for attempt in payment.attempts if attempt.stop)
+        query = "SELECT 1 FROM examined_refusal WHERE attempt = ?"
+        return [
+            a for a in stopped if COIN_FROZEN in refusal_codes(a) and not self._book.rows(query, a.number)
+        ]
+
+    def bar_retry(self, state: PaymentState, payment: Payment) -> bool:
+        """Return True if a payment was never signed, and only a frozen coin would conflict with it."""
+        guards = state.guards(payment)
+        refused = [attempt.inputs for attempt in guards if COIN_FROZEN in refusal_codes(attempt)]
+        if not refused or any(attempt.raw for attempt in guards):
+            return False
+        query = "SELECT 1 FROM refused_coin WHERE txid = ? AND vout = ?"
+        return any(
+            len(inputs) == 1 or all(self._book.rows(query, point.txid, point.vout) for point in inputs)
+            for inputs in refused
+        )
+
+    def store(self, objections: Mapping[OutPoint, Objection], examined: Iterable[Attempt] = ()) -> None:
+        """Store objections in place of earlier ones, and that the refusals of these attempts are `examined`."""
+        rows = [(point.txid, point.vout, int(objection)) for point, objection in objections.items()]
+        with self._book.writing() as db:
+            db.executemany("REPLACE INTO refused_coin VALUES (?, ?, ?)", rows)
+            db.execute("DELETE FROM refused_coin WHERE NOT objection")
+            db.executemany("REPLACE INTO examined_refusal VALUES (?)", [(a.number,) for a in examined])
