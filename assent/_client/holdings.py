@@ -55,6 +55,7 @@ class Balance(Struct, frozen=True):
         available_sats: what a new payment can spend.
         reserved_sats: the inputs of payments that wait for their signature.
         unconfirmed_sats: coins that need a confirmation before they can be spent.
+        frozen_sats: coins that the user has frozen, or that the nodes are known to refuse.
         in_swaps_sats: sent for Lightning invoices that are neither paid nor refunded, confirmed or not.
     """
 
@@ -143,10 +144,10 @@ def balance(wallet: SyncedWallet) -> Balance:
     return Balance(
         wallet.known.wallet.charter.name,
         *totals,
-        available_sats=coins.total_sats(Use.AVAILABLE),
+        available_sats=coins.total_sats(Use.AVAILABLE) - coins.refused_sats,
         reserved_sats=coins.total_sats(Use.RESERVED),
         unconfirmed_sats=coins.total_sats(Use.UNCONFIRMED),
-        frozen_sats=coins.total_sats(Use.FROZEN),
+        frozen_sats=coins.total_sats(Use.FROZEN) + coins.refused_sats,
         in_swaps_sats=wallet.swaps.locked_sats() + unconfirmed_lockup_sats(wallet.book, wallet.swaps),
     )
 
@@ -169,11 +170,8 @@ def resend(wallet: SyncedWallet) -> None:
 
 def utxos(wallet: SyncedWallet) -> tuple[Utxo, ...]:
     """Return the wallet's UTXOs. A UTXO that has no label takes the label of its address."""
-    reserved, frozen, public = (
-        wallet.ledger.state().reserved,
-        wallet.labels.frozen(),
-        wallet.known.wallet.public,
-    )
+    coins, frozen = classify(wallet, wallet.ledger.state()), wallet.labels.frozen()
+    reserved, public = coins.state.reserved, wallet.known.wallet.public
     labels = wallet.labels.of("addr") | wallet.labels.of("output")
     return tuple(
         Utxo(
@@ -181,7 +179,7 @@ def utxos(wallet: SyncedWallet) -> tuple[Utxo, ...]:
             sats=held.coin.amount_sats,
             address=(address := public.address(held.coin.path)),
             label=labels.get(outpoint) or labels.get(address, ""),
-            frozen=outpoint in frozen,
+            frozen=outpoint in frozen or coins.is_refused(held.coin.outpoint),
             confirmations=held.confirmations,
             ready=held.ripe,
             promised=held.coin.outpoint in reserved,

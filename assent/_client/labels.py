@@ -10,6 +10,7 @@ from pathlib import Path
 from msgspec import Struct
 
 from assent._client.payment_state.labels import attempt_txids, standing_labels
+from assent._client.payment_state.refused_coins import Objection, RefusedCoins
 from assent._client.payments.repeats import find_named
 from assent._client.payments.wording import shown_txid
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
@@ -96,6 +97,8 @@ def _label_coin(datadir: DataDir, wallet: Wallet, outpoint: str, text: str, *, f
     with WalletDb.opened(datadir, wallet) as book:
         labels, warnings = Labels(book), _coin_warnings(book, outpoint)
         labels.put("output", outpoint, text, spendable=None if frozen is None else not frozen)
+        if frozen is False:
+            RefusedCoins(book).store({coin_of(outpoint, "the coin to thaw"): Objection.NONE})
         return Label(
             "output", outpoint, labels.get("output", outpoint), outpoint in labels.frozen(), warnings
         )

@@ -18,6 +18,7 @@ from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster, state_version
 from assent._client.payments.driver import Driver
+from assent._client.payments.frozen_coins import find_frozen_coins
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.service_config import ServiceConfig
 from assent._client.session import ClientSession
@@ -129,6 +130,8 @@ class WalletWorker:
             self._stamp, self._version = log_stamp(self._datadir), version
         if state.to_close():
             self._driver.close_requests()
+        if state.graph.is_current:
+            find_frozen_coins(self._client, self._wallet, state)
         self._note(state)
         numbers = {attempt.number for payment in state.holders() for attempt in payment.attempts}
         self._retries = {key: retry for key, retry in self._retries.items() if key[1] in numbers}

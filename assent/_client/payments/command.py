@@ -14,6 +14,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.errors import stop_error
 from assent._client.payments.events import CoinsAwaited
+from assent._client.payments.frozen_coins import find_frozen_coins
 from assent._client.payments.other_clients import SIGNED_ELSEWHERE, OtherClientFollowed, look_at_other_clients
 from assent._client.payments.plan import Plan, Planner, StalePlan, commit
 from assent._client.payments.repeats import Repeat
@@ -194,6 +195,10 @@ class PaymentCommand:
                 plan = replace(plan, revision=-1)  # check it against the blocks that have come meanwhile
         # Asking the coordinator needs the client's key, so it comes after the confirmation.
         if plan.attempt is not None and self._look_at_others():
+            plan = replace(plan, revision=-1)
+        if plan.attempt is not None and find_frozen_coins(
+            self.unlock(), self.wallet, self.wallet.ledger.state()
+        ):
             plan = replace(plan, revision=-1)
         authority = Authority.of(self.unlock(), self.wallet.ledger.wallet_id)
         plan = commit(

@@ -203,6 +203,8 @@ def _still_fits(selector: Selector, attempt: AttemptRecord, guards: list[Attempt
     inputs, graph = {OutPoint(*outpoint) for outpoint in attempt.inputs}, selector.coins.state.graph
     if attempt.change_index not in (None, selector.terms.change.index):
         return False  # another payment has taken its change address
+    if not attempt.has_chosen_coins and any(map(selector.coins.is_refused, inputs)):
+        return False
     return inputs <= selector.candidates.keys() and all(
         graph.conflicting(guard.txid, inputs) for guard in guards
     )

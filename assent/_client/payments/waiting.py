@@ -13,6 +13,7 @@ from assent._client.payments import standing
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.driver import Driver
+from assent._client.payments.frozen_coins import find_frozen_coins
 from assent._client.payments.plan import Plan
 from assent._client.payments.requesting import CommandSigner, collect_signatures
 from assent._client.payments.results import PaymentResult, payment_result
@@ -125,6 +126,7 @@ class Wait:
             driver.advance(payment_id, broadcaster)
         except Refused:
             driver.close_requests()
+            find_frozen_coins(self.client, wallet, wallet.ledger.state())
             if not self._pays_and_is_signed():  # otherwise only another command's bump was refused
                 raise
             broadcaster.broadcast(payment_id)
