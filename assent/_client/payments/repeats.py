@@ -70,6 +70,8 @@ def find_repeat(
     if order.replaces is not None:
         return _retry(ledger, load, order, find_named(ledger, order.replaces))
     for state, payment in _loaded(load, ledger.index.stopped(order.fingerprint)):
+        if (order.key is not None or order.again) and ledger.refused.bar_retry(state, payment):
+            continue  # this is another bill, and the conflict would only get it refused too
         if not any(map(state.has_paid, state.line(payment))):
             return Repeat(state, replaces=payment)
     return Repeat(load())

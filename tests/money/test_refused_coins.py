@@ -1,0 +1,84 @@
+"""The policies freeze one coin, as `configs/enterprise/base.yaml` does. One refusal must not spoil later payments."""
+
+from pathlib import Path
+
+import pytest
+from worlds.btcd import MINER
+from worlds.paper_money import POLICY, a_home
+from worlds.paper_queue import QueuePocket, submission
+
+pytestmark = pytest.mark.slow
+
+RESERVE = 100_000_000
+FROZEN = "coins: {frozen: [own/0/0]}\n"
+NOW = ("--fee", "2sat/vB", "--wait", "0s")
+
+
+@pytest.fixture
+def make(tmp_path, monkeypatch, capsys):
+    def made(*amounts, rule=FROZEN):
+        pocket = QueuePocket(a_home(tmp_path, policy=POLICY + rule), monkeypatch, capsys)
+        pocket.earn(RESERVE, *amounts)
+        pocket("balance")
+        return pocket
+
+    return made
+
+
+@pytest.mark.parametrize(
+    "rule", [FROZEN, "deny: [{name: reserve, when: {coins_any: own/0/0}}]\n"], ids=["frozen", "deny"]
+)
+def test_payments_that_need_no_refused_coin_are_paid(make, rule):
+    pocket = make(*[12_000] * 5, rule=rule)  # each fits one payment exactly
+    token = pocket.token()
+    with pocket.serving():
+        pocket.submit(submission(9, token, sats=5_000_000))
+        assert pocket.serve(30, lambda: pocket.statuses(9) == ["failed"])
+        for number in range(1, 6):
+            pocket.submit(submission(number, token, sats=10_000, rate=20_000))
+            pocket.serve(10)
+            pocket.mine()
+    assert pocket.statuses(1, 2, 3, 4, 5) == ["confirmed"] * 5
+
+
+def test_the_service_finds_the_coin_and_waits_for_change_rather_than_take_it(make):
+    pocket = make(500_000)
+    token = pocket.token()
+    with pocket.serving():
+        pocket.submit(submission(9, token, sats=RESERVE + 100_000))
+        assert pocket.serve(30, lambda: pocket.statuses(9) == ["failed"])
+        pocket.submit(*(submission(number, token) for number in (1, 2, 3)))
+        assert pocket.serve(60, lambda: pocket.payees() == [1, 2, 3])
+        pocket.mine(7)
+    assert pocket.info(9).final
+    assert pocket("balance")["frozen_sats"] == RESERVE
+
+
+@pytest.mark.parametrize("loses_database", [False, True])
+def test_a_sweep_and_the_balance_leave_out_the_coin_until_it_is_thawed(make, loses_database):
+    pocket = make(300_000, 200_000, 100_000)
+    assert pocket("pay", "--all", MINER, *NOW, fails=4)["error"]["code"] == "refused-by-nodes"
+    for file in list(Path("client/regtest").glob("coins-*")) if loses_database else ():
+        file.unlink()
+    pocket("pay", "--all", MINER, *NOW)
+    [reserve], balance = pocket("coins")["coins"], pocket("balance")
+    assert (reserve["frozen"], balance["available_sats"], balance["frozen_sats"]) == (True, 0, RESERVE)
+    pocket("label", reserve["coin"], "--thaw")
+    assert pocket("balance")["available_sats"] == RESERVE
+
+
+def test_another_bill_of_the_same_amount_is_paid_but_a_retry_still_conflicts(make):
+    pocket = make()
+    pay = ("pay", MINER, "10_000sat", *NOW)
+    pocket(*pay, "--key", "bill-1", fails=4)
+    pocket.node.confirm(pocket.node.tx([], [(pocket.own(1), 500_000)]))
+    assert pocket(*pay, fails=4)["error"]["code"] == "refused-by-nodes"
+    assert pocket(*pay, "--key", "bill-2")["outcome"] == "paid"
+
+
+def test_the_coin_is_spent_once_the_policies_allow_it(make):
+    pocket = make(20_000)
+    pocket("pay", MINER, "5_000_000sat", *NOW, fails=4)
+    for name in pocket.world.node_names:
+        pocket.world.adopt(name, POLICY)
+    assert pocket("pay", MINER, "6_000_000sat", *NOW)["outcome"] == "paid"
