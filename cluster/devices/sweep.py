@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import json
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from decimal import Decimal
 
@@ -166,9 +166,16 @@ def cost_sats(wallet: Wallet, rate: int) -> int:
     return -(-most_input_weight(wallet.public) * rate // 4_000)
 
 
-def sweep(wallet: Wallet, coins: Sequence[Coin], script: bytes, rate: int) -> bytes:
+def sweep(
+    wallet: Wallet,
+    coins: Sequence[Coin],
+    script: bytes,
+    rate: int,
+    least_sats: Callable[[int], int] = lambda _: 0,
+) -> bytes:
     """Build a PSBT that sends all `coins` to `script`, at a fee rate in sat per 1,000 vB.
 
+    `least_sats` returns the lowest fee for a size in vB, as an unconfirmed parent or a replacement needs it.
     Raise UsageError if there are no coins, or if the fee would leave only dust.
     """
     total_sats = sum(coin.amount_sats for coin in coins)
@@ -178,7 +185,7 @@ def sweep(wallet: Wallet, coins: Sequence[Coin], script: bytes, rate: int) -> by
     next_receive = 1 + max((c.path.index for c in coins if c.path.branch == 0), default=-1)
     next_change = 1 + max((c.path.index for c in coins if c.path.branch == 1), default=-1)
     spend = read_spend(draft, wallet.public, next_receive=next_receive, next_change=next_change)
-    fee_sats = -(-spend.most_vsize * rate // 1_000)
+    fee_sats = max(-(-spend.most_vsize * rate // 1_000), least_sats(spend.most_vsize))
     if total_sats - fee_sats < DUST_SATS:
         raise UsageError(
             f"the fee of {fee_sats} sat is more than the coins are worth ({total_sats} sat)",

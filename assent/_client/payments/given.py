@@ -41,8 +41,12 @@ class GivenPlanner:
     def match(self, state: PaymentState) -> Payment | None:
         """Return the open payment that the order repeats, or None."""
         equal = (p for p in state.holders() if p.fingerprint == self.order.fingerprint and p.stop is None)
+        # The coins that a rescue's newest attempt has dropped need a payment of their own.
+        first = -1 if self.order.kind is PaymentKind.RESCUE else 0
         sharing = [
-            p for p in equal if any(attempt.inputs & self.order.coins for attempt in state.intended(p))
+            p
+            for p in equal
+            if any(attempt.inputs & self.order.coins for attempt in state.intended(p)[first:])
         ]
         return sharing[-1] if sharing else None
 
@@ -121,7 +125,7 @@ class GivenPlanner:
         outranked = (
             PaymentOutranked(summarise(payment, network))
             for payment in state.holders()
-            if payment not in own and (signed := state.best(payment)) and signed.inputs & coins
+            if payment not in own and (signed := state.standing(payment)) and signed.inputs & coins
         )
         plan = replace(plan, attempt=attempt, notices=(*plan.notices, *outranked))
         return withdrawing(plan, state, displaced_by(state, coins, own), network)
