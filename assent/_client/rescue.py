@@ -2,19 +2,25 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Sequence
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field, replace
 
 from assent._client.events import SpendPrepared
 from assent._client.fees import Fee
+from assent._client.payment_state.model import Payment
+from assent._client.payment_state.refused_coins import COIN_FROZEN, refusal_codes
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.command import PaymentCommand
+from assent._client.payments.frozen_coins import find_frozen_coins
 from assent._client.payments.given import GivenPlanner
 from assent._client.payments.order import Order, output_of
+from assent._client.payments.plan import Plan
 from assent._client.payments.results import Outcome, PaymentInfo, payment_info
+from assent._client.rescue_coins import Group
 from assent._client.rescue_events import ApprovalsNeeded, RescueBroadcast, RescueListening, RescueNotBroadcast
-from assent._client.rescue_sweep import RescuedWallet
+from assent._client.rescue_sweep import Part, RescuedWallet, RescueOrder, Sweep, sweep_of_wallet
 from assent._client.signing import SigningResult
 from assent._client.signing_errors import outcome_error
 from assent._client.signing_events import RequestSent
@@ -25,14 +31,14 @@ from assent.events import Progress
 from chain.source import ChainFault, ChainTx, NoEvidence
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
-from cluster.errors import ClusterError, ConfigError, UsageError
+from cluster.errors import ClusterError, ConfigError, Refused, UsageError
 from cluster.keys.seed import Seed
 from cluster.members.copies import newest_roster
 from cluster.messages.kinds import NO_ID, Request, SignedMessage
 from cluster.process.config import read_config
 from cluster.process.party import read_own_part
 from cluster.process.rescue_connection import RescueConnection
-from cluster.records.payments import PaymentKind
+from cluster.records.payments import PaymentKind, StopReason
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import read_once
 from cluster.roster.roster import Roster
@@ -40,15 +46,17 @@ from cluster.storage.datadir import DataDir
 from cluster.walletdb.backends import connect_backends
 from cluster.walletdb.database import WalletDb
 from cluster.wallets.wallet import Wallet
+from taproot import OutPoint
 
 __all__ = [
+    "RescueRun",
     "SignedRescue",
     "finish_without_coordinator",
-    "rescue_with_coordinator",
     "sign_without_coordinator",
 ]
 
 _REQUEST_LIFE_S = 24 * 3600
+_MOST_PLANS = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,18 +72,111 @@ class SignedRescue:
     outcome: Outcome
 
 
-def rescue_with_coordinator(command: PaymentCommand, psbt: bytes, rate_kvb: int) -> SignedRescue:
-    """Record a rescue (emergency sweep) as a payment, or resume it, and have it signed and broadcast.
+@dataclass(slots=True)
+class RescueRun:
+    """One run of a rescue through a coordinator. Each transaction is a payment, and none holds up another.
 
-    Raise Waiting if an external co-signer must sign too. See `PaymentCommand.settle` for other errors.
+    `sweep` and `signed` say how far the run has come, also after an error.
     """
+
+    order: RescueOrder
+    sweep: Sweep
+    signed: dict[frozenset[OutPoint], SignedRescue] = field(default_factory=dict)
+    _errors: dict[Part, ClusterError] = field(default_factory=dict)
+    _plans: dict[Part, Plan] = field(default_factory=dict)
+
+    def run(self, command: PaymentCommand) -> None:
+        """Record the transactions, or resume them, and have them signed and broadcast.
+
+        Raise the error of the first that is not signed: Waiting if an external co-signer must sign too, and see
+        `PaymentCommand.settle` for others.
+        """
+        wallet = command.wallet
+        for plans_left in reversed(range(_MOST_PLANS)):
+            if not self._drive(command, may_plan=bool(plans_left)):
+                break
+        errors = [(part, self._errors[part]) for part in self.sweep.parts if part in self._errors]
+        for part, error in errors:
+            if self._has_failed(wallet, part):
+                self.sweep = self.sweep.without(part, f"was not rescued: {error}")
+        for part, error in errors:
+            if not (self.signed and part.group is Group.REFUSED and isinstance(error, Refused)):
+                command.payment_id = self._plans[part].payment.id if part in self._plans else None
+                raise error
+
+    def _drive(self, command: PaymentCommand, *, may_plan: bool) -> bool:
+        """Drive the sweep until the deadline. Return True if a new sweep has taken its place instead."""
+        wallet, self._errors, self._plans = command.wallet, {}, {}
+        self._instruct(command)
+        # Only now is the client unlocked, and knows which coins other clients are spending.
+        if may_plan and wallet.others and not self._errors and self._plan_again(command, ()):
+            return True
+        unsigned = list(self._plans)
+        # The owners get all requests before the command waits for any of them.
+        for waits in (False, True) if len(unsigned) > 1 else (True,):
+            for part in unsigned:
+                wait_s = max(0.0, command.deadline - time.monotonic()) if waits else 0
+                try:
+                    signed = _settle(
+                        PaymentCommand(wallet, command.unlock, command.confirm, wait_s), self._plans[part]
+                    )
+                except ClusterError as error:
+                    self._errors[part] = error
+                else:
+                    self.signed.setdefault(part.coins, signed)
+                    self._errors.pop(part, None)
+            failed = [part for part in unsigned if part in self._errors and self._has_failed(wallet, part)]
+            if failed and may_plan and self._plan_again(command, failed):
+                return True
+            unsigned = [part for part in unsigned if part in self._errors and part not in failed]
+        return False
+
+    def _instruct(self, command: PaymentCommand) -> None:
+        wallet = command.wallet
+        for part in self.sweep.parts:
+            try:
+                self._plans[part] = command.instruct(_planner(wallet, part.psbt, part.rate_kvb))
+            except (UsageError, Refused) as error:
+                self._errors[part] = error
+        state = wallet.ledger.state(*(plan.payment.id for plan in self._plans.values()))
+        if any(state.to_request(state.payments[plan.payment.id]) for plan in self._plans.values()):
+            wallet.progress(
+                ApprovalsNeeded(_node_names(wallet.known.wallet, command.unlock().party.need_roster()))
+            )
+
+    def _has_failed(self, wallet: SyncedWallet, part: Part) -> bool:
+        payment = wallet.ledger.index.load(self._plans[part].payment.id) if part in self._plans else None
+        return payment is not None and payment.stop is not None
+
+    def _plan_again(self, command: PaymentCommand, failed: Sequence[Part]) -> bool:
+        """Sort the coins again, as after a refusal for one of them, or after a block with a rival.
+
+        Return False, and keep the sweep, if that would only repeat the `failed` transactions, or change nothing.
+        """
+        wallet, state = command.wallet, command.wallet.ledger.state()
+        payments = filter(None, (wallet.ledger.index.load(self._plans[part].payment.id) for part in failed))
+        if self.order.listed or not all(map(_needs_other_coins, payments)):
+            return False
+        find_frozen_coins(command.unlock(), wallet, state)
+        wallet.sync()
+        sweep = sweep_of_wallet(wallet, self.order)
+        planned = {part.coins for part in sweep.parts}
+        if all(part.coins in planned for part in failed or self.sweep.parts):
+            return False
+        done = [p for p in self.sweep.parts if p.coins in self.signed and p.coins not in planned]
+        self.sweep = replace(sweep, parts=(*done, *sweep.parts))
+        self.sweep.check_not_empty()
+        return True
+
+
+def _needs_other_coins(payment: Payment) -> bool:
+    """Return True if a rescue failed for its coins. One that a person has stopped or rejected is not asked again."""
+    has_lost = payment.stop is not None and payment.stop.reason is StopReason.CONFLICT
+    return has_lost or COIN_FROZEN in refusal_codes(payment.attempts[-1])
+
+
+def _settle(command: PaymentCommand, plan: Plan) -> SignedRescue:
     wallet = command.wallet
-    plan = command.instruct(_planner(wallet, psbt, rate_kvb))
-    state = wallet.ledger.state(plan.payment.id)
-    if state.to_request(state.payments[plan.payment.id]) is not None:
-        wallet.progress(
-            ApprovalsNeeded(_node_names(wallet.known.wallet, command.unlock().party.need_roster()))
-        )
     # Sync only after the signing, so that a slow or hostile chain backend cannot hold that up.
     result, raw, fault = command.settle_signed(plan)
     verdicts = result.verdicts

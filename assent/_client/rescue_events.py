@@ -52,7 +52,7 @@ class CoinsDeferred(Event, frozen=True):
 
     def describe(self) -> str:
         """Return a message that says how many of the wallet's coins are swept now."""
-        return f"  {self.total} coins: sweeping the {self.swept} largest now; the rest need another rescue"
+        return f"  {self.total} coins: sweeping {self.swept} of them now; the rest need another rescue"
 
 
 class RescueListening(Event, frozen=True):

@@ -1,18 +1,16 @@
-"""Build a rescue transaction, which sweeps a wallet's coins to an address that its policies list under `rescue`."""
+"""Build a rescue's transactions, which sweep a wallet's coins to an address that its policies list under `rescue`."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from assent._client.backups import export_backup
-from assent._client.channel_overview import stored_channel_wallets
-from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt
-from assent._client.payments.coins import classify
 from assent._client.records import wallet_of, wallets_of_client
-from assent._client.rescue_events import ChainScanned, ChannelsLeftOut, CoinsDeferred, CoinsLeftOut
+from assent._client.rescue_coins import Group, RescueCoins, SentPayment
+from assent._client.rescue_events import ChainScanned, CoinsDeferred, CoinsLeftOut
 from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent.events import Progress
 from assent.node import Node
@@ -33,21 +31,21 @@ from cluster.members.copies import open_backup
 from cluster.messages.states import Stage
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.records.payments import PaymentKind
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import Backup
-from cluster.wallets.channel_wallet import is_channel_scheme
 from cluster.wallets.wallet import Wallet
 from policy.profile.wording import sats
-from taproot import Coin, address_to_script
+from taproot import Coin, OutPoint, address_to_script
 
 __all__ = [
+    "Part",
+    "RescueOrder",
     "RescuedWallet",
     "Sweep",
-    "build_sweep",
     "list_coins",
-    "report_channel_wallets",
+    "plan_sweep",
+    "sweep_of_wallet",
     "wallet_to_rescue",
 ]
 
@@ -70,22 +68,95 @@ class RescuedWallet:
 
 
 @dataclass(frozen=True, slots=True)
-class Sweep:
-    """An unsigned transaction that moves a wallet's coins to a safe address in an emergency.
+class RescueOrder:
+    """What the owner asks of a rescue.
 
     Attributes:
-        swept: the number of coins that the transaction spends.
-        deferred: the number of coins that did not fit, and need another transaction.
-        left_out: why each remaining coin was skipped, by outpoint. It is unspendable, or not this
-            wallet's.
-        stranded: how many of the skipped coins belong to this wallet.
+        to: the address. It may be empty if the node's policy names exactly one.
+        max_coins: the most coins of one transaction.
+        listed: the coins to sweep. If there are none, the chain backend finds them.
+        replaces_payments: also take the coins of unconfirmed payments that were not stopped.
     """
 
+    rescued: RescuedWallet
+    to: str
+    rate_kvb: int
+    max_coins: int = 50
+    listed: Sequence[Listed] = ()
+    replaces_payments: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Part:
+    """One transaction of a rescue. `is_signed` means that an earlier run has had it signed."""
+
     psbt: bytes
-    swept: int
-    deferred: int
-    left_out: Mapping[str, str]
-    stranded: int
+    coins: frozenset[OutPoint]
+    rate_kvb: int
+    group: Group = Group.FREE
+    is_signed: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Sweep:
+    """The transactions that move a wallet's coins to a safe address in an emergency, the most urgent first.
+
+    Attributes:
+        deferred: the number of coins that did not fit, and need another rescue.
+        staying: why each other coin of the wallet was skipped.
+        foreign: the listed coins that are not this wallet's.
+        sent: the unconfirmed payments that may be on the network.
+        in_swaps_sats: what may yet come back to the wallet as a refund.
+    """
+
+    parts: tuple[Part, ...] = ()
+    deferred: int = 0
+    staying: Mapping[OutPoint, str] = field(default_factory=dict)
+    foreign: tuple[OutPoint, ...] = ()
+    sent: tuple[SentPayment, ...] = ()
+    in_swaps_sats: int = 0
+
+    @property
+    def swept(self) -> int:
+        """The number of coins that the transactions spend."""
+        return sum(len(part.coins) for part in self.parts)
+
+    @property
+    def left_out(self) -> dict[str, str]:
+        """Why each coin was skipped, by outpoint."""
+        reasons = {**dict.fromkeys(self.foreign, "does not belong to this wallet"), **self.staying}
+        return {str(outpoint): reason for outpoint, reason in reasons.items()}
+
+    def only_first(self) -> Sweep:
+        """Return the sweep with the coins of all but its first transaction deferred."""
+        later = sum(len(part.coins) for part in self.parts[1:])
+        return replace(self, parts=self.parts[:1], deferred=self.deferred + later)
+
+    def without(self, part: Part, reason: str) -> Sweep:
+        """Return the sweep with the coins of `part` staying behind."""
+        parts = tuple(other for other in self.parts if other is not part)
+        return replace(
+            self, parts=parts, staying={**self.staying, **dict.fromkeys(sorted(part.coins), reason)}
+        )
+
+    def report(self, progress: Progress) -> None:
+        """Report the coins that are not swept."""
+        if self.left_out:
+            progress(CoinsLeftOut(self.left_out))
+        if self.deferred:
+            progress(CoinsDeferred(self.swept + self.deferred, self.swept))
+
+    def check_not_empty(self) -> None:
+        """Raise UsageError if there is no transaction."""
+        if self.parts:
+            return
+        if self.staying:
+            raise UsageError(
+                "none of these coins can be sent now, for the reasons above", code="coins-unspendable"
+            )
+        if self.foreign:
+            raise UsageError("none of these coins belongs to this wallet", code="coins-foreign")
+        raise UsageError("this wallet has no coins to rescue", code="wallet-empty")
 
 
 def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
@@ -107,82 +178,27 @@ def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
     return RescuedWallet(name, backup, wallet.with_acks().with_used(*used), addresses)
 
 
-def report_channel_wallets(datadir: DataDir, rescued: str, progress: Progress) -> None:
-    """Report each channel wallet of a client or a running node, since no rescue reaches the coins in channels."""
-    if read_config(datadir).role == "client":
-        names = list(stored_channel_wallets(datadir))
-    else:
-        names = [wallet.name for wallet in Node(datadir).wallets() if is_channel_scheme(wallet.scheme)]
-    for name in names:
-        progress(ChannelsLeftOut(name, is_rescued=name == rescued))
-
-
-def list_coins(
-    datadir: DataDir,
-    wallet: Wallet,
-    scan_file: Path | None,
-    typed: Sequence[str],
-    rate_kvb: int,
-    progress: Progress,
-) -> Sequence[Listed]:
-    """Return the coins to consider for an emergency sweep.
-
-    The user can supply them as `scan_file` (output of Bitcoin Core's `scantxoutset`) and as command-line values
-    in `typed`. If the user supplies neither, the coins are fetched from the chain backend. They depend on
-    `rate_kvb` only while an earlier rescue is unconfirmed.
-    """
+def list_coins(wallet: Wallet, scan_file: Path | None, typed: Sequence[str]) -> Sequence[Listed]:
+    """Return the coins that the user gave in `scan_file` (output of Bitcoin Core's `scantxoutset`) and in `typed`."""
     scan = (
         Scan((), None)
         if scan_file is None
         else read_scan(read_user_file(scan_file, max_bytes=_MAX_SCAN_BYTES))
     )
     listed = [*scan.coins, *(read_coin(text, wallet.public.network) for text in typed)]
-    if listed:
-        return listed
-    if scan_file is not None:
+    if scan_file is not None and not listed:
         height = "" if scan.height is None else f" up to block {scan.height}"
         raise UsageError(
             f"{scan_file}: Bitcoin Core found no coin of this wallet{height}", code="wallet-empty"
         )
-    return _coins_on_chain(datadir, wallet, rate_kvb, progress)
+    return listed
 
 
-def build_sweep(
-    rescued: RescuedWallet,
-    listed: Sequence[Listed],
-    to: str,
-    rate_kvb: int,
-    max_coins: int,
-    progress: Progress,
-) -> Sweep:
-    """Build an emergency sweep: one transaction that sends the wallet's `listed` coins to the address `to`.
-
-    At most `max_coins` coins are spent, largest first. `to` may be empty if the node's policy names exactly one
-    rescue address. Raise UsageError if none of the coins can be spent.
-    """
-    if not listed:
-        raise UsageError("this wallet has no coins to rescue", code="wallet-empty")
-    own, foreign = own_coins(rescued.wallet, listed)
-    left_out = {str(coin.outpoint): "does not belong to this wallet" for coin in foreign}
-    left_out |= _unspendable(own, listed, cost_sats(rescued.wallet, rate_kvb))
-    if left_out:
-        progress(CoinsLeftOut(left_out))
-    spendable = tuple(coin for coin in own if str(coin.outpoint) not in left_out)
-    if not own:
-        raise UsageError("none of these coins belongs to this wallet", code="coins-foreign")
-    if not spendable:
-        raise UsageError(
-            "none of these coins can be sent now: each is immature or worth less than its fee",
-            code="coins-unspendable",
-        )
-    if len(spendable) > max_coins:
-        progress(CoinsDeferred(len(spendable), max_coins))
-    inputs = spendable[:max_coins]
-    psbt = sweep(rescued.wallet, inputs, _destination(rescued, to), rate_kvb)
-    return Sweep(psbt, len(inputs), len(spendable) - len(inputs), left_out, len(own) - len(spendable))
-
-
-def _coins_on_chain(datadir: DataDir, wallet: Wallet, rate_kvb: int, progress: Progress) -> list[Listed]:
+def plan_sweep(datadir: DataDir, order: RescueOrder, progress: Progress) -> Sweep:
+    """Build the sweep of the listed coins, or else of all. Raise UsageError if those cannot be found."""
+    if order.listed:
+        return _sweep_of_list(order)
+    wallet = order.rescued.wallet
     with synced_wallet(progress, datadir, KnownWallet(wallet, wallet.next_indexes)) as synced:
         if synced.tip is None:
             raise UsageError(
@@ -191,64 +207,120 @@ def _coins_on_chain(datadir: DataDir, wallet: Wallet, rate_kvb: int, progress: P
                 code="coins-needed",
             )
         progress(ChainScanned(synced.tip.height))
-        state = synced.ledger.state()
-        coins = _unspent(synced, state)
-        has_more = any(not coin.ripe_at and coin.amount_sats > cost_sats(wallet, rate_kvb) for coin in coins)
-        earlier = _broadcast_rescue(state)
-        if earlier is None or (has_more and rate_kvb <= earlier.record.rate_kvb):
-            return coins
-        # The command repeats that rescue, or raises its fee.
-        inputs = filter(None, map(synced.book.coin, sorted(earlier.inputs)))
-        return [
-            Listed(coin.outpoint, wallet.public.script(coin.path), coin.amount_sats, 0) for coin in inputs
-        ]
+        return sweep_of_wallet(synced, order)
 
 
-def _unspent(wallet: SyncedWallet, state: PaymentState) -> list[Listed]:
-    """Return all UTXOs, frozen or reserved or not, as if no payment existed that has not left this device."""
-    released = [
-        payment
-        for payment in state.holders()
-        if not any(
-            attempt.was_broadcast if payment.record.kind is PaymentKind.RESCUE else attempt.was_offered
-            for attempt in payment.attempts
-        )
-    ]
-    return [
-        Listed(
-            utxo.coin.outpoint,
-            wallet.book.wallet.script(utxo.coin.path),
-            utxo.coin.amount_sats,
-            utxo.height + MATURITY if utxo.minted and not utxo.ripe else 0,
-        )
-        for utxos in classify(wallet, state, released).by_use.values()
-        for utxo in utxos
-    ]
+def _sweep_of_list(order: RescueOrder) -> Sweep:
+    own, foreign = own_coins(order.rescued.wallet, order.listed)
+    staying = _unspendable(order, own, {coin.outpoint: coin.ripe_at for coin in order.listed})
+    coins = [coin for coin in own if coin.outpoint not in staying]
+    parts = (_part(order, coins[: order.max_coins], order.rate_kvb, lambda _: 0),) if coins else ()
+    return Sweep(parts, len(coins[order.max_coins :]), staying, tuple(coin.outpoint for coin in foreign))
 
 
-def _broadcast_rescue(state: PaymentState) -> Attempt | None:
-    """Return the newest rescue transaction that was broadcast and is unconfirmed, or None."""
-    rescues = (payment for payment in state.holders() if payment.record.kind is PaymentKind.RESCUE)
-    sent = [attempt for payment in rescues for attempt in state.exposed(payment) if attempt.was_broadcast]
-    return sent[-1] if sent else None
+def sweep_of_wallet(wallet: SyncedWallet, order: RescueOrder) -> Sweep:
+    """Build a transaction for each `Group` of a synced wallet's coins, and resume or bump the open rescues.
+
+    Raise UsageError if the only transaction would cost more than its coins are worth.
+    """
+    coins = RescueCoins(wallet, replaces_payments=order.replaces_payments)
+    kept = [attempt for attempt in coins.earlier if attempt.was_broadcast or _is_repeat(order, attempt)]
+    due = [a for a in kept if not a.has_evidence or a.record.rate_kvb < order.rate_kvb]
+    builder = _Builder(order, coins, dict(coins.waiting))
+    for attempt in due:
+        builder.resume(attempt, max(order.rate_kvb, attempt.record.rate_kvb))
+    builder.add_all_but({outpoint for attempt in kept for outpoint in attempt.inputs})
+    if all(part.group is Group.REFUSED for part in builder.parts):  # the command only repeats an earlier one
+        for attempt in reversed(kept):
+            if attempt not in due:
+                builder.resume(attempt, order.rate_kvb)
+    if builder.too_dear is not None and not builder.parts:
+        raise builder.too_dear
+    parts = sorted(builder.parts, key=lambda part: (part.group is Group.REFUSED, part.is_signed, part.group))
+    sent = coins.sent_payments({outpoint for part in parts for outpoint in part.coins})
+    return Sweep(
+        tuple(parts), builder.deferred, builder.staying, sent=sent, in_swaps_sats=wallet.swaps.locked_sats()
+    )
 
 
-def _unspendable(own: Sequence[Coin], listed: Sequence[Listed], input_fee_sats: int) -> dict[str, str]:
-    """Return the reason for each coin that is immature or worth less than its fee, by outpoint."""
-    mature_at, reasons = {coin.outpoint: coin.ripe_at for coin in listed}, {}
+def _is_repeat(order: RescueOrder, attempt: Attempt) -> bool:
+    """Return True if an earlier transaction fits the order. Keeping it keeps the approvals that it has."""
+    record = attempt.record
+    fits = attempt.was_broadcast or len(record.inputs) <= order.max_coins
+    return fits and (record.rate_kvb, record.outputs[0][0]) == (order.rate_kvb, _destination(order))
+
+
+@dataclass(slots=True)
+class _Builder:
+    order: RescueOrder
+    coins: RescueCoins
+    staying: dict[OutPoint, str]
+    parts: list[Part] = field(default_factory=list)
+    deferred: int = 0
+    too_dear: UsageError | None = None
+
+    def resume(self, attempt: Attempt, rate_kvb: int) -> None:
+        group = max(self.coins.groups.get(outpoint, Group.FREE) for outpoint in attempt.inputs)
+        if _is_repeat(replace(self.order, rate_kvb=rate_kvb), attempt):
+            self.parts.append(Part(attempt.record.psbt, attempt.inputs, rate_kvb, group, bool(attempt.raw)))
+        else:
+            self._add(self.coins.inputs_of(attempt), group, rate_kvb)
+
+    def add_all_but(self, taken: set[OutPoint]) -> None:
+        order, coins = self.order, self.coins
+        rest = [held for outpoint, held in coins.utxos.items() if outpoint not in taken]
+        mature_at = {
+            held.coin.outpoint: held.height + MATURITY for held in rest if held.minted and not held.ripe
+        }
+        self.staying |= _unspendable(order, [held.coin for held in rest], mature_at)
+        for group in Group:
+            grouped = (held.coin for held in rest if coins.groups[held.coin.outpoint] is group)
+            spendable = [coin for coin in grouped if coin.outpoint not in self.staying]
+            room = order.max_coins - sum(
+                len(p.coins) for p in self.parts if p.group is group and not p.is_signed
+            )
+            inputs = coins.largest(spendable, room)
+            self.deferred += len(spendable) - len(inputs)
+            if inputs:
+                self._add(inputs, group, max(order.rate_kvb, coins.broadcast_rate_kvb(inputs)))
+
+    def _add(self, inputs: Sequence[Coin], group: Group, rate_kvb: int) -> None:
+        try:
+            part = _part(
+                self.order, inputs, rate_kvb, lambda vsize: self.coins.least_fee_sats(inputs, rate_kvb, vsize)
+            )
+        except UsageError as error:
+            if error.code != "fee-exceeds-value":
+                raise
+            self.too_dear = error
+            self.staying |= {coin.outpoint: f"cannot be sent now: {error}" for coin in inputs}
+        else:
+            self.parts.append(replace(part, group=group))
+
+
+def _part(order: RescueOrder, coins: Sequence[Coin], rate_kvb: int, least_sats: Callable[[int], int]) -> Part:
+    psbt = sweep(order.rescued.wallet, coins, _destination(order), rate_kvb, least_sats)
+    return Part(psbt, frozenset(coin.outpoint for coin in coins), rate_kvb)
+
+
+def _unspendable(
+    order: RescueOrder, own: Sequence[Coin], mature_at: Mapping[OutPoint, int]
+) -> dict[OutPoint, str]:
+    """Return the reason for each coin that is immature or worth less than its fee."""
+    input_fee_sats, reasons = cost_sats(order.rescued.wallet, order.rate_kvb), {}
     for coin in own:
-        if height := mature_at[coin.outpoint]:
-            reasons[str(coin.outpoint)] = f"is an immature coinbase output, spendable from block {height}"
+        if height := mature_at.get(coin.outpoint):
+            reasons[coin.outpoint] = f"is an immature coinbase output, spendable from block {height}"
         elif coin.amount_sats <= input_fee_sats:
-            reasons[str(coin.outpoint)] = (
+            reasons[coin.outpoint] = (
                 f"holds {sats(coin.amount_sats)}, but spending it costs {sats(input_fee_sats)}"
             )
     return reasons
 
 
-def _destination(rescued: RescuedWallet, to: str) -> bytes:
+def _destination(order: RescueOrder) -> bytes:
     """Return the output script of `to`, or of the policy's only rescue address if `to` is empty."""
-    addresses, network = rescued.rescue_addresses, rescued.wallet.public.network
+    to, addresses, network = order.to, order.rescued.rescue_addresses, order.rescued.wallet.public.network
     if not to and len(addresses) > 1:
         raise UsageError(
             f"the policy has several rescue addresses; choose one with --to ({', '.join(addresses)})",

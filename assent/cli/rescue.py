@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from dataclasses import dataclass
 from pathlib import Path
 
 import click
 
 from assent._client.boards import rescuer_of
 from assent._client.rescue import (
+    RescueRun,
     SignedRescue,
     finish_without_coordinator,
-    rescue_with_coordinator,
     sign_without_coordinator,
 )
+from assent._client.rescue_events import CoinsLeftOut
+from assent._client.rescue_remains import other_wallets, report_channel_wallets
 from assent._client.rescue_sweep import (
+    RescueOrder,
     Sweep,
-    build_sweep,
     list_coins,
-    report_channel_wallets,
+    plan_sweep,
     wallet_to_rescue,
 )
 from assent._client.values import duration_s
@@ -27,15 +31,19 @@ from assent.cli.output import Output
 from assent.cli.psbt_files import PsbtFile
 from assent.cli.sign import write_for_cosigner
 from assent.events import Level
-from cluster.errors import UsageError
+from cluster.errors import ClusterError, UsageError
 from cluster.process.config import read_config
+from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_public
 from policy.profile.spend_words import Unusual
 from policy.profile.units import RATE, NotAQuantity
+from policy.profile.wording import sats
 
 __all__ = ["rescue"]
 
 _PATH = click.Path(path_type=Path)
+_MAX_NAMED = 20
+_BROADCAST_IT = "Signed. Broadcast this transaction with any wallet or block explorer:"
 
 
 @click.command()
@@ -68,7 +76,12 @@ _PATH = click.Path(path_type=Path)
     type=click.IntRange(1, 250),
     default=50,
     show_default=True,
-    help="Maximum number of coins to sweep at once.",
+    help="Maximum number of coins to sweep in one transaction.",
+)
+@click.option(
+    "--replace-payments",
+    is_flag=True,
+    help="Also outbid the unconfirmed payments that were not cancelled. They can still be mined.",
 )
 @click.option(
     "--listen",
@@ -100,6 +113,7 @@ def rescue(
     to: str,
     fee_rate: str,
     most: int,
+    replace_payments: bool,
     listen: str,
     out: Path | None,
     psbt_file: Path | None,
@@ -111,7 +125,8 @@ def rescue(
     the coins and broadcasts the transaction. If you have no backend, list the coins with --coins or --coin.
 
     Normally, run this on a client. The rescue is then a payment: `assent payments` shows it, `assent run` finishes it,
-    and repeating the command resumes it, or with another --fee-rate replaces it.
+    and repeating the command resumes it, or with another --fee-rate replaces it. Unconfirmed coins, and those of a
+    cancelled payment, go in transactions of their own, and each needs its own approvals.
 
     If no coordinator is available, add --listen and run it on a client or on a
     running node's device. Then start each node with `assent node run --rescue NAME=tcp://HOST:PORT`, giving the
@@ -129,33 +144,59 @@ def rescue(
     datadir = rescuer_of(call.locate("client"))
     timeout_s, progress = duration_s(timeout, "--timeout"), call.output.report
     _check_options(read_config(datadir).role, scan_file is not None or bool(coins), listen, out, psbt_file)
-    rescued, sweep, rate_kvb = wallet_to_rescue(datadir, wallet), None, None
+    rescued = wallet_to_rescue(datadir, wallet)
     report_channel_wallets(datadir, rescued.name, progress)
     if psbt_file is not None:
-        source = _read_cosigner_reply(psbt_file)
+        source, rate_kvb = _read_cosigner_reply(psbt_file), None
+        sweep, report = Sweep(), _Report(call.output, datadir, rescued.name, syncs=False)
     else:
-        rate_kvb = _parse_rate(fee_rate)
-        listed = list_coins(datadir, rescued.wallet, scan_file, coins, rate_kvb, progress)
-        sweep = build_sweep(rescued, listed, to, rate_kvb, most, progress)
-        if out is not None:
-            write_public(out, sweep.psbt, replace=False)
-            call.output.give({"wallet": rescued.name, "psbt": str(out), **_sweep_facts(sweep)}, str(out))
+        rate_kvb, listed = _parse_rate(fee_rate), list_coins(rescued.wallet, scan_file, coins)
+        order = RescueOrder(rescued, to, rate_kvb, most, listed, replace_payments)
+        sweep, report = (
+            plan_sweep(datadir, order, progress),
+            _Report(call.output, datadir, rescued.name, not listed),
+        )
+        is_single = bool(sweep.parts and (listen or out))
+        sweep = sweep.only_first() if is_single else sweep
+        sweep.report(progress)
+        if not is_single:
+            _run_with_coordinator(call, RescueRun(order, sweep), report, timeout_s)
             return
-        source = PsbtFile(Path("rescue.psbt"), sweep.psbt, "binary")
-        if not listen:
-            with paying(
-                call, rescued.name, wait_s=timeout_s, confirms=False, needs_passphrase=True
-            ) as command:
-                _print_result(call.output, rescue_with_coordinator(command, sweep.psbt, rate_kvb), sweep)
-            return
+        source, rate_kvb = (
+            PsbtFile(Path("rescue.psbt"), sweep.parts[0].psbt, "binary"),
+            sweep.parts[0].rate_kvb,
+        )
+    if out is not None:
+        write_public(out, source.psbt, replace=False)
+        call.output.give({"wallet": rescued.name, "psbt": str(out), **report.remains(sweep)}, str(out))
+        return
     result = sign_without_coordinator(datadir, call.unlock, rescued, source.psbt, listen, timeout_s, progress)
     if result.final is None:
         write_for_cosigner(call, result, source, None, Unusual.of(result.subject.spend, ()))
         return
     signed = finish_without_coordinator(datadir, rescued.wallet, result, rate_kvb, progress)
-    _print_result(
-        call.output, signed, sweep or Sweep(source.psbt, len(result.subject.spend.inputs), 0, {}, 0)
-    )
+    report.give([signed], report.remains(sweep, [signed]) | {"coins": len(result.subject.spend.inputs)})
+
+
+def _run_with_coordinator(call: Call, run: RescueRun, report: _Report, timeout_s: int) -> None:
+    shown = run.sweep.left_out
+
+    def remains() -> dict[str, object]:
+        if more := {coin: reason for coin, reason in run.sweep.left_out.items() if coin not in shown}:
+            call.output.report(CoinsLeftOut(more))
+        return report.remains(run.sweep, list(run.signed.values()))
+
+    try:
+        run.sweep.check_not_empty()
+        with paying(call, report.wallet, wait_s=timeout_s, confirms=False, needs_passphrase=True) as command:
+            run.run(command)
+    except ClusterError as error:
+        for signed in run.signed.values():
+            if not signed.is_broadcast:
+                call.output.talk(f"{_BROADCAST_IT}\n{signed.transaction.hex()}", Level.WARNING)
+        error.facts = {**error.facts, **remains(), "transactions": list(map(_facts, run.signed.values()))}
+        raise
+    report.give(list(run.signed.values()), remains())
 
 
 def _check_options(role: str, has_coins: bool, listen: str, out: Path | None, psbt_file: Path | None) -> None:
@@ -189,33 +230,67 @@ def _parse_rate(text: str) -> int:
         ) from None
 
 
-def _sweep_facts(sweep: Sweep) -> dict[str, object]:
-    return {"coins": sweep.swept, "left": sweep.deferred, "left_out": sweep.left_out, "stay": sweep.stranded}
+@dataclass(frozen=True, slots=True)
+class _Report:
+    """Prints the end of the rescue of `wallet`. With `syncs`, the chain backend is asked about the other wallets."""
+
+    output: Output
+    datadir: DataDir
+    wallet: str
+    syncs: bool
+
+    def remains(self, sweep: Sweep, signed: Sequence[SignedRescue] = ()) -> dict[str, object]:
+        """Warn of all that the rescue does not save, and return it as facts."""
+        warnings = [payment.advice for payment in sweep.sent[:_MAX_NAMED]]
+        if len(sweep.sent) > _MAX_NAMED:
+            warnings.append(
+                f"and {len(sweep.sent) - _MAX_NAMED:,} more payments can still be mined (--json lists all)"
+            )
+        if sweep.deferred:
+            when = "" if self.syncs else "once this confirms, list the coins again and "
+            warnings.append(f"{sweep.deferred} coins are left; {when}repeat the rescue")
+        if sweep.staying:
+            warnings.append(
+                f"{len(sweep.staying)} coins STAY BEHIND, as listed above; keep the wallet until they are spent too"
+            )
+        if sweep.in_swaps_sats:
+            warnings.append(
+                f"{sats(sweep.in_swaps_sats)} is locked in swaps; repeat the rescue after a refund"
+            )
+        for warning in warnings:
+            self.output.talk(warning, Level.WARNING)
+        # A slow backend must not hold back a transaction that the user has to broadcast.
+        syncs = self.syncs and all(each.is_broadcast for each in signed)
+        others = other_wallets(
+            self.datadir, self.wallet, self.output.report, syncs=syncs, may_be_moving=bool(sweep.sent)
+        )
+        for other in others:
+            self.output.talk(other.describe(), Level.WARNING)
+        return {
+            "coins": sweep.swept,
+            "left": sweep.deferred,
+            "left_out": sweep.left_out,
+            "stay": len(sweep.staying),
+            "in_swaps_sats": sweep.in_swaps_sats,
+            "unconfirmed_payments": sweep.sent,
+            "other_wallets": others,
+        }
+
+    def give(self, signed: Sequence[SignedRescue], remains: dict[str, object]) -> None:
+        """Print the signed transactions, one a line. The top-level facts are those of the first that is pending."""
+        first = min(signed, key=lambda each: each.is_broadcast)
+        if not first.is_broadcast:
+            self.output.talk(_BROADCAST_IT, Level.WARNING)
+        facts = {"wallet": first.wallet, "state": "final", **_facts(first), **remains}
+        lines = "\n".join(each.transaction.hex() for each in signed)
+        self.output.give({**facts, "transactions": list(map(_facts, signed))}, lines)
 
 
-def _print_result(output: Output, signed: SignedRescue, sweep: Sweep) -> None:
-    if not signed.is_broadcast:
-        output.talk("Signed. Broadcast this transaction with any wallet or block explorer:", Level.WARNING)
-    if sweep.deferred:
-        output.talk(
-            f"{sweep.deferred} coins are left; once this confirms, list the coins again and repeat the rescue",
-            Level.WARNING,
-        )
-    if sweep.stranded:
-        output.talk(
-            f"{sweep.stranded} coins STAY BEHIND, as listed above; keep the wallet until they are spent too",
-            Level.WARNING,
-        )
-    output.give(
-        {
-            "wallet": signed.wallet,
-            "state": "final",
-            "txid": signed.txid,
-            "transaction": signed.transaction.hex(),
-            **_sweep_facts(sweep),
-            "verdicts": signed.verdicts,
-            "payment": signed.payment,
-            "outcome": signed.outcome,
-        },
-        signed.transaction.hex(),
-    )
+def _facts(signed: SignedRescue) -> dict[str, object]:
+    return {
+        "txid": signed.txid,
+        "transaction": signed.transaction.hex(),
+        "verdicts": signed.verdicts,
+        "payment": signed.payment,
+        "outcome": signed.outcome,
+    }

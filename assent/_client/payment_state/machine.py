@@ -237,8 +237,17 @@ class PaymentState:
             can_be_mined = (
                 bool(graph.pending(txid)) and not graph.rivals(txid) and not graph.lacks_inputs(txid)
             )
-            self._viable[txid] = can_be_mined and all(map(self._is_chosen, graph.pending(txid) - {txid}))
+            self._viable[txid] = can_be_mined and all(
+                self._is_chosen(parent) or self._outlives_stop(txid, parent)
+                for parent in graph.pending(txid) - {txid}
+            )
         return self._viable[txid]
+
+    def _outlives_stop(self, txid: bytes, parent: bytes) -> bool:
+        """Return True for a rescue whose ancestor was sent and then stopped. Only a block decides about that."""
+        owner, payer, sent = self.owner(txid), self.owner(parent), self.attempt(parent)
+        is_rescue = owner is not None and owner.record.kind is PaymentKind.RESCUE
+        return is_rescue and bool(payer and payer.stop and sent and sent.was_offered)
 
     def _is_chosen(self, txid: bytes) -> bool:
         """Return False for an attempt that is unsigned, stopped, or outbid by a newer signed attempt."""
@@ -308,11 +317,16 @@ class PaymentState:
     def is_outranked(self, payment: Payment) -> bool:
         """Return True if a later rescue, which is still open, spends a coin of the payment's signed attempt."""
         signed = self.best(payment)
-        return signed is not None and any(
+        if signed is None or not self._rescues:
+            return False
+        is_rescue, own = payment.record.kind is PaymentKind.RESCUE, [a.txid for a in payment.attempts]
+        return any(
             self.graph.conflicting(signed.txid, attempt.inputs)
             for rescue in self._rescues
-            if rescue.number > payment.number
             for attempt in self.wanted(rescue)
+            if attempt.number > signed.number or (rescue.number > payment.number and not is_rescue)
+            # A rescue of a payment's change must not hold back its cancellation.
+            if self.graph.pending(attempt.txid).isdisjoint(own)
         )
 
     @cached_property

@@ -1,0 +1,198 @@
+"""Sorts a wallet's coins for a rescue, by who or what could hold up a transaction that spends them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence, Set
+from enum import IntEnum, auto
+
+from msgspec import Struct
+
+from assent._client.payment_state.model import Attempt, Payment
+from assent._client.payments.coins import MAX_ANCESTORS, classify
+from assent._client.payments.drafting import read_payment
+from assent._client.payments.other_clients import taken_coins
+from assent._client.payments.selection import ancestors_of, fee_shortfall
+from assent._client.payments.wording import shown_txid, summarise
+from assent._client.state import SyncedWallet
+from chain.source import ChainTx
+from cluster.records.payments import PaymentKind
+from cluster.walletdb.database import Utxo
+from cluster.walletdb.states import OnChain
+from taproot import Coin, OutPoint
+
+__all__ = ["Group", "RescueCoins", "SentPayment"]
+
+
+class Group(IntEnum):
+    """The coins that share a transaction, in the order in which those are requested."""
+
+    FREE = auto()
+    """Confirmed, and spent by no payment that was sent."""
+    CONTESTED = auto()
+    """Confirmed, and spent by a payment that its payee can pin or have mined."""
+    CONTESTED_CHANGE = auto()
+    CHANGE = auto()
+    DEPOSIT = auto()
+    """Unconfirmed, and its sender can replace it."""
+    SUSPECTED = auto()
+    REFUSED = auto()
+    """The nodes have refused it before. It is tried, because the policies may have changed."""
+
+
+class SentPayment(Struct, frozen=True):
+    """An unconfirmed payment that can still be mined. `replaced` is True if the rescue conflicts with it."""
+
+    id: str
+    txid: str
+    replaced: bool
+    advice: str
+
+
+class RescueCoins:
+    """The coins that a rescue may take, frozen by a label or reserved or not.
+
+    Attributes:
+        utxos: the coins as they would be without open rescues, and without the payments that give way.
+        groups: the group of each of `utxos`.
+        waiting: why each other coin cannot be spent before the next block.
+        earlier: the newest transactions of the open rescues whose coins still belong together.
+    """
+
+    def __init__(self, wallet: SyncedWallet, *, replaces_payments: bool) -> None:
+        state = wallet.ledger.state()
+        self._wallet, self._state, self._replaces_payments = wallet, state, replaces_payments
+        self._sent = {payment: sent for payment in state.driven if (sent := self._sent_attempts(payment))}
+        self._rescues = [p for p in state.holders() if _is_rescue(p) and p.stop is None and state.wanted(p)]
+        self._outbid = self._evicted_by(_inputs(state.wanted(rescue)[-1] for rescue in self._rescues))
+        standing = set(filter(self._stands, state.holders()))
+        self._coins = classify(wallet, state, set(state.holders()) - standing)
+        self._contested = {*taken_coins(wallet)} | _inputs(
+            attempt for payment, sent in self._sent.items() if not _is_rescue(payment) for attempt in sent
+        )
+        spent = _inputs(attempt for payment in standing for attempt in state.exposed(payment))
+        unspent = (held for utxos in self._coins.by_use.values() for held in utxos if self._exists(held))
+        coins = {held.coin.outpoint: held for held in unspent if held.coin.outpoint not in spent}
+        self.waiting = {point: why for point, held in coins.items() if (why := self._obstacle(held))}
+        self.utxos = {point: held for point, held in coins.items() if point not in self.waiting}
+        self.groups = {point: self._group(held) for point, held in self.utxos.items()}
+        newest = ((rescue, state.wanted(rescue)[-1]) for rescue in self._rescues)
+        self.earlier = [a for rescue, a in newest if not state.is_outranked(rescue) and self._is_whole(a)]
+
+    def largest(self, coins: Iterable[Coin], most: int) -> list[Coin]:
+        """Return up to `most` coins, largest first, whose unconfirmed ancestors together are within the limit."""
+        chosen, ancestors = list[Coin](), frozenset[bytes]()
+        for coin in sorted(coins, key=lambda coin: (-coin.amount_sats, coin.outpoint)):
+            if len(chosen) >= most:
+                break
+            family = ancestors | self._state.graph.pending(coin.outpoint.txid)
+            if len(family) <= MAX_ANCESTORS:
+                chosen.append(coin)
+                ancestors = family
+        return chosen
+
+    def least_fee_sats(self, coins: Sequence[Coin], rate_kvb: int, vsize: int) -> int:
+        """Return the fee that lifts the ancestors of `coins` to `rate_kvb`, and outbids their spenders (BIP 125)."""
+        state, inputs = self._state, {coin.outpoint for coin in coins}
+        fees = [-(-vsize * rate_kvb // 1000) + fee_shortfall(state, ancestors_of(state, inputs), rate_kvb)]
+        evicted = self._evicted_by(inputs)
+        rivals = [[attempt for attempt in sent if attempt.txid in evicted] for sent in self._sent.values()]
+        if evicted:  # a mempool has one attempt of each payment, and relaying costs 1 sat/vB
+            fees.append(sum(max(a.record.fee_sats for a in sent) for sent in rivals if sent) + vsize)
+        direct = (attempt for sent in rivals for attempt in sent if attempt.inputs & inputs)
+        fees += (a.record.fee_sats * vsize // ChainTx.read(a.raw).vsize + 1 for a in direct)
+        return max(fees)
+
+    def broadcast_rate_kvb(self, coins: Sequence[Coin]) -> int:
+        """Return the highest fee rate at which an open rescue with one of these coins was broadcast, or 0."""
+        inputs = {coin.outpoint for coin in coins}
+        sent = (attempt for rescue in self._rescues for attempt in self._sent.get(rescue, ()))
+        return max((attempt.record.rate_kvb for attempt in sent if attempt.inputs & inputs), default=0)
+
+    def inputs_of(self, attempt: Attempt) -> list[Coin]:
+        """Return the coins of an earlier rescue. The user may have listed some that the database does not have."""
+        inputs = read_payment(self._wallet, attempt.record.psbt, "").spend.inputs
+        return [Coin(coin.outpoint, coin.amount_sats, coin.path) for coin in inputs if coin.path is not None]
+
+    def sent_payments(self, swept: Set[OutPoint]) -> tuple[SentPayment, ...]:
+        """Return the payments that can still be mined, each with what a rescue of the coins `swept` means for it."""
+        evicted, named = self._outbid | self._evicted_by(swept), []
+        for payment in self._state.driven:
+            sent = [attempt for attempt in self._sent.get(payment, ()) if attempt.pays]
+            if payment.is_funding and (signed := self._state.best(payment)) is not None:
+                sent = [signed]
+            if sent and not _is_rescue(payment):
+                is_replaced = sent[-1].txid in evicted
+                advice = (
+                    f"{summarise(payment, self._wallet.book.wallet.network)} {_advice(payment, is_replaced)}"
+                )
+                named.append(SentPayment(payment.id.hex(), shown_txid(sent[-1].txid), is_replaced, advice))
+        return tuple(named)
+
+    def _sent_attempts(self, payment: Payment) -> list[Attempt]:
+        """Return the attempts that may be in a mempool, stopped or not."""
+        graph = self._state.graph
+        sent = (a for a in payment.attempts if (a.was_broadcast if _is_rescue(payment) else a.was_offered))
+        return [a for a in sent if a.raw and graph.pending(a.txid) and not graph.rivals(a.txid)]
+
+    def _evicted_by(self, inputs: Set[OutPoint]) -> set[bytes]:
+        rivals = (a.txid for sent in self._sent.values() for a in sent if not inputs.isdisjoint(a.inputs))
+        return self._state.graph.with_descendants(rivals)
+
+    def _stands(self, payment: Payment) -> bool:
+        """Return True if a payment keeps its inputs, so that the rescue takes only its change."""
+        if payment.is_funding:  # the members let nothing else spend the coins of a signed one
+            return self._state.best(payment) is not None
+        exposed = self._state.exposed(payment)
+        return bool(exposed) and not self._gives_way(payment) and exposed[-1].txid not in self._outbid
+
+    def _gives_way(self, payment: Payment) -> bool:
+        return payment.stop is not None or _is_rescue(payment) or self._replaces_payments
+
+    def _exists(self, held: Utxo) -> bool:
+        return bool(held.height) or self._wallet.book.state(held.coin.outpoint.txid) is OnChain.WAITING
+
+    def _obstacle(self, held: Utxo) -> str:
+        ancestors = () if held.height else self._state.graph.pending(held.coin.outpoint.txid)
+        if len(ancestors) > MAX_ANCESTORS:
+            return f"follows {len(ancestors)} unconfirmed transactions; repeat the rescue once one is mined"
+        if not all(attempt.was_offered for attempt in filter(None, map(self._state.attempt, ancestors))):
+            return "is the change of a transaction that was not sent yet; repeat the rescue once it is"
+        return ""
+
+    def _group(self, held: Utxo) -> Group:
+        outpoint = held.coin.outpoint
+        if self._coins.objection(outpoint):
+            return Group.REFUSED if self._coins.is_refused(outpoint) else Group.SUSPECTED
+        if outpoint in self._contested:
+            return Group.CONTESTED if held.height else Group.CONTESTED_CHANGE
+        return Group.FREE if held.height else Group.CHANGE if held.own else Group.DEPOSIT
+
+    def _is_whole(self, attempt: Attempt) -> bool:
+        """Return False if a coin of an open rescue is gone, or could hold up its other coins."""
+        book = self._wallet.book
+        inputs = {
+            point for point in attempt.inputs if not attempt.has_evidence or book.coin(point) is not None
+        }
+        if not inputs <= self.utxos.keys():
+            return False
+        if attempt.has_evidence:
+            return len({bool(self.utxos[point].height) for point in inputs}) <= 1
+        return len({self.groups[point] for point in inputs}) == 1
+
+
+def _is_rescue(payment: Payment) -> bool:
+    return payment.record.kind is PaymentKind.RESCUE
+
+
+def _inputs(attempts: Iterable[Attempt]) -> set[OutPoint]:
+    return {outpoint for attempt in attempts for outpoint in attempt.inputs}
+
+
+def _advice(payment: Payment, is_replaced: bool) -> str:
+    if is_replaced or payment.stop is not None:
+        return (
+            "can still be mined, so do not pay it again yet; if it is mined, repeat the rescue for its change"
+        )
+    if payment.is_funding or payment.has_given_inputs:
+        return "is unconfirmed, and cannot be replaced"
+    return "is unconfirmed and goes on; --replace-payments takes its coins too"
