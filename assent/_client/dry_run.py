@@ -2,39 +2,18 @@
 
 from __future__ import annotations
 
-import os
-
 from msgspec import Struct
 
 from assent._client.events import SpendPrepared
+from assent._client.forecasts import Forecast, forecast
 from assent._client.payments.drafting import read_payment
 from assent._client.payments.plan import Plan
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from cluster.devices.dry_run import DryRunVerdicts
-from cluster.errors import AuthenticationError, PeerError, UsageError
-from cluster.messages.kinds import Decision, DryRunReply
-from cluster.process.device_connection import ClientConnection, now
-from cluster.requests.subject import Subject
+from cluster.errors import UsageError
 from taproot import CHANGE
 
-__all__ = ["Forecast", "Preview", "forecast", "preview_plan"]
-
-_ANSWER_S = 3.0
-"""How long to wait for the nodes that the coordinator reports as online."""
-
-
-class Forecast(Struct, frozen=True):
-    """One node's answer to a dry run: the verdict that it would give if the payment were real.
-
-    `decision` is None if the node did not answer. `room_for_another` is True if making the same payment a
-    second time would not get a stricter verdict, for example by exceeding a spending limit.
-    """
-
-    node: str
-    decision: str | None
-    codes: tuple[str, ...]
-    room_for_another: bool | None
+__all__ = ["Forecast", "Preview", "preview_plan"]
 
 
 class Preview(Struct, frozen=True):
@@ -71,31 +50,3 @@ def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Pre
         output.amount_sats for output in spend.outputs if output.path and output.path.branch == CHANGE
     )
     return Preview(coins, attempt.fee_sats, change_sats, attempt.vsize, forecasts, trouble)
-
-
-def forecast(client: ClientSession, subject: Subject) -> tuple[tuple[Forecast, ...], str]:
-    """Return each node's answer to a dry run of `subject`, and the error message if they could not be asked."""
-    trial, trouble = DryRunVerdicts(subject), ""
-    try:
-        with client.line() as connection:
-            trial, step = connection.client.start_trial(subject, now(), os.urandom(32))
-            connection.send(step)
-            connection.wait(lambda: _all_answered(connection, trial), _ANSWER_S)
-    except (AuthenticationError, PeerError) as error:
-        trouble = str(error)
-    roster = client.party.need_roster()
-    forecasts = tuple(_forecast(roster.name_of(node), trial.said.get(node)) for node in trial.nodes)
-    return forecasts, trouble
-
-
-def _all_answered(connection: ClientConnection, trial: DryRunVerdicts) -> bool:
-    """Return True once all nodes have answered the dry run, not counting nodes that are reported to be offline."""
-    reported = connection.client.cluster.nodes
-    expected = {node for node in trial.nodes if node not in reported or reported[node].reach == "online"}
-    return trial.said.keys() >= expected
-
-
-def _forecast(node: str, answer: DryRunReply | None) -> Forecast:
-    if answer is None:
-        return Forecast(node, None, (), None)
-    return Forecast(node, Decision(answer.decision).name.lower(), tuple(answer.codes), answer.again)

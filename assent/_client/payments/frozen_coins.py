@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from assent._client.dry_run import forecast
+from assent._client.forecasts import forecast
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt
 from assent._client.payment_state.refused_coins import COIN_FROZEN, Objection, refusal_codes
