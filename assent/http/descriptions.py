@@ -202,8 +202,9 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
     },
     "Origin": {"": "Where a payment was started. `chain` is a spend that was found in a block."},
     "Outcome": {
-        "": "`pending`: open. `already_paid`: broadcast or confirmed. `not_paid`: stopped, but unless the payment is "
-        "final it can still be mined. This API never returns `paid`, because no request waits for a broadcast."
+        "": "`pending`: open or cancelling. `already_paid`: broadcast or confirmed. `not_paid`: stopped, but unless "
+        "the payment is final it can still be mined. "
+        "This API never returns `paid`, because no request waits for a broadcast."
     },
     "OutputInfo": {
         "": "A payee of a payment.",

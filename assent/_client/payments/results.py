@@ -10,7 +10,7 @@ from assent._client.payment_state.by_channel import ByChannel
 from assent._client.payment_state.invoices import channel_stage, preimage_of
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import OPEN, Attempt, InvoiceStage, Payment, Status
+from assent._client.payment_state.model import HOLDING, Attempt, InvoiceStage, Payment, Status
 from assent._client.payments.repeats import retry_of
 from assent._client.payments.wording import (
     describe,
@@ -164,13 +164,11 @@ class PaymentResult(Struct, frozen=True):
 def outcome_of(info: PaymentInfo, *, was_broadcast: bool) -> Outcome:
     """Return a call's outcome from the payment's facts now, and from whether it was broadcast before the call."""
     status = info.status
-    if status is Status.CANCELLING and info.channel is not None:
-        return Outcome.PENDING
     if status in (Status.CONFIRMED, Status.BROADCAST):
         if info.invoice is not None and info.invoice.stage is not InvoiceStage.PAID:
             return Outcome.PENDING
         return Outcome.ALREADY_PAID if was_broadcast else Outcome.PAID
-    return Outcome.PENDING if status in OPEN else Outcome.NOT_PAID
+    return Outcome.PENDING if status in HOLDING else Outcome.NOT_PAID
 
 
 def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) -> PaymentInfo:
