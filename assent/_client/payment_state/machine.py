@@ -144,10 +144,16 @@ class PaymentState:
         paying = self.graph.txs.get(payment.settled.txid)
         return paying is not None and paying.height == payment.settled.height
 
-    def line(self, payment: Payment) -> list[Payment]:
-        """Return a payment, followed by the payments that it replaces, directly or not."""
+    def line(self, payment: Payment, *, same_bill: bool = False) -> list[Payment]:
+        """Return a payment, followed by the payments that it replaces, directly or not.
+
+        With `same_bill`, and from a named retry on, the equal payments of other bills are left out.
+        """
         line = {payment.id: payment}
         while (earlier := self.payments.get(payment.record.replaces)) is not None and earlier.id not in line:
+            same_bill |= payment.record.is_named_retry
+            if same_bill and payment.is_own_bill:
+                break
             line[earlier.id] = payment = earlier
         return list(line.values())
 
@@ -210,9 +216,9 @@ class PaymentState:
         attempt = mined or (standing if standing and standing.pays else next(reversed(payment.paying), None))
         return b"" if attempt is None else attempt.txid
 
-    def guards(self, payment: Payment) -> list[Attempt]:
+    def guards(self, payment: Payment, *, same_bill: bool = False) -> list[Attempt]:
         """Return the attempts with which a new attempt must conflict, so that the payees are paid at most once."""
-        return self._minable(self.line(payment))
+        return self._minable(self.line(payment, same_bill=same_bill))
 
     def lockup_guards(self, payment_hash: bytes) -> list[Attempt]:
         """Return the earlier lockups of an invoice with which a new one must conflict, whichever payment made them."""

@@ -271,6 +271,12 @@ class Payment:
         return self.record.origin is Origin.CHAIN
 
     @property
+    def is_own_bill(self) -> bool:
+        """True if the payment is no retry, even if it replaces an equal one: it has a new key, and names no other."""
+        record = self.record
+        return bool(record.key) and not record.is_named_retry and record.kind is not PaymentKind.INVOICE
+
+    @property
     def is_funding(self) -> bool:
         """True if the payment funds a channel, whose commitments are signed for its one transaction."""
         return self.record.kind is PaymentKind.PAY and len(self.record.reference) == _FUNDING_REFERENCE_BYTES
