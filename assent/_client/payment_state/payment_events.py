@@ -8,6 +8,7 @@ from typing import NamedTuple
 from msgspec import Struct, msgpack
 from msgspec.structs import replace
 
+from assent._client.payment_state.duplicates import reported_stop
 from assent._client.payment_state.event_log import Change, EventApproval, EventPayment, EventType
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment, Status
@@ -83,7 +84,7 @@ def _facts(state: PaymentState, payment: Payment) -> _Facts:
         status, is_final = state.status(payment), state.is_final(payment)
         return _Facts(status, stop, is_final, b"", channel.open_request_id, channel.verdicts)
     newest = payment.attempts[-1] if payment.attempts and not payment.batch_id else None
-    reason = None if payment.stop is None else payment.stop.reason
+    reason = None if (reported := reported_stop(state, payment)) is None else reported.reason
     if payment.batch_id and reason is StopReason.DUPLICATE and state.confirmations(payment):
         reason = None  # its earlier batch was mined instead of the later one, and it was never stopped itself
     return _Facts(

@@ -26,6 +26,7 @@ from assent._client.payments.results import (
     outcome_of,
     payment_info,
 )
+from assent._client.payments.standing import consequence
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.summary import report_plan
 from assent._client.payments.waiting import (
@@ -277,7 +278,7 @@ class PaymentCommand:
         state = self.wallet.ledger.state(self.payment_id or b"")
         payment = state.payments.get(self.payment_id or b"")
         if payment is not None and payment.stop is not None and not state.confirmations(payment):
-            raise stop_error(payment.stop, "nothing was paid so far")
+            raise stop_error(payment.stop, consequence(state, payment))
 
     def advice(self) -> str:
         """Return what happens next to the stored payment, and how to stop it."""

@@ -6,6 +6,7 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
+from assent._client.payment_state.duplicates import paid_for
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Payment
@@ -118,7 +119,7 @@ def _retry(ledger: Ledger, load: _Load, order: Order, named_id: bytes) -> Repeat
     is_repeat = len(ids) > 1 and order.key is None and last.fingerprint == order.fingerprint
     if is_repeat and (state.status(last) in OPEN or state.confirmations(last)):
         return Repeat(state, last, is_too_late=state.is_final(last))
-    if (paid := next(filter(state.has_paid, state.line(last)), None)) is not None:
+    if (paid := paid_for(state, last)) is not None:
         return Repeat(state, paid, is_too_late=True)
     if state.status(last) in OPEN or (last.channel is not None and last.channel.can_succeed):
         raise UsageError(
@@ -135,7 +136,7 @@ def retry_of(ledger: Ledger, payment_id: bytes) -> bytes | None:
     An equal payment with a key of its own also replaces it, but is for another bill unless it names it.
     """
     later = ledger.index.load(ledger.index.replacement(payment_id) or b"")
-    return None if later is None or (later.record.key and not later.record.is_named_retry) else later.id
+    return None if later is None or later.is_own_bill else later.id
 
 
 def was_broadcast(state: PaymentState, payment: Payment) -> bool:

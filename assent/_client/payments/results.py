@@ -7,6 +7,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 from assent._client.payment_state.by_channel import ByChannel
+from assent._client.payment_state.duplicates import reported_stop
 from assent._client.payment_state.invoices import channel_stage, preimage_of
 from assent._client.payment_state.labels import payment_label
 from assent._client.payment_state.machine import PaymentState
@@ -176,7 +177,10 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
     if payment.channel is not None:
         return _channel_info(wallet, state, payment, payment.channel)
     record, status, txid = payment.record, state.status(payment), state.paying_txid(payment)
-    stop, stage = None if state.confirmations(payment) else payment.stop, state.stage(payment)
+    stop, stage = (
+        None if state.confirmations(payment) else reported_stop(state, payment),
+        state.stage(payment),
+    )
     reason = None if stop is None else stop.reason
     carrier = state.carrier(payment)
     newest, unsigned = next(reversed(carrier.attempts), None), state.to_request(carrier)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from assent._client.payment_state.by_channel import UNDECIDED
+from assent._client.payment_state.duplicates import paid_for, reported_stop
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Payment, Status
 from assent._client.payments.errors import already_paid, channel_failure, stop_error
@@ -10,7 +11,7 @@ from assent._client.payments.wording import explain_channel, explain_queued
 from cluster.errors import ChainError, ClusterError, Waiting
 from cluster.records.payments import Role, StopReason
 
-__all__ = ["check_not_failed", "is_sent", "still_open"]
+__all__ = ["check_not_failed", "consequence", "is_sent", "still_open"]
 
 
 def is_sent(state: PaymentState, payment: Payment, role: Role) -> bool:
@@ -30,12 +31,11 @@ def check_not_failed(state: PaymentState, payment: Payment, role: Role, txid: by
         if role is Role.CANCEL:
             raise already_paid(state, payment, "the cancellation was not mined", lead="too late: ")
         return
-    if role is not Role.CANCEL and payment.stop is not None:
+    if role is not Role.CANCEL and (stop := reported_stop(state, payment)) is not None:
         # A reorganisation may have undone the payment that made this one a duplicate.
-        paid = next(filter(state.has_paid, state.line(payment)), None)
-        if payment.stop.reason is StopReason.DUPLICATE and paid is not None:
+        if stop.reason is StopReason.DUPLICATE and (paid := paid_for(state, payment)) is not None:
             raise already_paid(state, paid, "this retry was dropped")
-        raise stop_error(payment.stop, _consequence(state, payment))
+        raise stop_error(stop, consequence(state, payment))
     own = state.attempt(txid)
     if (
         role is not Role.PAY
@@ -53,7 +53,7 @@ def _check_channel(state: PaymentState, payment: Payment, role: Role) -> None:
         raise channel_failure(payment)
 
 
-def _consequence(state: PaymentState, payment: Payment) -> str:
+def consequence(state: PaymentState, payment: Payment) -> str:
     """Return what a stop means for the payees."""
     if state.is_final(payment):
         return "nothing was paid"

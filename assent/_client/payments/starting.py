@@ -178,7 +178,8 @@ class PaymentPlanner:
         """Add a transaction to `plan` that conflicts with the attempts of `line` and of the payments it replaces."""
         wallet, payment = self.wallet, plan.payment
         own = [] if plan.is_new or line is None else [line]
-        displaced, guards = displaced_by(state, terms.coins, own), [] if line is None else state.guards(line)
+        displaced = displaced_by(state, terms.coins, own)
+        guards = [] if line is None else state.guards(line, same_bill=payment.is_named_retry)
         if plan.is_new and line is not None and state.status(line) in OPEN and line not in displaced:
             displaced.append(line)
         if payment.kind is PaymentKind.INVOICE:
