@@ -20,6 +20,7 @@ from cluster.records.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
     AttemptRecord,
+    PaymentLinkRecord,
     PaymentRecord,
     QueuedRecord,
     RenewedRecord,
@@ -50,6 +51,7 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | AddressRecord
         | AddressKeyRecord
         | PaymentRecord
+        | PaymentLinkRecord
         | QueuedRecord
         | AttemptRecord
         | RenewedRecord

@@ -95,6 +95,15 @@ class PaymentRecord(Body, frozen=True):
     is_named_retry: bool = False
 
 
+class PaymentLinkRecord(Body, frozen=True):
+    """A payment is for a link that offers both this output and this invoice. It is stored with its `payment` record."""
+
+    payment: Bytes16
+    payment_hash: Bytes32
+    script: bytes
+    sats: _Sats
+
+
 class QueuedRecord(Body, frozen=True):
     """A payment was accepted without a transaction, which the wallet service drafts.
 
@@ -249,6 +258,7 @@ class AddressKeyRecord(Body, frozen=True):
 
 RECORD_KINDS: dict[str, type[Body]] = {
     "payment": PaymentRecord,
+    "payment-link": PaymentLinkRecord,
     "payment-queued": QueuedRecord,
     "payment-attempt": AttemptRecord,
     "payment-renewed": RenewedRecord,

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from assent._client.payment_state import channel_tables, queue
 from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_address_key
+from assent._client.payment_state.links import LINK_TABLE, index_link
 from assent._client.payment_state.model import fingerprint
 from cluster.messages.codec import decode, encode, open_inner
 from cluster.messages.kinds import Kind, Request
@@ -19,6 +20,7 @@ from cluster.records.payments import (
     AddressKeyRecord,
     AttemptRecord,
     ChannelOrderRecord,
+    PaymentLinkRecord,
     PaymentRecord,
     QueuedRecord,
     RenewedRecord,
@@ -77,6 +79,7 @@ TABLES = (
     + _NEW_SPENDS
     + _SWAP_PSBTS
     + ADDRESS_KEY_TABLE
+    + LINK_TABLE
     + queue.QUEUE_TABLES
     + channel_tables.CHANNEL_TABLES
 )
@@ -85,7 +88,7 @@ TABLES = (
 _REBUILT = (
     *("payment_log", "payment_record", "payment_attempt", "payment_request"),
     *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key"),
-    *("channel_payment", "own_invoice"),
+    *("channel_payment", "own_invoice", "payment_link"),
 )
 
 _INSTRUCTED: tuple[tuple[str, str, type[AttemptRecord | QueuedRecord | ChannelOrderRecord]], ...] = (
@@ -99,7 +102,7 @@ _PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final
 """The kinds of record after which a payment that was planned earlier must be planned again."""
 
 INDEXED_KINDS = _PAYMENT_KINDS | {
-    *("payment-queued", "payment-renewed", "payment-settled", "request", "closed"),
+    *("payment-link", "payment-queued", "payment-renewed", "payment-settled", "request", "closed"),
     *("address", "address-key", "used", *TOKEN_KINDS, *CHANNEL_KINDS),
 }
 
@@ -157,6 +160,8 @@ def _index_for_programs(db: Connection, entry: Body, body: bytes, *, is_restored
         case TokenRevokedRecord():
             for stop in queue.withdraw_revoked(db, entry):
                 _index_stop(db, stop, encode(stop), is_restored=is_restored)
+        case PaymentLinkRecord():
+            index_link(db, entry)
         case AddressKeyRecord():
             index_address_key(db, entry)
         case _:
