@@ -14,8 +14,9 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.refused_coins import RefusedCoins
 from assent._client.payment_state.tables import INDEXED_KINDS, clear, index_record
 from assent._client.payment_state.turns import LockTurns
-from assent._client.records import reading_records
+from assent._client.records import reading_records, wallets_of_client
 from assent.events import Event, Progress
+from cluster.devices.client_wallets import ClientWallets
 from cluster.process.party import Party
 from cluster.records.journal import note
 from cluster.records.log import Body, Head
@@ -69,6 +70,7 @@ class Ledger:
         self._progress, self._depth, self._turns = progress, 0, LockTurns()
         self._states: dict[frozenset[bytes], PaymentState] = {}
         self._loaded_at: object = None
+        self._wallets: tuple[int, ClientWallets] | None = None
 
     def now_ms(self) -> int:
         """Return the current Unix time in milliseconds."""
@@ -158,6 +160,17 @@ class Ledger:
         with self.locked():
             self.party.append([note(body, self.wallet_id) for body in bodies])
             self._catch_up(self.party)
+
+    def client_wallets(self) -> ClientWallets:
+        """Return the client's wallets, whose address indexes may be old. Payment records cause no new replay."""
+        if (party := self.party) is None:
+            return ClientWallets()
+        with self.locked():
+            height, book = self._wallets or (0, None)
+            if book is None or any(record.kind not in INDEXED_KINDS for record in party.store.read(height)):
+                book = wallets_of_client(party)
+            self._wallets = party.store.height, book
+        return book
 
     def catch_up(self) -> None:
         """Index the new records while the ledger of another wallet holds the client's lock."""
