@@ -65,7 +65,7 @@ class Paying:
             form_text(form.note, "note", MAX_NOTE_CHARS),
             form_text(form.name, "name", MAX_NAME_CHARS),
         )
-        payee = payloads.Payee(typed.to, typed.sats, name or typed.name)
+        payee = payloads.Payee(typed.bill, typed.sats, name or typed.name)
         wish = payloads.DraftTransfer(
             (payee,), note, within=form.within, everything=form.everything, again=form.again
         )

@@ -21,6 +21,7 @@ __all__ = [
     "payee_name",
     "read_destination",
     "read_policy_payee",
+    "with_invoice",
 ]
 
 _SILENT_PAYMENT = re.compile(r"(sp|tsp|sprt)1[0-9a-z]{50,}", re.IGNORECASE)
@@ -37,11 +38,12 @@ _UNSUPPORTED_KEYS = {
 
 @dataclass(frozen=True, slots=True)
 class Destination:
-    """An output script, with the amount and the label of the link that named it, if any."""
+    """An output script, with the amount, the label and the valid invoice of the link that named it, if any."""
 
     script: bytes
     sats: int | None = None
     label: str = ""
+    invoice: Invoice | None = None
 
 
 def looks_like_payee(text: str) -> bool:
@@ -89,7 +91,15 @@ def read_destination(text: str, network: Network, where: str) -> Destination:
         raise UsageError(f"{where}: {_without_address(link)}", code="invalid-payment-link")
     # Every alternative must be valid, so that a damaged link is not paid.
     scripts = [_script(address, network, where) for address in link.addresses]
-    return Destination(scripts[0], link.sats, payee_name(link.label))
+    invoice = None
+    with suppress(NotProven):  # nothing here can pay such an invoice, so the address is the only way
+        invoice = read_invoice(link.invoice, network) if link.invoice else None
+    return Destination(scripts[0], link.sats, payee_name(link.label), invoice)
+
+
+def with_invoice(address: str, invoice: Invoice | None) -> str:
+    """Return an address as a device sends it to the client: as a link, if it came with an invoice."""
+    return address if invoice is None else f"bitcoin:{address}?lightning={invoice.text}"
 
 
 def read_policy_payee(text: str, network: Network, where: str) -> Destination:

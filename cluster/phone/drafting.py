@@ -137,7 +137,7 @@ class Drafting:
             form_text(note, "note", MAX_NOTE_CHARS),
             form_text(payee_name, "name", _MAX_NAME_CHARS),
         )
-        payee = Payee(typed.to, typed.sats, payee_name or typed.name)
+        payee = Payee(typed.bill, typed.sats, payee_name or typed.name)
         wish = DraftTransfer((payee,), note, within=within, everything=everything, again=again)
         try:
             shown = await self._fetch_draft(wallet, wish)

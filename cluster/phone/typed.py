@@ -6,9 +6,15 @@ from dataclasses import dataclass, field, replace
 
 from cluster.errors import Misbehaviour, UsageError
 from cluster.inputs.amounts import agreed_sats
-from cluster.inputs.destinations import names_invoice, parse_invoice, payee_name, read_destination
+from cluster.inputs.destinations import (
+    names_invoice,
+    parse_invoice,
+    payee_name,
+    read_destination,
+    with_invoice,
+)
 from cluster.inputs.forms import amount_error, at_field, form_sats, without_marks
-from taproot import CHANGE, NODE, Network, Spend, SpendOutput, least_sats, script_to_address
+from taproot import CHANGE, NODE, Invoice, Network, Spend, SpendOutput, least_sats, script_to_address
 from taproot.uri import is_link, read_link
 
 __all__ = ["Typed"]
@@ -26,6 +32,13 @@ class Typed:
     note: str = field(default="", compare=False)
     """The message of the link or the description of the invoice, also the payee's."""
     is_invoice: bool = False
+    linked: Invoice | None = field(default=None, compare=False)
+    """The invoice that the link offers besides its address."""
+
+    @property
+    def bill(self) -> str:
+        """The payee for the first device, which must know both halves of a link to pay only one."""
+        return with_invoice(self.to, self.linked)
 
     @classmethod
     def read(cls, to: str, amount: str, network: Network, *, everything: bool = False) -> Typed:
@@ -60,9 +73,8 @@ class Typed:
                 )
             place = read_destination(text, network, "To")
         note = payee_name(read_link(text).message) if is_link(text) else ""
-        return cls(
-            script_to_address(place.script, network) or "", place.script, place.sats or 0, place.label, note
-        )
+        address = script_to_address(place.script, network) or ""
+        return cls(address, place.script, place.sats or 0, place.label, note, linked=place.invoice)
 
     def check_dust(self) -> None:
         """Raise UsageError if the amount is too small for the network to relay."""
