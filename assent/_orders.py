@@ -9,7 +9,7 @@ from assent._calls import check_type
 from assent._client.channel_money.choosing import Via
 from assent._client.fees import Fee
 from assent._client.payees import listed_payees
-from assent._client.payments.order import Order, output_of
+from assent._client.payments.order import Order
 from assent._client.payments.repeats import exact_id
 from assent._client.state import SyncedWallet
 from assent._client.values import rate_kvb
@@ -75,6 +75,4 @@ def completed(order: Order, wallet: SyncedWallet, listed: _Listed) -> Order:
     """Return the order with its outputs, and with the id of the payment that it replaces."""
     payees = listed_payees(listed, wallet.book.wallet.network, wallet.labels)
     replaces = None if order.replaces is None else exact_id(wallet.ledger, order.replaces)
-    return replace(
-        order, outputs=tuple(output_of(p.script, p.sats, p.name) for p in payees), replaces=replaces
-    )
+    return replace(order.paying(payees), replaces=replaces)

@@ -25,17 +25,18 @@ from assent._client.labels import set_label
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice
 from assent._client.paying import (
+    pay_order,
     preview_order,
     queue_payment,
     settle_cancel,
     start_bump,
     start_cancel,
-    start_payment,
 )
 from assent._client.payment_state.event_log import EventLog, WalletEvent
+from assent._client.payments.all_wallets import all_wallets
+from assent._client.payments.following import at_named, on_wallet, wallet_beside
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.order import Order
-from assent._client.payments.repeats import exact_id
 from assent._client.payments.results import PaymentInfo, PaymentResult
 from assent._client.psbt_text import psbt_of
 from assent._client.records import wallet_of, wallets_of_client
@@ -148,7 +149,13 @@ class Wallet(WalletAccess):
         """Return the payment with this key, whole id or whole txid, or raise UsageError (`unknown-payment`)."""
         check_type(str, payment=payment)
         with self._reading(sync) as wallet:
-            return find_payment(wallet, exact_id(wallet.ledger, payment))
+            with all_wallets(wallet.ledger) as wallets:
+                name, payment_id = wallets.named(payment, is_exact=True)
+            with wallet_beside(wallet, name) as holder:
+                if sync and holder is not wallet:
+                    holder.sync()
+                    holder.online()
+                return find_payment(holder, payment_id.hex())
 
     def export(self, file: TextIO, *, with_unpaid: bool = False, sync: bool = True) -> None:
         """Write the CSV of `assent export` to a file opened with `encoding="utf-8", newline=""`."""
@@ -267,8 +274,7 @@ class Wallet(WalletAccess):
         """
         listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces)
         with self._paying(wait_s, key=key) as command:
-            plan = start_payment(command, completed(order, command.wallet, listed))
-            return command.settle(plan, until_confirmed=False)
+            return pay_order(command, completed(order, command.wallet, listed), until_confirmed=False)
 
     def queue(
         self,
@@ -318,17 +324,18 @@ class Wallet(WalletAccess):
             network = self._wallet.public.network
             if is_channel_wallet(self._wallet.charter) or way is Via.CHANNEL:
                 by_channel = channel_order(order, invoice, network, max_fee_msat)
-                if paying_wallet(command, by_channel, is_named=True, via=way) is not None:
-                    return channel_receipt_of(pay_by_channel(command, by_channel))
-            parsed = parse_invoice(invoice, network)
+                if name := paying_wallet(command, by_channel, is_named=True, via=way):
+                    with on_wallet(command, name, key=key) as holder:
+                        return channel_receipt_of(pay_by_channel(holder, by_channel))
+            parsed, order = parse_invoice(invoice, network), order.with_link(invoice, network)
             return receipt_of(pay_invoice(command, InvoicePayment(parsed, order, provider)))
 
     def bump_fee(self, payment: str, *, fee: str = "", within: int = 2, wait_s: float = 0) -> PaymentResult:
         """Raise the fee of the unconfirmed payment with this key or id (RBF). Give `fee` to make a repeat harmless."""
         check_type(str, payment=payment)
         wanted_fee = fee_of(fee, within)
-        with self._paying(wait_s) as command:
-            plan = start_bump(command, exact_id(command.wallet.ledger, payment), wanted_fee)
+        with self._paying(wait_s) as own, at_named(own, payment) as (command, payment_id):
+            plan = start_bump(command, payment_id, wanted_fee)
             return command.settle(plan, until_confirmed=False)
 
     def cancel(
@@ -342,10 +349,8 @@ class Wallet(WalletAccess):
         check_type(str, payment=payment)
         check_type(bool, on_chain=on_chain)
         wanted_fee = fee_of(fee, within)
-        with self._paying(wait_s) as command:
-            plan = start_cancel(
-                command, exact_id(command.wallet.ledger, payment), wanted_fee, on_chain=on_chain
-            )
+        with self._paying(wait_s) as own, at_named(own, payment) as (command, payment_id):
+            plan = start_cancel(command, payment_id, wanted_fee, on_chain=on_chain)
             return settle_cancel(command, plan, until_confirmed=False)
 
     def sign_psbt(

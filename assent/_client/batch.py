@@ -14,7 +14,7 @@ from cluster.inputs.destinations import read_destination
 from cluster.inputs.tables import Row, Table, TableError, read_table, words_of
 from cluster.settings.user_files import read_user_file
 from policy.profile.wording import sats, shown
-from taproot import MAX_OUTPUTS, Network
+from taproot import MAX_OUTPUTS, Invoice, Network
 
 __all__ = ["MAX_PAYEES", "Entry", "read_batch", "too_many_payees"]
 
@@ -39,6 +39,7 @@ class Entry:
     script: bytes
     sats: int | None
     name: str
+    invoice: Invoice | None = None
 
 
 def too_many_payees(count: str, limit: int = MAX_PAYEES, reason: str = "") -> UsageError:
@@ -174,7 +175,13 @@ class _BatchReader:
         amount = agreed_sats(where, {"the link": destination.sats, **dict(self._amounts(row, columns))})
         if amount is None and header is not None and not columns.amounts:
             raise self._error(header, "no column is named amount, `amount (BTC)` or `amount (sat)`")
-        return Entry(where, destination.script, amount, row.cell(columns.name) or destination.label)
+        return Entry(
+            where,
+            destination.script,
+            amount,
+            row.cell(columns.name) or destination.label,
+            destination.invoice,
+        )
 
     def _amounts(self, row: Row, columns: _Columns) -> Iterator[tuple[str, int]]:
         for at, header_unit in columns.amounts.items():

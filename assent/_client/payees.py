@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from itertools import accumulate
 from pathlib import Path
 
@@ -21,7 +21,7 @@ from cluster.inputs.destinations import (
 )
 from cluster.walletdb.labels import Labels
 from policy.profile.wording import sats, shown
-from taproot import Network, least_sats, script_to_address
+from taproot import Invoice, Network, least_sats, script_to_address
 from taproot.spend import MAX_MONEY_SATS
 from taproot.uri import is_link
 
@@ -38,6 +38,8 @@ class Payee:
     script: bytes
     sats: int
     name: str = ""
+    invoice: Invoice | None = field(default=None, compare=False)
+    """The invoice that the payee's link offers besides the address."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -100,7 +102,7 @@ def _listed_entry(where: str, address: str, amount: int | None, name: str, netwo
             f"{where}: the amount must be above 0 and at most 21 million BTC", code="invalid-amount"
         )
     agreed = agreed_sats(where, {"the link": destination.sats, "`sats`": amount})
-    return Entry(where, destination.script, agreed, name or destination.label)
+    return Entry(where, destination.script, agreed, name or destination.label, destination.invoice)
 
 
 def _checked(
@@ -112,7 +114,12 @@ def _checked(
         raise UsageError("sending all funds needs exactly one payee", code="sweep-to-several")
     _check_size(entries)
     return tuple(
-        Payee(entry.script, _sweep_sats(entry) if everything else _sats(entry), _name(entry, network, labels))
+        Payee(
+            entry.script,
+            _sweep_sats(entry) if everything else _sats(entry),
+            _name(entry, network, labels),
+            entry.invoice,
+        )
         for entry in entries
     )
 
@@ -127,7 +134,7 @@ def _typed_entries(arguments: Sequence[str], network: Network, labels: Labels) -
         typed = amount_sats(" ".join(rest[:length]), where) if length else None
         del rest[:length]
         amount = agreed_sats(where, {"the link": destination.sats, "the command": typed})
-        yield Entry(where, destination.script, amount, destination.label)
+        yield Entry(where, destination.script, amount, destination.label, destination.invoice)
 
 
 def _amount_length(arguments: Sequence[str], labels: Labels) -> int:

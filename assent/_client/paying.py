@@ -10,6 +10,7 @@ from assent._client.fees import Fee
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
+from assent._client.payments.following import at_repeated, synced_earlier
 from assent._client.payments.order import Order
 from assent._client.payments.plan import Plan
 from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
@@ -22,6 +23,7 @@ from cluster.records.payments import Role
 
 __all__ = [
     "PreviewRepeats",
+    "pay_order",
     "preview_order",
     "queue_payment",
     "settle_cancel",
@@ -49,6 +51,12 @@ def start_payment(command: PaymentCommand, order: Order) -> Plan:
     return command.instruct(planner)
 
 
+def pay_order(command: PaymentCommand, order: Order, *, until_confirmed: bool = True) -> PaymentResult:
+    """Start a payment, or follow the one that the order repeats in whichever wallet, while the command waits."""
+    with at_repeated(command, order) as holder:
+        return holder.settle(start_payment(holder, order), until_confirmed=until_confirmed)
+
+
 def queue_payment(command: PaymentCommand, order: Order, *, batch: bool) -> PaymentInfo:
     """Store an order for the running wallet service, or return the payment that has its key. This uses no network."""
     wallet = command.wallet
@@ -67,16 +75,21 @@ def queue_payment(command: PaymentCommand, order: Order, *, batch: bool) -> Paym
 
 def preview_order(command: PaymentCommand, order: Order) -> Preview:
     """Sync, draft the order, and ask the nodes how they would decide. Nothing is stored."""
-    planner = PaymentPlanner(command.wallet, order)
-    command.prepare(planner, is_dry_run=True)
+    synced_earlier(command.wallet, order)
     try:
-        plan = planner()
+        plan = _previewed_plan(command, order)
     except AlreadyPaid as paid:
-        if order.again or order.replaces is not None:
+        if order.again or order.replaces is not None or order.key is not None:
             raise
         command.wallet.progress(PreviewRepeats(str(paid)))
-        plan = PaymentPlanner(command.wallet, replace(order, again=True))()
+        plan = _previewed_plan(command, replace(order, again=True))
     return preview_plan(command.unlock(), command.wallet, plan)
+
+
+def _previewed_plan(command: PaymentCommand, order: Order) -> Plan:
+    planner = PaymentPlanner(command.wallet, order)
+    command.prepare(planner, is_dry_run=True)
+    return planner()
 
 
 def start_bump(command: PaymentCommand, name: str, fee: Fee) -> Plan:

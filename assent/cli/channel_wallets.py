@@ -3,17 +3,19 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from contextlib import closing, suppress
 
 from assent._client.channel_money.capacity import current_capacity
 from assent._client.channel_overview import channel_wallet_ids
 from assent._client.payment_state.channel_history import Capacity
 from assent._client.payment_state.ledger import Ledger
+from assent._client.payments.all_wallets import AllWallets
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.cli.call import Call
 from assent.events import ignore
 from cluster.devices.client_wallets import ClientWallets
-from cluster.errors import ConfigError
+from cluster.errors import ConfigError, UsageError
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
 
@@ -52,29 +54,34 @@ def wallets_with_payments(synced: SyncedWallet) -> list[str]:
 
 
 def wallet_with_payment(party: Party, book: ClientWallets, wallet: str, name: str | None) -> KnownWallet:
-    """Return `wallet`. If that is empty, return the channel wallet that alone has the payment `name`, or the default.
+    """Return `wallet`. If that is empty, return the wallet that has the payment `name`, or the default.
 
     An empty `name` means the newest payment: raise ConfigError if the user has one open in a channel wallet, which may
     be the one meant. None means that the command is about no payment.
     """
     if not wallet and name is not None:
-        wallet = _only_holder(party, book, name)
+        wallet = _holder(party, book, name)
     return KnownWallet.of(wallet_of(book, wallet))
 
 
-def _only_holder(party: Party, book: ClientWallets, name: str) -> str:
-    ledgers = _ledgers(party, channel_wallets(party, book))
-    having = [each for each, ledger in ledgers if (_has(ledger, name) if name else _has_open(ledger))]
-    if having and not name:
+def _holder(party: Party, book: ClientWallets, name: str) -> str:
+    if name:
+        return _wallet_with(party, book, name) if len(book.wallets) > 1 else ""
+    if having := [
+        each for each, ledger in _ledgers(party, channel_wallets(party, book)) if _has_open(ledger)
+    ]:
         raise ConfigError(
             f"wallet {having[0]} has an open payment through a channel; give a payment's id",
             code="ambiguous-wallet",
         )
-    return having[0] if len(having) == 1 and not _default_has(party, book, name) else ""
+    return ""
 
 
-def _has(ledger: Ledger, name: str) -> bool:
-    return bool((name.isprintable() and ledger.index.with_key(name)) or ledger.index.named(name))
+def _wallet_with(party: Party, book: ClientWallets, name: str) -> str:
+    # The default wallet reports an unknown name, unless its sync finds the payment.
+    with suppress(UsageError), closing(AllWallets(party, book)) as wallets:
+        return wallets.named(name)[0]
+    return ""
 
 
 def _has_open(ledger: Ledger) -> bool:
@@ -82,13 +89,6 @@ def _has_open(ledger: Ledger) -> bool:
     return bool(channels.waiting(b"", 1)) or any(
         not (row.token or row.is_paid) for row in channels.requested()
     )
-
-
-def _default_has(party: Party, book: ClientWallets, name: str) -> bool:
-    if book.default is None:
-        return False
-    with open_wallet(ignore, party.datadir, KnownWallet.of(book.default), party) as wallet:
-        return _has(wallet.ledger, name)
 
 
 def _ledgers(party: Party | None, wallets: Mapping[str, KnownWallet]) -> Iterator[tuple[str, Ledger]]:

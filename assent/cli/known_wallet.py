@@ -32,7 +32,7 @@ def named_wallet(
 ) -> Iterator[SyncedWallet]:
     """Open and sync the wallet that `known_wallet` finds, and yield it. A client's record log is loaded only once.
 
-    Without a `name`, a channel wallet is chosen if it alone has the `payment`.
+    Without a `name`, the wallet is chosen that has the `payment`.
     """
     if not read_config(datadir).is_client_or_viewer:
         with synced_wallet(progress, datadir, known_wallet(datadir, name)) as wallet:

@@ -8,10 +8,11 @@ from pathlib import Path
 
 import click
 
+from assent._client.channel_money.choosing import prefers_invoice
 from assent._client.payees import PayeeList, read_payees
-from assent._client.paying import preview_order, start_payment
+from assent._client.paying import pay_order, preview_order
 from assent._client.payments.command import PaymentCommand
-from assent._client.payments.order import Order, output_of
+from assent._client.payments.order import Order
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.paying import InvoiceOptions, pay_an_invoice
@@ -147,7 +148,11 @@ def pay(
         return
     options = options.with_wallet(call, payees)
     with paying(call, options.wallet, wait_s=wait_s, confirms=not yes and not dry_run, key=key) as command:
-        asked = read(command.wallet.book.wallet.network, command.wallet.labels)
+        network = command.wallet.book.wallet.network
+        asked = read(network, command.wallet.labels)
+        order = order.with_link(payees[0], network) if asked.invoice else order.paying(asked.payees)
+        if batch is None and (way := prefers_invoice(command, order, is_named=bool(wallet))):
+            asked, options = PayeeList(invoice=order.links[0].invoice.text), replace(options, via=way)
         _pay_asked(call, command, order, asked, options, dry_run=dry_run)
 
 
@@ -167,8 +172,7 @@ def _pay_asked(
     for warning in asked.warnings:
         call.output.talk(warning, Level.WARNING)
     if not asked.invoice:
-        outputs = tuple(output_of(payee.script, payee.sats, payee.name) for payee in asked.payees)
-        _pay_on_chain(call, command, replace(order, outputs=outputs), dry_run=dry_run)
+        _pay_on_chain(call, command, order, dry_run=dry_run)
     elif order.leaf or order.again or order.offline:
         raise UsageError(
             "give a Lightning invoice without --leaf, --offline or --again", code="invoice-not-alone"
@@ -181,4 +185,4 @@ def _pay_on_chain(call: Call, command: PaymentCommand, order: Order, *, dry_run:
     if dry_run:
         print_preview(call.output, preview_order(command, order))
     else:
-        print_payment(call.output, command.settle(start_payment(command, order)))
+        print_payment(call.output, pay_order(command, order))

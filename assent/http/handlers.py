@@ -10,6 +10,7 @@ import re
 import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
 from dataclasses import dataclass
+from functools import partial
 from itertools import islice
 from typing import Generic, NamedTuple, TypeVar
 
@@ -25,7 +26,7 @@ from assent._client.fees import Fee
 from assent._client.payment_state.event_log import EventLog
 from assent._client.payments.authority import Authority
 from assent._client.payments.other_clients import look_at_other_clients
-from assent._client.payments.paging import page_of_payments, payment_with_id
+from assent._client.payments.paging import page_of_payments, payment_with_id, wallet_with_id, wallet_with_key
 from assent._client.payments.replacing import ReplacementPlanner
 from assent._client.payments.results import PaymentInfo, outcome_of
 from assent._client.payments.starting import PaymentPlanner
@@ -178,8 +179,13 @@ class Handlers:
         """Return a page of payments."""
         query = call.given
         before = None if query.before is None else bytes.fromhex(query.before)
+        holder = None
+        if (key := query.key) is not None:
+            holder = await self._reads.run(
+                call.wallet, call.token, lambda w: wallet_with_key(w, call.token, key)
+            )
         page = await self._reads.run(
-            call.wallet,
+            holder or call.wallet,
             call.token,
             lambda w: page_of_payments(w, query.limit, before=before, status=query.status, key=query.key),
         )
@@ -188,8 +194,14 @@ class Handlers:
 
     async def get_payment(self, call: Call[bodies.Nothing]) -> Reply:
         """Return one payment."""
-        info = await self._reads.run(call.wallet, call.token, lambda w: payment_with_id(w, call.payment_id))
+        holder = await self._holder(call)
+        info = await self._reads.run(holder, call.token, lambda w: payment_with_id(w, call.payment_id))
         return Reply(bodies.StoredPayment(_shown_to(call.token, info)))
+
+    async def _holder(self, call: Call[_Input]) -> str:
+        """Return the wallet of the payment in the path. A repeated key may have returned that of another wallet."""
+        find = partial(wallet_with_id, token=call.token, payment_id=call.payment_id)
+        return await self._reads.run(call.wallet, call.token, find) or call.wallet
 
     async def bump_payment(self, call: Call[bodies.BumpRequest]) -> Reply:
         """Store a replacement at a higher fee rate."""
@@ -208,12 +220,13 @@ class Handlers:
             planner = ReplacementPlanner(wallet, call.payment_id, role, fee, on_chain)
             return change_payment(planner, self._authority(wallet), call.token)
 
+        holder = await self._holder(call)
         try:
-            info = await self._writes.run(call.wallet, call.token, change)
+            info = await self._writes.run(holder, call.token, change)
         except ChainError as error:
             if error.code != "backend-unreachable":
                 raise
-            info = await self._chain.run(call.wallet, call.token, lambda wallet: change(self._synced(wallet)))
+            info = await self._chain.run(holder, call.token, lambda wallet: change(self._synced(wallet)))
         return Reply(_with_outcome(info, call.token))
 
     async def preview_payment(self, call: Call[bodies.PreviewRequest]) -> Reply:

@@ -7,13 +7,13 @@ from collections.abc import Sequence
 
 from assent._client.channel_money.orders import channel_order
 from assent._client.fees import Fee
-from assent._client.payees import listed_payees
-from assent._client.payments.order import Order, output_of
+from assent._client.payees import Payee, listed_payees
+from assent._client.payments.order import Order
 from assent._client.state import SyncedWallet
 from assent._client.values import rate_kvb
 from assent.http.bodies import InvoicePaymentRequest, OutputRequest, PaymentRequest, PreviewRequest
 from cluster.errors import UsageError
-from cluster.records.payments import Origin, PaymentKind, PaymentOutput
+from cluster.records.payments import Origin, PaymentKind
 from cluster.records.tokens import TokenRecord
 
 __all__ = ["fee_of", "invoice_order", "payment_order", "preview_order"]
@@ -23,14 +23,13 @@ def payment_order(wallet: SyncedWallet, token: TokenRecord, request: PaymentRequ
     """Return the order for a new payment. Raise UsageError if a payee, an amount or the fee is invalid."""
     return Order(
         PaymentKind.PAY,
-        _outputs(wallet, request.outputs),
-        fee_of(request.fee_rate, request.within),
+        fee=fee_of(request.fee_rate, request.within),
         key=request.key,
         note=request.note,
         replaces=request.replaces,
         origin=Origin.TOKEN,
         device=token.name,
-    )
+    ).paying(_payees(wallet, request.outputs))
 
 
 def invoice_order(wallet: SyncedWallet, token: TokenRecord, request: InvoicePaymentRequest) -> Order:
@@ -48,7 +47,7 @@ def invoice_order(wallet: SyncedWallet, token: TokenRecord, request: InvoicePaym
 def preview_order(wallet: SyncedWallet, request: PreviewRequest) -> Order:
     """Return the order to preview. Its unused key makes it a new payment, whatever was paid before."""
     fee = fee_of(request.fee_rate, request.within)
-    return Order(PaymentKind.PAY, _outputs(wallet, request.outputs), fee, key=os.urandom(16).hex())
+    return Order(PaymentKind.PAY, fee=fee, key=os.urandom(16).hex()).paying(_payees(wallet, request.outputs))
 
 
 def fee_of(fee_rate: float | None, within: int | None = None) -> Fee:
@@ -65,7 +64,6 @@ def fee_of(fee_rate: float | None, within: int | None = None) -> Fee:
         ) from None
 
 
-def _outputs(wallet: SyncedWallet, outputs: Sequence[OutputRequest]) -> tuple[PaymentOutput, ...]:
+def _payees(wallet: SyncedWallet, outputs: Sequence[OutputRequest]) -> tuple[Payee, ...]:
     given = [(output.address, output.sats, output.name) for output in outputs]
-    payees = listed_payees(given, wallet.book.wallet.network, wallet.labels)
-    return tuple(output_of(payee.script, payee.sats, payee.name) for payee in payees)
+    return listed_payees(given, wallet.book.wallet.network, wallet.labels)

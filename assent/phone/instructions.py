@@ -11,20 +11,22 @@ from msgspec import structs
 from assent._client.fees import Fee
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment
+from assent._client.payees import Payee as ParsedPayee
 from assent._client.payment_state.model import OPEN, fingerprint
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
-from assent._client.payments.order import Order, output_of
+from assent._client.payments.order import Order
 from assent._client.payments.plan import Plan, commit
 from assent._client.payments.repeats import find_named
 from assent._client.payments.replacing import ReplacementPlanner
+from assent._client.payments.results import PaymentInfo
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.state import SyncedWallet
-from assent._client.values import script_of
 from assent.phone.allowance import Allowance
-from assent.phone.reports import HERE, is_own, short, shown_payment
+from assent.phone.reports import HERE, is_own, short, shown_info, shown_payment
 from assent.phone.tokens import Tokens
-from cluster.errors import ClusterError, Refused, UsageError
+from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
+from cluster.inputs.destinations import read_destination
 from cluster.records.payments import Origin, PaymentKind, Role
 from cluster.requests.phone_requests import DraftPayment, PaymentDraft
 from cluster.requests.wallet_payloads import (
@@ -66,7 +68,8 @@ class DeviceInstructions:
     def draft_payment(self, wallet: SyncedWallet, device: str, wish: DraftTransfer) -> Drafted:
         """Plan a payment for `device`, by the repeat rules of `assent pay`. Nothing is stored."""
         planner = _planner_for(wallet, device, wish)
-        match = planner.repeat().match
+        with _naming(wallet, device, b""):
+            match = planner.repeat().match
         with _naming(wallet, device, b"" if match is None else match.id):
             Broadcaster(
                 wallet, patient=False
@@ -102,7 +105,7 @@ class DeviceInstructions:
             transfer = DraftTransfer(wish.payees, within=within, everything=wish.everything)
             with suppress(ClusterError):
                 planner = _planner_for(wallet, device, transfer)
-                if planner.repeat().match is not None:
+                if _repeats(planner, confirmations=0):
                     planner = _planner_for(wallet, device, structs.replace(transfer, again=True))
                 if (attempt := planner().transaction) is not None:
                     quotes.append(FeeQuote(within, attempt.fee_sats, attempt.rate_kvb))
@@ -111,9 +114,7 @@ class DeviceInstructions:
     def draft_for_older_app(self, wallet: SyncedWallet, device: str, old: DraftPayment) -> PaymentDraft:
         """Plan a payment for an app up to release 3. It has no `--again`, and warns of a confirmed repeat instead."""
         wish = DraftTransfer((Payee(old.to, old.sats),), within=old.within)
-        repeat = _planner_for(wallet, device, wish).repeat()
-        is_confirmed = repeat.match is not None and repeat.state.confirmations(repeat.match) > 0
-        if is_confirmed and not is_lightning(old.to):
+        if _repeats(_planner_for(wallet, device, wish), confirmations=1) and not is_lightning(old.to):
             wish = DraftTransfer(wish.payees, within=old.within, again=True)
         drafted = self.draft_payment(wallet, device, wish)
         if not drafted.psbt:
@@ -157,6 +158,16 @@ class DeviceInstructions:
             deadline_s=0 if attempt is None else attempt.deadline_ms // 1000,
             notices=tuple(short(notice.describe()) for notice in plan.notices),
         )
+
+
+def _repeats(planner: PaymentPlanner, *, confirmations: int) -> bool:
+    """Return True if the order repeats a payment with at least this many confirmations, also from before a move."""
+    try:
+        repeat = planner.repeat()
+    except AlreadyPaid as error:
+        paid = error.facts.get("payment")
+        return isinstance(paid, PaymentInfo) and paid.confirmations >= confirmations
+    return repeat.match is not None and repeat.state.confirmations(repeat.match) >= confirmations
 
 
 def _store(
@@ -227,20 +238,16 @@ def _planner_for(wallet: SyncedWallet, device: str, wish: DraftTransfer) -> Paym
             raise UsageError("a Lightning invoice is paid alone, and only once", code="invoice-not-alone")
         invoice = parse_invoice(wish.payees[0].to, network)
         return InvoicePayment(invoice, replace(order, kind=PaymentKind.INVOICE)).planner(wallet)
-    outputs = tuple(
-        output_of(
-            script_of(payee.to, network.value, "the address"),
-            0 if wish.everything else payee.sats,
-            payee.name,
-        )
-        for payee in wish.payees
+    places = [(payee, read_destination(payee.to, network, "the address")) for payee in wish.payees]
+    order = order.paying(
+        [ParsedPayee(to.script, 0 if wish.everything else p.sats, p.name, to.invoice) for p, to in places]
     )
-    for output in () if wish.everything else outputs:
+    for output in () if wish.everything else order.outputs:
         if output.sats < (limit := least_sats(output.script)):
             raise UsageError(
                 f"{sats(output.sats)} is below the dust limit; pay {sats(limit)} or more", code="dust-output"
             )
-    return PaymentPlanner(wallet, replace(order, outputs=outputs))
+    return PaymentPlanner(wallet, order)
 
 
 def _check_permitted(wallet: SyncedWallet, device: str, plan: Plan) -> None:
@@ -300,6 +307,8 @@ def _naming(wallet: SyncedWallet, device: str, payment_id: bytes) -> Iterator[No
     try:
         yield
     except ClusterError as error:
-        if "payment" not in error.facts and wallet.ledger.index.load(payment_id) is not None:
+        if isinstance(earlier := error.facts.get("payment"), PaymentInfo):
+            error.facts = {"payment": shown_info(earlier, device)}
+        elif "payment" not in error.facts and wallet.ledger.index.load(payment_id) is not None:
             error.facts = {"payment": shown_payment(wallet, device, payment_id)}
         raise

@@ -41,6 +41,7 @@ __all__ = [
     "payments",
     "price",
     "short",
+    "shown_info",
     "shown_payment",
     "standing",
 ]
@@ -83,6 +84,11 @@ def shown_payment(wallet: SyncedWallet, device: str, payment_id: bytes) -> Payme
     """Return a stored payment as `device` may see it."""
     state = wallet.ledger.state(payment_id)
     return _shown(payment_info(wallet, state, state.payments[payment_id]), device)
+
+
+def shown_info(info: PaymentInfo, device: str) -> PaymentShown:
+    """Return the facts of any wallet's payment as `device` may see them."""
+    return _shown(info, device)
 
 
 def payments(wallet: SyncedWallet, device: str, wish: payloads.GetPayments) -> payloads.PaymentList:

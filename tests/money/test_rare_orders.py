@@ -104,7 +104,7 @@ def test_the_key_of_a_payment_whose_cancellation_waits_exits_as_withdrawn(pocket
     waiting(pocket, "cancel", *NOW)
     pocket.fault = Waiting("for an owner")
     reply = pocket(*PAY, "--key", "rent", fails=4)
-    assert (reply["outcome"], reply["error"]["code"]) == ("not_paid", "payment-withdrawn")
+    assert (reply["outcome"], reply["error"]["code"]) == ("pending", "payment-withdrawn")
     assert "can still be mined" in reply["error"]["text"]
     assert "nothing was paid" not in reply["error"]["text"]
 

@@ -1,33 +1,37 @@
-"""Chooses between a channel and a swap for an invoice."""
+"""Chooses between a channel and a swap for an invoice, and between the two halves of a link."""
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from contextlib import closing, contextmanager
+import time
 from enum import StrEnum
 
 from msgspec import Struct
 
-from assent._client.channel_money.events import SwapOffered
+from assent._client.channel_money.events import AddressChosen, SwapOffered
+from assent._client.channel_money.orders import channel_order
 from assent._client.channel_overview import channel_wallet_ids
+from assent._client.payments.all_wallets import all_wallets
+from assent._client.payments.bills import Match
 from assent._client.payments.channel_intake import (
     check_channel_wallet,
     check_not_expired,
     fee_cap_msat,
     invoice_of,
+    repeated_payment,
 )
 from assent._client.payments.command import PaymentCommand
-from assent._client.payments.one_way import OtherWallets, live_payment
+from assent._client.payments.following import synced_earlier
+from assent._client.payments.once import check_unpaid
 from assent._client.payments.order import Order
 from assent._client.payments.wording import node_text
-from assent._client.records import wallet_of, wallets_of_client
+from assent._client.records import wallet_of
 from assent._client.session import ClientSession
-from assent._client.state import KnownWallet, SyncedWallet, open_wallet
-from cluster.devices.client_wallets import ClientWallets
+from assent._client.state import KnownWallet, SyncedWallet
 from cluster.errors import ClusterError, ConfigError, Misbehaviour, NoQuorum, PeerError, Refused
+from cluster.records.payments import PaymentKind
 from cluster.wallets.wallet import Wallet
 
-__all__ = ["ChannelQuote", "Via", "has_channel_wallet", "on_wallet", "paying_wallet", "quote"]
+__all__ = ["ChannelQuote", "Via", "has_channel_wallet", "paying_wallet", "prefers_invoice", "quote"]
 
 
 class Via(StrEnum):
@@ -52,12 +56,16 @@ class ChannelQuote(Struct, frozen=True):
 def quote(command: PaymentCommand, order: Order) -> ChannelQuote:
     """Ask the host what an order of `channel_order` would cost. Raise ClusterError if channels cannot pay it now."""
     check_channel_wallet(command.wallet)
+    with all_wallets(command.wallet.ledger) as wallets:
+        if (repeated := repeated_payment(wallets, order)) is not None:
+            command.payment_id = repeated.payment.id
+        check_unpaid(wallets, order)
     return _quote(command.unlock(), command.wallet.known.wallet, order)
 
 
 def has_channel_wallet(wallet: SyncedWallet) -> bool:
     """Return True if this wallet's client has any channel wallet."""
-    return bool(channel_wallet_ids(_wallets(wallet)))
+    return bool(channel_wallet_ids(wallet.ledger.client_wallets()))
 
 
 def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via: Via | None) -> str | None:
@@ -70,16 +78,22 @@ def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via:
     if via is Via.SWAP:
         return None
     wallet, own = command.wallet, command.wallet.known.wallet.charter.name
-    book = _wallets(wallet)
+    book = wallet.ledger.client_wallets()
     names = [name for name in channel_wallet_ids(book) if name == own or not is_named]
     must_use_channel = via is Via.CHANNEL or order.max_fee_msat is not None
     if not names and must_use_channel:
         raise _no_channel_wallet(own if is_named else "")
     if not names:
         return None
-    earlier, is_by_channel = _earlier_payment(wallet, order, names)
-    if earlier and (is_by_channel or not must_use_channel):
-        return earlier if is_by_channel else None
+    earlier = synced_earlier(wallet, order)
+    if earlier is not None and earlier.payment.channel is not None:
+        if earlier.wallet in names or earlier.match is Match.KEY:
+            return earlier.wallet
+    elif earlier is not None and not must_use_channel:
+        return None
+    if earlier is not None or invoice_of(order).expires_s <= time.time():
+        with all_wallets(wallet.ledger) as wallets:  # what is known of an invoice comes before its expiry
+            check_unpaid(wallets, order)
     if must_use_channel and len(names) == 1:
         return names[0]
     able, reason = _first_able(
@@ -92,45 +106,33 @@ def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via:
     return able
 
 
-@contextmanager
-def on_wallet(command: PaymentCommand, name: str, *, key: str | None = None) -> Iterator[PaymentCommand]:
-    """Yield a command for the wallet `name`, with the same user and keys. Errors get `payment` and `outcome`."""
-    wallet, party = command.wallet, command.wallet.ledger.party
-    assert party is not None  # only a client pays
-    if name == wallet.known.wallet.charter.name:
-        yield command
-        return
-    known = KnownWallet.of(wallet_of(_wallets(wallet), name))
-    with open_wallet(wallet.progress, party.datadir, known, party) as other:
-        moved = PaymentCommand(other, command.unlock, command.confirm, command.wait_s)
-        with moved.reporting_outcome(key=key):
-            yield moved
+def prefers_invoice(command: PaymentCommand, order: Order, *, is_named: bool) -> Via | None:
+    """Return the way to pay the invoice of the one link that an order pays, or None to pay its address.
 
-
-def _wallets(wallet: SyncedWallet) -> ClientWallets:
-    assert wallet.ledger.party is not None  # only a client pays
-    with wallet.ledger.locked():
-        return wallets_of_client(wallet.ledger.party)
-
-
-def _earlier_payment(wallet: SyncedWallet, order: Order, names: list[str]) -> tuple[str, bool]:
-    """Return the wallet of the payment that an order repeats, or ""; and True if that goes through channels."""
-    with wallet.ledger.locked(), closing(OtherWallets(wallet.ledger, only_channels=True)) as others:
-        ledgers = {wallet.known.wallet.charter.name: wallet.ledger} | {
-            n: lg for n, lg in others if n in names
-        }
-        for name, ledger in ledgers.items():
-            if order.key is not None and (keyed := ledger.index.with_key(order.key)) is not None:
-                return _way(wallet, name, is_by_channel=ledger.index.channels.load(keyed) is not None)
-        for name, ledger in ledgers.items():
-            if (live := live_payment(ledger, order.reference)) is not None:
-                return _way(wallet, name, is_by_channel=live[1].channel is not None)
-    return "", False
-
-
-def _way(wallet: SyncedWallet, name: str, *, is_by_channel: bool) -> tuple[str, bool]:
-    # A swap of another wallet cannot be resumed from here. That wallet then says why it starts no payment.
-    return name, is_by_channel or name != wallet.known.wallet.charter.name
+    A repeat goes the way of its payment. A new payment goes through channels if they can pay the same amount, and
+    if the order has no option for a transaction.
+    """
+    if order.kind is not PaymentKind.PAY or len(order.outputs) != 1 or not order.links:
+        return None
+    wallet, [link] = command.wallet, order.links
+    is_plain = not (order.again or order.leaf or order.offline or order.coins or order.replaces)
+    if not is_plain or link.sats != link.invoice.amount_sats:
+        return None
+    by_channel = channel_order(order, link.invoice.text, wallet.book.wallet.network)
+    book, own = wallet.ledger.client_wallets(), wallet.known.wallet.charter.name
+    names = [name for name in channel_wallet_ids(book) if name == own or not is_named]
+    if (earlier := synced_earlier(wallet, by_channel)) is not None:
+        if earlier.payment.channel is not None:
+            return Via.CHANNEL if earlier.wallet in names else None
+        is_swap = earlier.payment.record.kind is PaymentKind.INVOICE
+        return Via.SWAP if is_swap and earlier.stands else None
+    if not names or order.fee.rate_kvb or link.invoice.expires_s <= time.time():
+        return None
+    _, reason = _first_able(command, by_channel, [KnownWallet.of(wallet_of(book, n)).wallet for n in names])
+    if reason is None:
+        return Via.CHANNEL
+    wallet.progress(AddressChosen(str(reason)))
+    return None
 
 
 def _first_able(

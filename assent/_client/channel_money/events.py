@@ -8,7 +8,7 @@ from assent._client.payments.wording import msats
 from assent.events import Event, Level
 from cluster.errors import one_line
 
-__all__ = ["ChannelPaymentPlanned", "SwapOffered"]
+__all__ = ["AddressChosen", "ChannelPaymentPlanned", "SwapOffered"]
 
 
 class ChannelPaymentPlanned(Event, frozen=True):
@@ -28,6 +28,17 @@ class ChannelPaymentPlanned(Event, frozen=True):
             f"pay {msats(self.amount_msat)} to {self.payee}{words} through the channels of wallet {self.wallet}; "
             f"fee about {msats(self.fee_msat)}, at most {msats(self.max_fee_msat)}"
         )
+
+
+class AddressChosen(Event, frozen=True):
+    """Channels cannot pay a link's invoice, so the command goes on with its address."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        """Return the reason."""
+        return f"{self.reason}; the link's address can be paid on chain instead"
 
 
 class SwapOffered(Event, frozen=True):

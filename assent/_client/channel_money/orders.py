@@ -27,7 +27,7 @@ def channel_order(order: Order, invoice: str, network: Network, max_fee_msat: in
     if max_fee_msat is not None and not 0 <= max_fee_msat <= 1000 * MAX_MONEY_SATS:
         raise UsageError("the fee cap is negative, or more than all bitcoin", code="invalid-amount")
     return replace(
-        order,
+        order.with_link(invoice, network),
         kind=PaymentKind.INVOICE,
         outputs=(output_of(NODE + parsed.payee, parsed.amount_sats),),
         reference=parsed.payment_hash,

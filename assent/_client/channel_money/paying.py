@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from contextlib import closing
-
 from assent._client.channel_money.events import ChannelPaymentPlanned
-from assent._client.payment_state.model import Payment
 from assent._client.payment_state.reporting import Reporter
+from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import Authority
+from assent._client.payments.bills import Earlier
 from assent._client.payments.channel_intake import (
-    ChannelIntake,
+    channel_records,
+    check_channel_wallet,
     check_new,
     fee_cap_msat,
     invoice_of,
@@ -17,7 +17,7 @@ from assent._client.payments.channel_intake import (
 )
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.events import PaymentResumed
-from assent._client.payments.one_way import OtherWallets, other_way
+from assent._client.payments.once import other_way
 from assent._client.payments.order import Order
 from assent._client.payments.plan import Plan
 from assent._client.payments.results import PaymentResult
@@ -35,9 +35,10 @@ def pay_by_channel(command: PaymentCommand, order: Order) -> PaymentResult:
         ClusterError: with any other class, this call has paid nothing, and has started nothing that still can.
     """
     wallet = command.wallet
-    with wallet.ledger.locked(), closing(OtherWallets(wallet.ledger)) as others:
-        if (repeated := repeated_payment(wallet, order)) is None:
-            check_new(wallet, order, others)
+    check_channel_wallet(wallet)
+    with all_wallets(wallet.ledger) as wallets:
+        if (repeated := repeated_payment(wallets, order)) is None:
+            check_new(wallets, order)
     from assent._client.channels.news_line import news_line
     from assent._client.channels.paying import ask_quote, settle
 
@@ -55,25 +56,24 @@ def pay_by_channel(command: PaymentCommand, order: Order) -> PaymentResult:
 
 def _store(command: PaymentCommand, order: Order) -> Plan:
     wallet, authority = command.wallet, Authority.of(command.unlock(), command.wallet.ledger.wallet_id)
-    with wallet.ledger.locked(), closing(OtherWallets(wallet.ledger)) as others:
-        if (repeated := repeated_payment(wallet, order)) is not None:  # another command was faster
+    with all_wallets(wallet.ledger) as wallets:
+        if (repeated := repeated_payment(wallets, order)) is not None:  # another command was faster
             return _resume(command, order, repeated)
-        payment, ordered = ChannelIntake(wallet, authority, others).start(order, b"")
-        wallet.ledger.append([payment, ordered])
+        payment, records = channel_records(wallets, authority, order, b"")
+        wallet.ledger.append(records)
         command.note_stored(payment.id, was_paid=False)
         Reporter(wallet.ledger).report_channels()
     return Plan(Role.PAY, payment, wallet.ledger.revision, is_new=True)
 
 
-def _resume(command: PaymentCommand, order: Order, payment: Payment) -> Plan:
+def _resume(command: PaymentCommand, order: Order, earlier: Earlier) -> Plan:
     """Return the plan that follows a stored payment. Raise Refused if an order without a key finds it paid."""
     wallet = command.wallet
-    state, is_keyed = wallet.ledger.state_of(payment.id), order.key is not None
-    payment = state.payments[payment.id]
+    state, payment, is_keyed = earlier.state, earlier.payment, order.key is not None
     was_paid = state.has_paid(payment)
     command.note_stored(payment.id, was_paid=was_paid)
     if was_paid and not is_keyed:
-        raise other_way(state, payment, wallet.known.wallet.charter.name)
+        raise other_way(earlier)
     if not (was_paid or state.is_final(payment)):
         wallet.progress(PaymentResumed(payment.short_id, "", is_keyed))
     return Plan(Role.PAY, payment.record, wallet.ledger.revision, was_broadcast=was_paid)

@@ -14,6 +14,7 @@ from assent._client.lightning.status import POLL_S, next_step, provider_status, 
 from assent._client.lightning.swaps import SwapInfo, swap_info
 from assent._client.payment_state.model import InvoiceStage
 from assent._client.payments.command import PaymentCommand
+from assent._client.payments.following import at_repeated
 from assent._client.payments.order import Order
 from assent._client.payments.results import Outcome, PaymentInfo
 from assent._client.state import SyncedWallet
@@ -38,7 +39,9 @@ class InvoicePayment:
     def planner(self, wallet: SyncedWallet) -> InvoicePlanner:
         """Return the planner of the lockup. It gets and stores a verified offer if it needs a new transaction."""
         invoice = self.invoice
-        order = replace(self.order, reference=invoice.payment_hash, expires_ms=invoice.expires_s * 1000)
+        order = replace(
+            self.order, reference=invoice.payment_hash, expires_ms=invoice.expires_s * 1000, swapped=invoice
+        )
         return InvoicePlanner(wallet, order, invoice=invoice, provider=self.provider)
 
 
@@ -61,6 +64,11 @@ def pay_invoice(command: PaymentCommand, payment: InvoicePayment) -> PaidInvoice
         Waiting: the coins were sent, but the preimage has not appeared yet.
         PeerError: the provider never paid, and the coins are being refunded.
     """
+    with at_repeated(command, payment.planner(command.wallet).order) as holder:
+        return _pay(holder, payment)
+
+
+def _pay(command: PaymentCommand, payment: InvoicePayment) -> PaidInvoice:
     wallet, invoice, planner = command.wallet, payment.invoice, payment.planner(command.wallet)
     was_paid, deadline = _is_delivered(wallet, invoice), time.monotonic() + command.wait_s
     command.prepare(planner)

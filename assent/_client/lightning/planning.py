@@ -10,7 +10,8 @@ from assent._client.lightning.offers import check_payable, check_same_invoice, o
 from assent._client.lightning.status import refresh_reports
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.upkeep import refresh
-from assent._client.payments.one_way import check_not_by_channel, other_way
+from assent._client.payments.bills import Earlier, Match
+from assent._client.payments.once import other_way
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.plan import Plan
 from assent._client.payments.repeats import Repeat
@@ -39,10 +40,9 @@ class InvoicePlanner(PaymentPlanner):
     def repeat(self) -> Repeat:
         """Return how the order relates to earlier payments. Raise if it means one that goes through channels."""
         repeat = PaymentPlanner.repeat(self)
-        if repeat.match is None:
-            check_not_by_channel(self.wallet.ledger, self.invoice.payment_hash)
-        elif repeat.match.channel is not None:
-            raise other_way(repeat.state, repeat.match, self.wallet.known.wallet.charter.name)
+        if repeat.match is not None and repeat.match.channel is not None:
+            name = self.wallet.known.wallet.charter.name
+            raise other_way(Earlier(name, True, repeat.state, repeat.match, Match.INVOICE))
         return repeat
 
     def __call__(self, earlier: Plan | None = None) -> Plan:

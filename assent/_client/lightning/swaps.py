@@ -9,9 +9,13 @@ from msgspec import Struct
 from assent._client.lightning.invoices import InvoiceInfo
 from assent._client.lightning.offers import offer_for, sync_swaps
 from assent._client.lightning.status import next_step, provider_status, refresh_reports
+from assent._client.payments.all_wallets import all_wallets
+from assent._client.payments.once import check_unpaid
+from assent._client.payments.order import Order
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.errors import UsageError
+from cluster.records.payments import PaymentKind
 from cluster.walletdb.states import SwapState
 from cluster.walletdb.swaps import StoredSwap
 from taproot import Invoice, script_to_address
@@ -62,6 +66,8 @@ class SwapInfo:
 
 def get_offer(wallet: SyncedWallet, invoice: Invoice, provider: str) -> SwapInfo:
     """Get, verify and store a provider's offer for an invoice, without funding it."""
+    with all_wallets(wallet.ledger) as wallets:
+        check_unpaid(wallets, Order(PaymentKind.INVOICE, reference=invoice.payment_hash, swapped=invoice))
     return swap_info(wallet, offer_for(wallet, invoice, provider))
 
 

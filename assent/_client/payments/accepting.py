@@ -6,21 +6,22 @@ import os
 import time
 from collections import Counter
 from collections.abc import Sequence
-from contextlib import closing
 from dataclasses import dataclass
 from functools import cached_property
 
-from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment, life_ms
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payment_state.turns import TURN_S
+from assent._client.payments import bills
+from assent._client.payments.all_wallets import AllWallets, all_wallets
 from assent._client.payments.authority import Authority
-from assent._client.payments.channel_intake import ChannelIntake
-from assent._client.payments.errors import already_paid
-from assent._client.payments.one_way import OtherWallets
+from assent._client.payments.bills import Match
+from assent._client.payments.channel_intake import channel_records, check_channel_wallet, repeated_payment
+from assent._client.payments.errors import already_paid, in_other_wallet
+from assent._client.payments.once import checked_repeat
 from assent._client.payments.order import Order
-from assent._client.payments.repeats import exact_id, find_repeat
-from assent._client.payments.results import PaymentInfo, payment_info
+from assent._client.payments.repeats import Repeat
+from assent._client.payments.results import PaymentInfo, payment_info, stored_info
 from assent._client.state import SyncedWallet
 from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
 from cluster.messages.codec import decode, encode
@@ -64,7 +65,7 @@ def accept(
 
     An error in the result means that this submission stored nothing. If the call raises, any of them may be stored.
     """
-    results = list[tuple[bytes, bool] | ClusterError]()
+    results = list[tuple[bytes, bool] | Accepted | ClusterError]()
     while len(results) < len(submissions):
         results += _store_some(wallet, authority, submissions[len(results) :])
     state = wallet.ledger.state_of(*(result[0] for result in results if isinstance(result, tuple)))
@@ -78,15 +79,15 @@ def accept(
 
 def _store_some(
     wallet: SyncedWallet, authority: Authority, submissions: Sequence[Submission]
-) -> list[tuple[bytes, bool] | ClusterError]:
+) -> list[tuple[bytes, bool] | Accepted | ClusterError]:
     """Store as many of the first submissions as one turn at the client's lock allows, and at least one."""
-    results = list[tuple[bytes, bool] | ClusterError]()
-    with wallet.ledger.locked(), closing(OtherWallets(wallet.ledger)) as others:
-        intake, end = _Intake(wallet, authority, others), time.monotonic() + TURN_S
+    results = list[tuple[bytes, bool] | Accepted | ClusterError]()
+    with all_wallets(wallet.ledger) as wallets:
+        intake, end = _Intake(wallet, authority, wallets), time.monotonic() + TURN_S
         for submission in submissions:
             if intake.depends_on_commit(submission.order):
                 intake.store()  # this submission may depend on an earlier one
-                intake = _Intake(wallet, authority, others)
+                intake = _Intake(wallet, authority, wallets)
             try:
                 results.append(intake.add(submission))
             except ClusterError as error:
@@ -120,24 +121,42 @@ def check_outputs(order: Order) -> None:
 class _Intake:
     """The submissions of one commit. The caller holds the client's lock."""
 
-    def __init__(self, wallet: SyncedWallet, authority: Authority, others: OtherWallets) -> None:
-        self._wallet, self._authority = wallet, authority
+    def __init__(self, wallet: SyncedWallet, authority: Authority, wallets: AllWallets) -> None:
+        self._wallet, self._authority, self._wallets = wallet, authority, wallets
         self._records: list[Body] = []
         self._queued = Counter[bytes]()
         self._owed_sats = 0
         self._keys: set[str | None] = set()
         self._has_retry = False
-        self._channels = ChannelIntake(wallet, authority, others)
+        self._hashes: set[bytes] = set()
+        self._has_channel_payment = False
 
     def depends_on_commit(self, order: Order) -> bool:
         """Return True if the order may mean, or be affected by, a payment that is not stored yet."""
-        return order.key in self._keys or self._has_retry or order.reference in self._channels.hashes
+        shares_invoice = any(invoice.payment_hash in self._hashes for invoice in order.invoices)
+        return order.key in self._keys or self._has_retry or shares_invoice
 
-    def add(self, submission: Submission) -> tuple[bytes, bool]:
-        """Return the id of the payment that a submission means, and whether it is new."""
+    def add(self, submission: Submission) -> tuple[bytes, bool] | Accepted:
+        """Return the id of the payment that a submission means and whether it is new, or another wallet's payment."""
         order, token = submission.order, submission.token
+        if token is not None:
+            _check_not_revoked(self._wallet, token)
+        if order.invoice is not None:
+            check_channel_wallet(self._wallet)
+        self._check_retried(order)
+        if (earlier := bills.earlier_payment(self._wallets, order)) is not None and not earlier.is_here:
+            is_invoice = earlier.match is Match.INVOICE  # that refusal shows no amount and no txid
+            if token is not None and token.wallet_id and not is_invoice:
+                raise in_other_wallet()
+            if earlier.match is Match.KEY:
+                ledger = self._wallets[earlier.wallet]
+                return Accepted(stored_info(ledger, earlier.state, earlier.payment), is_new=False)
         if order.invoice is not None and order.key is not None:
             return self._add_invoice(order, token)
+        return self._add_outputs(submission)
+
+    def _add_outputs(self, submission: Submission) -> tuple[bytes, bool]:
+        order, token = submission.order, submission.token
         if (
             order.key is None
             or order.kind is not PaymentKind.PAY
@@ -146,30 +165,27 @@ class _Intake:
             or order.offline
         ):
             raise UsageError("only a plain payment with a key can be queued", code="invalid-payment")
-        if token is not None:
-            _check_not_revoked(self._wallet, token)
-        self._check_retried(order)
-        repeat = find_repeat(self._wallet.ledger, order, lambda state: False, for_draft=False)
+        repeat = checked_repeat(self._wallets, order, lambda state: False, for_draft=False)
         if repeat.match is not None and repeat.is_too_late:
             raise already_paid(repeat.state, repeat.match, "nothing more was paid")
         if repeat.match is not None:
             return repeat.match.id, False
         check_outputs(order)
         if token is not None:
-            self._check_token(token, repeat.replaces if order.replaces else None)
+            self._check_token(token, (repeat.replaces or repeat.elsewhere) if order.replaces else None)
         self._check_funds(order)
-        return self._queue(submission, repeat.state, repeat.replaces), True
+        return self._queue(submission, repeat), True
 
     def _add_invoice(self, order: Order, token: TokenRecord | None) -> tuple[bytes, bool]:
-        if token is not None:
-            _check_not_revoked(self._wallet, token)
-        if (repeated := self._channels.repeated(order)) is not None:
-            return repeated.id, False
+        if (repeated := repeated_payment(self._wallets, order)) is not None:
+            return repeated.payment.id, False
         if token is not None:
             self._check_token(token, None)
         token_id = b"" if token is None else token.id
-        payment, instructed = self._channels.start(order, token_id)
-        self._records += payment, instructed
+        payment, records = channel_records(self._wallets, self._authority, order, token_id)
+        self._records += records
+        self._hashes.add(order.reference)
+        self._has_channel_payment = True
         self._queued[token_id] += 1
         self._keys.add(order.key)
         return payment.id, True
@@ -178,15 +194,15 @@ class _Intake:
         """Commit the new payments."""
         if self._records:
             self._wallet.ledger.append(self._records)
-        if self._channels.hashes:
+        if self._has_channel_payment:
             Reporter(self._wallet.ledger).report_channels()
 
     def _check_retried(self, order: Order) -> None:
         """Raise UsageError unless a new payment's `replaces` can only mean the payment that the program intends."""
-        ledger = self._wallet.ledger
-        if order.replaces is None or ledger.index.with_key(order.key or "") is not None:
+        if order.replaces is None or any(self._wallets.with_key(order.key or "")):
             return
-        if ledger.index.members(bytes.fromhex(exact_id(ledger, order.replaces))):
+        holder, retried_id = self._wallets.named(order.replaces, is_exact=True)
+        if self._wallets[holder].index.members(retried_id):
             raise UsageError(
                 "`replaces` names a whole batch; give the key or the id of the payment to retry",
                 code="invalid-payment",
@@ -230,9 +246,10 @@ class _Intake:
             frozen_sats = sum(coin.amount_sats for coin in held if str(coin.outpoint) in frozen)
             return sum(book.totals()) - frozen_sats - wallet.ledger.index.queue.owed_sats()
 
-    def _queue(self, submission: Submission, state: PaymentState, retried: Payment | None) -> bytes:
+    def _queue(self, submission: Submission, repeat: Repeat) -> bytes:
+        state, retried = repeat.state, repeat.replaces
         order, token_id = submission.order, b"" if submission.token is None else submission.token.id
-        deadline_ms, replaces = state.now_ms + life_ms(offline=False), b"" if retried is None else retried.id
+        deadline_ms, replaces = state.now_ms + life_ms(offline=False), repeat.replaced_id
         payment = order.record(os.urandom(16), state.now_ms, order.fee.rate_kvb or 0, deadline_ms, replaces)
         # A batch can conflict with only one earlier payment, so a retry that needs the conflict rule goes alone.
         batch = submission.batch and (retried is None or not state.guards(retried))
@@ -242,11 +259,12 @@ class _Intake:
             decode(encode(payment), PaymentRecord), decode(encode(queued), QueuedRecord)
         except ValueError as error:
             raise UsageError(f"invalid payment: {error}", code="invalid-payment") from None
-        self._records += payment, self._authority.sign(payment, queued)
+        self._records += payment, self._authority.sign(payment, queued), *order.link_records(payment)
+        self._hashes.update(invoice.payment_hash for invoice in order.invoices)
         self._queued[token_id] += 1
         self._owed_sats += sum(output.sats for output in order.outputs)
         self._keys.add(order.key)
-        self._has_retry |= retried is not None
+        self._has_retry |= bool(replaces)
         return payment.id
 
 

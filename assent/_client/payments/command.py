@@ -6,10 +6,11 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
-from functools import cache
+from functools import cache, partial
 
 from assent._client.coordinator import require_coordinator
 from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.errors import stop_error
@@ -60,6 +61,7 @@ class PaymentCommand:
         confirm: asks the user to confirm the summary, and raises if they do not. None if nobody is at a terminal.
         wait_s: how long to wait for approvals and for the confirmation.
         payment_id: the payment that the command is about, once that is known.
+        only_follows: the user did not choose this wallet, so the command starts no on-chain payment in it.
     """
 
     wallet: SyncedWallet
@@ -67,8 +69,10 @@ class PaymentCommand:
     confirm: Callable[[], None] | None = None
     wait_s: float = 0
     payment_id: bytes | None = None
+    only_follows: bool = False
     _was_broadcast: bool | None = None
     _is_again: bool = False
+    _retried_id: bytes = b""
     _deadline: float = field(init=False)
 
     def __post_init__(self) -> None:
@@ -91,10 +95,24 @@ class PaymentCommand:
             elif info is not None:
                 outcome = outcome_of(info, was_broadcast=self._was_broadcast is not False)
             else:
-                is_used = key and key.isprintable() and self.wallet.ledger.index.with_key(key) is not None
-                outcome = None if needs_payment or is_used else Outcome.NOT_PAID
+                outcome = None if needs_payment or self._may_be_used(key) else Outcome.NOT_PAID
+                self._name_retried(error)
             error.facts = {"payment": info, "outcome": outcome, **error.facts}
             raise
+
+    def _name_retried(self, error: ClusterError) -> None:
+        """Say in the error of a retry that was not stored if the payment that it retries can still pay the bill."""
+        state = self.wallet.ledger.state_of(self._retried_id)
+        retried = state.payments.get(self._retried_id)
+        if retried is not None and not state.is_final(retried) and error.code != "earlier-attempt-pending":
+            error.args = (f"{error}; the stopped payment {retried.short_id} can still be mined",)
+
+    def _may_be_used(self, key: str | None) -> bool:
+        if not key:
+            return False
+        with suppress(ClusterError), all_wallets(self.wallet.ledger) as wallets:
+            return any(wallets.with_key(key))
+        return True
 
     def info(self) -> PaymentInfo | None:
         """Return the facts of the command's payment, or None if it has none."""
@@ -138,6 +156,7 @@ class PaymentCommand:
         self.payment_id = None
         repeat = planner.repeat()
         self.payment_id = None if repeat.match is None else repeat.match.id
+        self._retried_id = repeat.replaced_id
         return repeat
 
     def instruct(self, planner: Planner) -> Plan:
@@ -183,6 +202,7 @@ class PaymentCommand:
 
     def _instruct_once(self, planner: Planner) -> Plan:
         refresh(self.wallet.ledger)
+        planner = partial(_without_start, planner) if self.only_follows else planner
         plan = planner(None)
         if self.confirm is not None:
             started = time.monotonic()
@@ -284,3 +304,12 @@ class PaymentCommand:
         """Return what happens next to the stored payment, and how to stop it."""
         assert self.payment_id is not None
         return next_steps(self.wallet, self.payment_id, is_again=self._is_again)
+
+
+def _without_start(planner: Planner, earlier: Plan | None) -> Plan:
+    if (plan := planner(earlier)).is_new:
+        raise StateError(
+            "this repeats a payment of another wallet, which cannot go on as it is; repeat it there, or cancel it",
+            code="concurrent-payment",
+        )
+    return plan

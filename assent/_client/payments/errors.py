@@ -5,10 +5,11 @@ from __future__ import annotations
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment
 from assent._client.payments.wording import date_of, explain_stage, explain_stop, shown_txid
-from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, PeerError, Refused
+from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, PeerError, Refused, UsageError
 from cluster.records.payments import StopReason, StopRecord
+from policy.profile.wording import shown
 
-__all__ = ["already_paid", "channel_failure", "stop_error", "trouble_error"]
+__all__ = ["already_paid", "channel_failure", "in_other_wallet", "key_reused", "stop_error", "trouble_error"]
 
 
 def already_paid(state: PaymentState, payment: Payment, advice: str, *, lead: str = "") -> ClusterError:
@@ -26,6 +27,24 @@ def already_paid(state: PaymentState, payment: Payment, advice: str, *, lead: st
     return AlreadyPaid(
         f"{lead}this was already paid, by payment {payment.short_id} of {date_of(payment.record.at_ms)}, {how}; "
         f"{advice}"
+    )
+
+
+def key_reused(payment: Payment, wallet: str = "") -> UsageError:
+    """Return the error for an order that has the key of `payment`, but pays something else."""
+    where = f" of wallet {wallet}" if wallet else ""
+    return UsageError(
+        f"the key {shown(payment.record.key, 128)} belongs to payment {payment.short_id}{where}, which has other "
+        "payees or amounts; give each payment its own key",
+        code="key-reused",
+    )
+
+
+def in_other_wallet() -> UsageError:
+    """Return the error for a token that is limited to one wallet, and names a payment of another."""
+    return UsageError(
+        "that key belongs to a payment of a wallet that this token cannot see; it may be paid, so ask the owner",
+        code="key-reused",
     )
 
 

@@ -2,23 +2,37 @@
 
 from __future__ import annotations
 
-from dataclasses import dataclass, field
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field, replace
 
 from assent._client.fees import Fee
+from assent._client.payees import Payee
 from assent._client.payment_state.model import fingerprint
 from cluster.errors import UsageError
+from cluster.inputs.destinations import read_destination
 from cluster.messages.types import MAX_NOTE_CHARS
 from cluster.records.payments import (
     MAX_KEY_CHARS,
     MAX_NAME_CHARS,
     Origin,
     PaymentKind,
+    PaymentLinkRecord,
     PaymentOutput,
     PaymentRecord,
 )
-from taproot import MAX_INPUTS, Invoice, OutPoint
+from taproot import MAX_INPUTS, Invoice, Network, OutPoint
 
-__all__ = ["Order", "output_of"]
+__all__ = ["Link", "Order", "output_of"]
+
+
+@dataclass(frozen=True, slots=True)
+class Link:
+    """One bill that can be paid in two ways: by an output, or by an invoice. `sats` is 0 if all funds are sent."""
+
+    script: bytes
+    sats: int
+    invoice: Invoice
 
 
 @dataclass(frozen=True, slots=True)
@@ -38,6 +52,9 @@ class Order:
         most: the most coins that a consolidation merges.
         invoice: the invoice to pay through channels; None for any other payment, also one by a swap.
         max_fee_msat: the most that its routing may cost, or None for the default.
+        swapped: the invoice to pay by a swap, if any.
+        links: the links that the order pays, by either half.
+        is_move: the order is a part of a wallet move, whose key counts only in that wallet.
     """
 
     kind: PaymentKind
@@ -57,6 +74,9 @@ class Order:
     most: int = MAX_INPUTS
     invoice: Invoice | None = None
     max_fee_msat: int | None = None
+    swapped: Invoice | None = None
+    links: tuple[Link, ...] = ()
+    is_move: bool = False
 
     def __post_init__(self) -> None:
         # An empty key is usually a script's unset variable, and must not silently mean "no key".
@@ -71,6 +91,37 @@ class Order:
     def fingerprint(self) -> bytes:
         """The hash that this order shares with equal payments."""
         return fingerprint(self.kind, self.outputs, self.reference)
+
+    @property
+    def invoices(self) -> list[Invoice]:
+        """The invoices that this order settles, in whatever way."""
+        direct = self.invoice or self.swapped
+        return [link.invoice for link in self.links] if direct is None else [direct]
+
+    def paying(self, payees: Sequence[Payee]) -> Order:
+        """Return the order with the outputs and the links of `payees`. Raise UsageError if two share an invoice."""
+        links = tuple(Link(p.script, p.sats, p.invoice) for p in payees if p.invoice is not None)
+        if len({link.invoice.payment_hash for link in links}) < len(links):
+            raise UsageError(
+                "two links have the same Lightning invoice; give it once", code="invalid-payment"
+            )
+        return replace(self, outputs=tuple(output_of(p.script, p.sats, p.name) for p in payees), links=links)
+
+    def with_link(self, text: str, network: Network) -> Order:
+        """Return the order for the invoice in `text`, with the other half if that is a link with a valid address."""
+        with suppress(UsageError):
+            place = read_destination(text, network, "the link")
+            if place.invoice is not None:
+                return replace(self, links=(Link(place.script, place.invoice.amount_sats, place.invoice),))
+        return self
+
+    def link_records(self, payment: PaymentRecord) -> list[PaymentLinkRecord]:
+        """Return the records to store with a new payment. An output of less than an invoice does not settle it."""
+        return [
+            PaymentLinkRecord(payment.at_ms, payment.id, link.invoice.payment_hash, link.script, link.sats)
+            for link in self.links
+            if not 0 < link.sats < link.invoice.amount_msat // 1000
+        ]
 
     def record(
         self, payment_id: bytes, at_ms: int, rate_kvb: int, deadline_ms: int, replaces: bytes = b""

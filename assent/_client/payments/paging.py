@@ -6,11 +6,14 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from assent._client.payment_state.model import Status
+from assent._client.payments.all_wallets import all_wallets
+from assent._client.payments.errors import in_other_wallet
 from assent._client.payments.results import PaymentInfo, payment_info
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
+from cluster.records.tokens import TokenRecord
 
-__all__ = ["Page", "page_of_payments", "payment_with_id"]
+__all__ = ["Page", "page_of_payments", "payment_with_id", "wallet_with_id", "wallet_with_key"]
 
 _MOST_EXAMINED = 500
 _LOADED_TOGETHER = 50
@@ -29,6 +32,28 @@ def payment_with_id(wallet: SyncedWallet, payment_id: bytes) -> PaymentInfo:
     if payment_id not in state.payments:
         raise _unknown()
     return payment_info(wallet, state, state.payments[payment_id])
+
+
+def wallet_with_id(wallet: SyncedWallet, token: TokenRecord, payment_id: bytes) -> str | None:
+    """Return the name of the wallet with this payment, if that is another one and the token may see it."""
+    if token.wallet_id or wallet.ledger.index.load(payment_id) is not None:
+        return None
+    with all_wallets(wallet.ledger) as wallets:
+        return next((name for name, ledger in wallets if ledger.index.load(payment_id)), None)
+
+
+def wallet_with_key(wallet: SyncedWallet, token: TokenRecord, key: str) -> str | None:
+    """Return the name of the wallet whose payment has this key, if that is another one.
+
+    Raise UsageError if the token cannot see it, since a program takes "no payment" for "not paid".
+    """
+    if wallet.ledger.index.with_key(key) is not None:
+        return None
+    with all_wallets(wallet.ledger) as wallets:
+        holder = next((name for name, _ in wallets.with_key(key) if name != wallets.here), None)
+    if holder is not None and token.wallet_id:
+        raise in_other_wallet()
+    return holder
 
 
 def page_of_payments(

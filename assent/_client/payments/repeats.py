@@ -1,4 +1,4 @@
-"""Decides whether an order repeats an earlier payment, and which stopped payment a new one replaces."""
+"""Decides whether an order repeats a payment of its own wallet, and which stopped payment a new one replaces."""
 
 from __future__ import annotations
 
@@ -10,9 +10,11 @@ from assent._client.payment_state.duplicates import paid_for
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Payment
+from assent._client.payments.all_wallets import AllWallets, all_wallets
+from assent._client.payments.errors import key_reused
 from assent._client.payments.order import Order
 from cluster.errors import UsageError
-from cluster.records.payments import Origin, PaymentKind
+from cluster.records.payments import PaymentKind
 from policy.profile.wording import shown
 
 __all__ = [
@@ -21,14 +23,15 @@ __all__ = [
     "exact_id",
     "find_named",
     "find_repeat",
+    "is_repeated",
     "retry_of",
     "was_broadcast",
 ]
 
 _Load = Callable[..., PaymentState]
 
-_WHOLE_ID = re.compile(r"[0-9a-fA-F]{32}|[0-9a-fA-F]{64}")
-_SHOWN_ID = re.compile(r"[0-9a-f]{12,32}")
+_SHOWN_ID = re.compile(r"[0-9a-fA-F]{12,64}")
+_PAYMENT_ID = re.compile(r"[0-9a-f]{32}")
 
 _MOVING = (PaymentKind.SWEEP, PaymentKind.CONSOLIDATE)
 """The kinds of payment that move whatever coins there are, so that a repeat may have new ones to move."""
@@ -39,27 +42,39 @@ class Repeat:
     """How an order relates to earlier payments.
 
     `match` is the payment that the order means, or None if the order starts a new one. `is_too_late` means that the
-    match is paid and the order must fail. `replaces` is the stopped payment that a new one retries.
+    match is paid and the order must fail. `replaces` is the stopped payment that a new one retries. Failing that,
+    it retries `elsewhere`, which has ended in another wallet.
     """
 
     state: PaymentState
     match: Payment | None = None
     is_too_late: bool = False
     replaces: Payment | None = None
+    elsewhere: Payment | None = None
+
+    @property
+    def replaced_id(self) -> bytes:
+        """The id that a new payment's record names as replaced, or empty bytes."""
+        replaced = self.replaces or self.elsewhere
+        return b"" if replaced is None else replaced.id
 
 
 def find_repeat(
-    ledger: Ledger, order: Order, has_coins_to_move: Callable[[PaymentState], bool], *, for_draft: bool = True
+    ledger: Ledger,
+    order: Order,
+    has_coins_to_move: Callable[[PaymentState], bool],
+    retried_id: bytes,
+    *,
+    for_draft: bool = True,
 ) -> Repeat:
     """Apply the repeat rules to an order. Raise UsageError if its key or `replaces` contradicts the records.
 
+    `retried_id` is what `order.replaces` means.
     Unless it is `for_draft`, the result's state has only the payments concerned.
     """
     load: _Load = ledger.state if for_draft else ledger.state_of
     if order.key is not None and (keyed := ledger.index.with_key(order.key)) is not None:
         return _by_key(load(keyed), keyed, order)
-    if order.key is not None and order.origin is not Origin.TERMINAL:
-        check_hides_no_id(ledger, order.key)
     # A new key asks for a new payment, and so does `replaces`, but nothing can pay an invoice twice.
     is_new = (order.key is not None or order.replaces is not None) and order.kind is not PaymentKind.INVOICE
     for state, payment in _loaded(load, () if is_new else ledger.index.equal(order.fingerprint)):
@@ -69,7 +84,7 @@ def find_repeat(
                 return repeat
             break
     if order.replaces is not None:
-        return _retry(ledger, load, order, find_named(ledger, order.replaces))
+        return _retry(ledger, load, order, retried_id)
     for state, payment in _loaded(load, ledger.index.stopped(order.fingerprint)):
         if (order.key is not None or order.again) and ledger.refused.bar_retry(state, payment):
             continue  # this is another bill, and the conflict would only get it refused too
@@ -78,23 +93,24 @@ def find_repeat(
     return Repeat(load())
 
 
-def check_hides_no_id(ledger: Ledger, key: str) -> None:
+def check_hides_no_id(wallets: AllWallets, key: str) -> None:
     """Raise UsageError if a new key would make `assent cancel ID` mean another payment than the one with that id."""
-    if _SHOWN_ID.fullmatch(key) and any(found.hex().startswith(key) for found in ledger.index.named(key)):
+    if _SHOWN_ID.fullmatch(key.strip()) and any(wallets.starting_with(key)):
         raise UsageError(
-            "a key must not be the id of another payment; add a prefix to it", code="invalid-key"
+            "a key must not be the id or txid of another payment; add a prefix to it", code="invalid-key"
         )
 
 
 def _by_key(state: PaymentState, payment_id: bytes, order: Order) -> Repeat:
     payment = state.payments[payment_id]
     if payment.fingerprint != order.fingerprint:
-        raise UsageError(
-            f"the key {shown(order.key or '', 128)} belongs to payment {payment.short_id}, which has other payees or "
-            "amounts; give each payment its own key",
-            code="key-reused",
-        )
+        raise key_reused(payment)
     return Repeat(state, payment)
+
+
+def is_repeated(state: PaymentState, payment: Payment, order: Order) -> bool:
+    """Return True if an order without a key means `payment`, the newest equal one that is open or confirmed."""
+    return _without_key(state, payment, order) is not None
 
 
 def _without_key(state: PaymentState, payment: Payment, order: Order) -> Repeat | None:
@@ -115,7 +131,8 @@ def _retry(ledger: Ledger, load: _Load, order: Order, named_id: bytes) -> Repeat
     while (later := retry_of(ledger, ids[-1])) is not None and later not in ids:
         ids.append(later)
     state = load(ids[-1])
-    last = state.payments[ids[-1]]
+    if (last := state.payments.get(ids[-1])) is None:  # it is another wallet's
+        return Repeat(state)
     is_repeat = len(ids) > 1 and order.key is None and last.fingerprint == order.fingerprint
     if is_repeat and (state.status(last) in OPEN or state.confirmations(last)):
         return Repeat(state, last, is_too_late=state.is_final(last))
@@ -147,37 +164,30 @@ def was_broadcast(state: PaymentState, payment: Payment) -> bool:
 
 
 def find_named(ledger: Ledger, name: str) -> bytes:
-    """Return the id of the payment that `name` means: its key, or the start of its id or of an attempt's txid.
-
-    Raise UsageError unless exactly one payment matches.
-    """
-    keyed = ledger.index.with_key(name) if name.isprintable() else None
-    # A short key such as 1001 may also be the start of some txid, but is far less likely to mean that.
-    matches = [keyed] if keyed is not None else ledger.index.named(name)
-    if len(matches) == 1:
+    """Return the id of this wallet's payment that `name` means; see `AllWallets.named`. Raise UsageError if none."""
+    # Neither can mean another wallet's payment, so these need no lock.
+    if _PAYMENT_ID.fullmatch(name) and (matches := ledger.index.named(name)):
         return matches[0]
-    if matches:
+    if (
+        name.isprintable()
+        and not _SHOWN_ID.fullmatch(name.strip())
+        and (keyed := ledger.index.with_key(name))
+    ):
+        return keyed
+    with all_wallets(ledger) as wallets:
+        holder, payment_id = wallets.named(name)
+    if holder != wallets.here:
         raise UsageError(
-            f"several payments start with {shown(name, 64)}; give more digits", code="ambiguous-id"
+            f"payment '{shown(name, 128)}' belongs to wallet {holder}; add `--wallet {holder}`",
+            code="unknown-payment",
         )
-    raise UsageError(
-        f"this wallet has no payment with the id, txid or key '{shown(name, 128)}'; see `assent payments`",
-        code="unknown-payment",
-    )
+    return payment_id
 
 
 def exact_id(ledger: Ledger, name: str) -> str:
-    """Return the id of the payment with this key, whole id or whole txid. Raise UsageError if there is none.
-
-    A person may type the first digits of an id. A program's unknown key, such as 1042, must not match that way.
-    """
-    is_key = name.isprintable() and bool(name) and ledger.index.with_key(name) is not None
-    if not is_key and not _WHOLE_ID.fullmatch(name):
-        raise UsageError(
-            f"this wallet has no payment with the key, id or txid '{shown(name, 128)}'",
-            code="unknown-payment",
-        )
-    return find_named(ledger, name).hex()
+    """Return the id of any wallet's payment with this key, whole id or whole txid. Raise UsageError if none."""
+    with all_wallets(ledger) as wallets:
+        return wallets.named(name, is_exact=True)[1].hex()
 
 
 def _loaded(load: _Load, payment_ids: Iterable[bytes]) -> Iterator[tuple[PaymentState, Payment]]:

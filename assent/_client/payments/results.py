@@ -10,6 +10,7 @@ from assent._client.payment_state.by_channel import ByChannel
 from assent._client.payment_state.duplicates import reported_stop
 from assent._client.payment_state.invoices import channel_stage, preimage_of
 from assent._client.payment_state.labels import payment_label
+from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, InvoiceStage, Payment, Status
 from assent._client.payments.repeats import retry_of
@@ -40,6 +41,7 @@ __all__ = [
     "outcome_of",
     "payment_info",
     "payment_result",
+    "stored_info",
 ]
 
 
@@ -174,8 +176,13 @@ def outcome_of(info: PaymentInfo, *, was_broadcast: bool) -> Outcome:
 
 def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) -> PaymentInfo:
     """Return the facts of a payment."""
+    return stored_info(wallet.ledger, state, payment)
+
+
+def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> PaymentInfo:
+    """Return the facts of a payment, for a caller that has opened only its wallet's ledger."""
     if payment.channel is not None:
-        return _channel_info(wallet, state, payment, payment.channel)
+        return _channel_info(ledger, state, payment, payment.channel)
     record, status, txid = payment.record, state.status(payment), state.paying_txid(payment)
     stop, stage = (
         None if state.confirmations(payment) else reported_stop(state, payment),
@@ -188,7 +195,7 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
     explanation = explain_stop(stop) if stop else explain_stage(payment, stage) or explain_queued(carrier)
     if status is Status.CANCELLING:
         explanation = "it can still be mined instead of its cancellation"
-    retry = None if payment.stop is None or payment.members else retry_of(wallet.ledger, payment.id)
+    retry = None if payment.stop is None or payment.members else retry_of(ledger, payment.id)
     return PaymentInfo(
         id=record.id.hex(),
         key=record.key or None,
@@ -199,10 +206,10 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
         final=state.is_final(payment),
         confirmations=state.confirmations(payment),
         txid=shown_txid(txid) or None,
-        summary=describe(payment, wallet.book.wallet.network),
-        outputs=_outputs(wallet, payment, state.attempt(txid)),
+        summary=describe(payment, ledger.book.wallet.network),
+        outputs=_outputs(ledger, payment, state.attempt(txid)),
         note=record.note,
-        label=payment_label(wallet.labels, payment),
+        label=payment_label(ledger.labels, payment),
         origin=record.origin,
         device=record.device,
         created_ms=record.at_ms,
@@ -219,12 +226,10 @@ def payment_info(wallet: SyncedWallet, state: PaymentState, payment: Payment) ->
     )
 
 
-def _channel_info(
-    wallet: SyncedWallet, state: PaymentState, payment: Payment, channel: ByChannel
-) -> PaymentInfo:
+def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel: ByChannel) -> PaymentInfo:
     record, order, request_id = payment.record, channel.order, channel.open_request_id
     stop, payee = None if channel.preimage else payment.stop, node_text(record.outputs[0].script)
-    retry = None if stop is None else retry_of(wallet.ledger, payment.id)
+    retry = None if stop is None else retry_of(ledger, payment.id)
     return PaymentInfo(
         id=record.id.hex(),
         key=record.key or None,
@@ -235,7 +240,7 @@ def _channel_info(
         final=state.is_final(payment),
         confirmations=0,
         txid=None,
-        summary=describe(payment, wallet.book.wallet.network),
+        summary=describe(payment, ledger.book.wallet.network),
         outputs=(OutputInfo(payee, record.outputs[0].sats, ""),),
         note=record.note,
         origin=record.origin,
@@ -266,10 +271,10 @@ def _invoice_progress(payment: Payment, stage: InvoiceStage) -> InvoiceProgress:
     )
 
 
-def _outputs(wallet: SyncedWallet, payment: Payment, attempt: Attempt | None) -> tuple[OutputInfo, ...]:
+def _outputs(ledger: Ledger, payment: Payment, attempt: Attempt | None) -> tuple[OutputInfo, ...]:
     is_open_ended = attempt is not None and not all(output.sats for output in payment.record.outputs)
     network, paid = (
-        wallet.book.wallet.network,
+        ledger.book.wallet.network,
         dict(attempt.record.outputs if attempt and is_open_ended else ()),
     )
     return tuple(

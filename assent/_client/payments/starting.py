@@ -10,6 +10,7 @@ from msgspec import structs
 from assent._client.fees import choose_rate
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import OPEN, Attempt, Payment, life_ms
+from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import conforms
 from assent._client.payments.coins import classify
 from assent._client.payments.drafting import (
@@ -26,6 +27,7 @@ from assent._client.payments.events import (
     PaymentResumed,
     TermsIgnored,
 )
+from assent._client.payments.once import checked_repeat
 from assent._client.payments.order import Order
 from assent._client.payments.other_clients import check_not_repeated
 from assent._client.payments.plan import (
@@ -36,7 +38,7 @@ from assent._client.payments.plan import (
     uninstructed,
     withdrawing,
 )
-from assent._client.payments.repeats import Repeat, find_repeat, was_broadcast
+from assent._client.payments.repeats import Repeat, was_broadcast
 from assent._client.payments.selection import Selector
 from assent._client.payments.wording import shown_txid
 from assent._client.state import SyncedWallet
@@ -58,8 +60,9 @@ class PaymentPlanner:
     _rate_kvb: int | None = None
 
     def repeat(self) -> Repeat:
-        """Return how the order relates to the payments that are indexed now."""
-        return find_repeat(self.wallet.ledger, self.order, self._has_coins_to_move)
+        """Return how the order relates to the payments that are stored now. Raise as `checked_repeat` does."""
+        with all_wallets(self.wallet.ledger) as wallets:
+            return checked_repeat(wallets, self.order, self._has_coins_to_move)
 
     def __call__(self, earlier: Plan | None = None) -> Plan:
         """Return the plan. Raise AlreadyPaid if the order repeats a paid payment, and ChainError for lack of coins."""
@@ -105,9 +108,10 @@ class PaymentPlanner:
         state, replaced = repeat.state, repeat.replaces
         order, terms = self._completed(replaced), self._terms(state, None)
         payment_id = earlier.payment.id if earlier is not None and earlier.is_new else os.urandom(16)
-        replaces = b"" if replaced is None else replaced.id
-        payment = order.record(payment_id, state.now_ms, terms.rate_kvb, terms.deadline_ms, replaces)
-        plan = Plan(Role.PAY, payment, revision, is_new=True)
+        payment = order.record(
+            payment_id, state.now_ms, terms.rate_kvb, terms.deadline_ms, repeat.replaced_id
+        )
+        plan = Plan(Role.PAY, payment, revision, is_new=True, order=order)
         try:
             return self._with_attempt(plan, state, terms, replaced, earlier)
         except ChainError as error:

@@ -7,13 +7,14 @@ from dataclasses import dataclass, replace
 
 from msgspec.structs import asdict
 
-from assent._client.channel_money.choosing import Via, has_channel_wallet, on_wallet, paying_wallet, quote
+from assent._client.channel_money.choosing import Via, has_channel_wallet, paying_wallet, quote
 from assent._client.channel_money.orders import channel_order
 from assent._client.channel_money.paying import pay_by_channel
 from assent._client.dry_run import preview_plan
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice
 from assent._client.payments.command import PaymentCommand
+from assent._client.payments.following import on_wallet, synced_earlier
 from assent._client.payments.order import Order
 from assent._client.payments.results import PaymentResult
 from assent._client.payments.wording import msats
@@ -71,7 +72,7 @@ def pay_an_invoice(
     call: Call, command: PaymentCommand, order: Order, text: str, options: InvoiceOptions, *, dry_run: bool
 ) -> None:
     """Pay an invoice through channels if they can, and otherwise by a swap."""
-    network, order = command.wallet.book.wallet.network, replace(order, kind=PaymentKind.INVOICE)
+    network, order = command.wallet.book.wallet.network, replace(order, kind=PaymentKind.INVOICE, outputs=())
     if options.via is Via.CHANNEL or (options.via is None and has_channel_wallet(command.wallet)):
         ordered = channel_order(order, text, network, options.max_fee_msat)
         if name := paying_wallet(command, ordered, is_named=bool(options.wallet), via=options.via):
@@ -127,6 +128,7 @@ def _print_receipt(output: Output, result: PaymentResult) -> None:
 def _by_swap(call: Call, command: PaymentCommand, payment: InvoicePayment, *, dry_run: bool) -> None:
     if dry_run:
         planner = payment.planner(command.wallet)
+        synced_earlier(command.wallet, planner.order)
         command.prepare(planner, is_dry_run=True)
         print_preview(call.output, preview_plan(command.unlock(), command.wallet, planner()))
         return

@@ -5,11 +5,10 @@ from __future__ import annotations
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import replace
 
 from assent._client.client_device import client_device
 from assent._client.payees import PayeeList
-from assent._client.payments.order import Order, output_of
+from assent._client.payments.order import Order
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.paying import RelayedCommand
 from assent._client.relayed.reading import WalletReport, fetch_report
@@ -73,7 +72,7 @@ def pay_relayed(
             )
         for warning in asked.warnings:
             call.output.talk(warning, Level.WARNING)
-        order = replace(order, outputs=tuple(output_of(p.script, p.sats, p.name) for p in asked.payees))
+        order = order.paying(asked.payees)
         if dry_run:
             print_preview(call.output, command.preview(order))
         else:

@@ -1,0 +1,107 @@
+"""Opens the ledgers of all wallets of a client, since a key, an id or an invoice means one payment in all of them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from contextlib import ExitStack, closing, contextmanager
+from functools import cached_property
+
+from assent._client.payment_state.ledger import Ledger
+from assent.events import ignore
+from cluster.devices.client_wallets import ClientWallets
+from cluster.errors import UsageError
+from cluster.process.party import Party
+from cluster.walletdb.database import WalletDb
+from policy.profile.wording import shown
+
+__all__ = ["AllWallets", "all_wallets"]
+
+_WHOLE_ID = re.compile(r"[0-9a-fA-F]{32}|[0-9a-fA-F]{64}")
+
+
+class AllWallets:
+    """A client's ledgers by wallet name, opened when first needed. Use them only to read, under the client's lock.
+
+    `here` names the wallet of the ledger `own`, or else the default wallet, and comes first. It may be "".
+    """
+
+    def __init__(self, party: Party | None, book: ClientWallets, own: Ledger | None = None) -> None:
+        self._party, self._entries, self._stack = party, book.wallets, ExitStack()
+        here_id = own.wallet_id if own else book.default.charter.wallet_id if book.default else b""
+        self.here = next((name for name, e in self._entries.items() if e.charter.wallet_id == here_id), "")
+        self._ledgers = {} if own is None else {self.here: own}
+        self._names = sorted({**self._ledgers, **self._entries}, key=lambda name: name != self.here)
+
+    def __iter__(self) -> Iterator[tuple[str, Ledger]]:
+        return ((name, self[name]) for name in self._names)
+
+    def __getitem__(self, name: str) -> Ledger:
+        if name not in self._ledgers:
+            party, wallet = self._party, self._entries[name].wallet
+            assert party is not None  # only a client has other wallets
+            assert wallet is not None  # they are finished
+            book = self._stack.enter_context(WalletDb.opened(party.datadir, wallet))
+            ledger = Ledger(book, wallet.wallet_id, party, ignore)
+            ledger.catch_up()
+            self._ledgers[name] = ledger
+        return self._ledgers[name]
+
+    def close(self) -> None:
+        """Close the databases that were opened here."""
+        self._stack.close()
+
+    @cached_property
+    def joined_by_moves(self) -> list[str]:
+        """The other wallets from or to which the coins of `here` are moved, directly or not."""
+        moves = [{entry.charter.wallet_id, *entry.successors} for entry in self._entries.values()]
+        ids = {self[self.here].wallet_id}
+        while further := [move for move in moves if move & ids and not move <= ids]:
+            ids.update(*further)
+        return [name for name in self._names[1:] if self._entries[name].charter.wallet_id in ids]
+
+    def with_key(self, key: str) -> Iterator[tuple[str, bytes]]:
+        """Yield the wallet and the id of the payment with this key. Up to release 13, each wallet could have one."""
+        for name, ledger in self if key.isprintable() else ():
+            if (payment_id := ledger.index.with_key(key)) is not None:
+                yield name, payment_id
+
+    def starting_with(self, digits: str) -> Iterator[tuple[str, bytes]]:
+        """Yield the wallet and the id of payments whose id, or one of whose txids, starts with `digits`."""
+        return ((name, payment_id) for name, ledger in self for payment_id in ledger.index.named(digits))
+
+    def named(self, name: str, *, is_exact: bool = False) -> tuple[str, bytes]:
+        """Return the wallet and the id of the payment that `name` means. Raise UsageError unless there is just one.
+
+        A whole id or txid comes first, since whoever chooses keys must not redirect it. Then comes a key, and then,
+        unless `is_exact`, the start of an id or a txid: a program's unknown key 1042 must not match that way.
+        """
+        whole = next(self.starting_with(name), None) if _WHOLE_ID.fullmatch(name.strip()) else None
+        if whole is not None:
+            return whole
+        matches = list[tuple[str, bytes]]()
+        for keyed in self.with_key(name):
+            if keyed[0] == self.here:
+                return keyed
+            matches.append(keyed)
+        if not matches and not is_exact:
+            own = self[self.here].index.named(name) if self.here in self._names else []
+            matches = [(self.here, payment_id) for payment_id in own] or list(self.starting_with(name))
+        if len(matches) > 1:
+            raise UsageError(
+                f"several payments match {shown(name, 64)}; give more digits of the id", code="ambiguous-id"
+            )
+        if not matches:
+            advice = "" if is_exact else "; see `assent payments`"
+            raise UsageError(
+                f"there is no payment with the id, txid or key '{shown(name, 128)}'{advice}",
+                code="unknown-payment",
+            )
+        return matches[0]
+
+
+@contextmanager
+def all_wallets(ledger: Ledger) -> Iterator[AllWallets]:
+    """Hold the client's lock for a `with` block, and yield the wallets of this ledger's client."""
+    with ledger.locked(), closing(AllWallets(ledger.party, ledger.client_wallets(), ledger)) as wallets:
+        yield wallets

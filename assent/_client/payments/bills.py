@@ -1,0 +1,179 @@
+"""Answers which payment a key, an invoice, a link or a list of payees means, in all wallets of a client."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from dataclasses import dataclass, replace
+from enum import Enum, auto
+from itertools import chain
+
+from assent._client.payment_state.duplicates import paid_for
+from assent._client.payment_state.links import linked_hashes, paying_address, paying_hash
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import OPEN, Payment, fingerprint
+from assent._client.payments.all_wallets import AllWallets
+from assent._client.payments.order import Order, output_of
+from assent._client.payments.repeats import is_repeated, retry_of
+from cluster.records.payments import PaymentKind
+
+__all__ = ["Earlier", "Match", "earlier_payment", "retried_elsewhere"]
+
+
+class Match(Enum):
+    """What an order and an earlier payment have in common."""
+
+    KEY = auto()
+    ONLY_KEY = auto()
+    """The key, although the order pays something else."""
+    INVOICE = auto()
+    """An invoice, or a link that has one."""
+    PAYEES = auto()
+    RETRY = auto()
+    """The order names the payment, or one that it retries, in `replaces`."""
+
+
+@dataclass(frozen=True, slots=True)
+class Earlier:
+    """A stored payment of the same bill as an order. `is_here` means that it is in the wallet that got the order."""
+
+    wallet: str
+    is_here: bool
+    state: PaymentState
+    payment: Payment
+    match: Match
+
+    @property
+    def is_live(self) -> bool:
+        """True if the payment has paid, or still can."""
+        return self.state.has_paid(self.payment) or not self.state.is_final(self.payment)
+
+    @property
+    def stands(self) -> bool:
+        """True if the payment is open or confirmed."""
+        return self.state.status(self.payment) in OPEN or self.state.has_paid(self.payment)
+
+    def is_repeated_by(self, order: Order) -> bool:
+        """Return True if the order, given to this payment's wallet, would follow it."""
+        is_meant = self.match is Match.KEY or (order.key is None and self.stands)
+        is_same_way = (self.payment.channel is None) == (order.invoice is None)
+        return is_meant and is_same_way and self.payment.fingerprint == order.fingerprint
+
+
+def earlier_payment(wallets: AllWallets, order: Order, rivals: Collection[bytes] = ()) -> Earlier | None:
+    """Return the payment that an order means, or that forbids a new one. Return None if the bill may be paid.
+
+    A key means its payment for ever. Anything else means a payment that has paid or still can, except the `rivals`:
+    the ids of payments with which the new transaction conflicts.
+    """
+    if order.is_move:  # a program that takes a part's key in another wallet must not stop the move
+        return None
+    if order.key is not None and (keyed := _by_key(wallets, order, order.key)) is not None:
+        return keyed
+    candidates = chain(_by_invoice(wallets, order), _by_retry(wallets, order))
+    if order.key is None and order.replaces is None:
+        candidates = chain(candidates, _by_payees(wallets, order), _by_other_half(wallets, order))
+    return next((each for each in candidates if each.is_live and each.payment.id not in rivals), None)
+
+
+def retried_elsewhere(wallets: AllWallets, order: Order) -> Payment | None:
+    """Return the last payment of another wallet that a new payment for this order would retry, or None."""
+    if order.replaces is not None:
+        others = [each for each in _retries(wallets, order.replaces) if not each.is_here]
+        return others[-1].payment if others else None
+    if order.key is not None or order.kind is not PaymentKind.PAY:
+        return None
+    stopped = (each for each in _stopped_before_move(wallets, order) if not each.is_live)
+    return next((each.payment for each in stopped if _next_retry(wallets, each.payment.id) is None), None)
+
+
+def _by_key(wallets: AllWallets, order: Order, key: str) -> Earlier | None:
+    reused = None
+    for name, payment_id in wallets.with_key(key):
+        [keyed] = _loaded(wallets, name, [payment_id], Match.KEY)
+        if keyed.payment.fingerprint == order.fingerprint or _is_other_half(wallets, keyed, order):
+            return keyed
+        reused = reused or replace(keyed, match=Match.ONLY_KEY)
+    return reused
+
+
+def _is_other_half(wallets: AllWallets, keyed: Earlier, order: Order) -> bool:
+    """Return True if one of a payment and an order is for a link's address, and the other for its invoice."""
+    record = keyed.payment.record
+    if record.kind is order.kind or len(record.outputs) > 1 or len(order.outputs) > 1:
+        return False
+    hashes = {record.reference, *linked_hashes(wallets[keyed.wallet].book, record.id)}
+    shares_invoice = any(invoice.payment_hash in hashes for invoice in order.invoices)
+    halves = (fingerprint(PaymentKind.PAY, [output_of(link.script, link.sats)]) for link in order.links)
+    return shares_invoice or keyed.payment.fingerprint in halves
+
+
+def _by_invoice(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
+    for invoice in order.invoices:
+        for name, ledger in wallets:
+            bare = ledger.index.equal(fingerprint(PaymentKind.INVOICE, (), invoice.payment_hash))
+            linked = paying_hash(ledger.book, invoice.payment_hash)
+            yield from _loaded(wallets, name, chain(bare, linked), Match.INVOICE)
+
+
+def _by_retry(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
+    for retried in () if order.replaces is None else _retries(wallets, order.replaces):
+        if not retried.is_here:  # within one wallet, the conflict rule applies
+            line = retried.state.line(retried.payment, same_bill=True)
+            yield from (replace(retried, payment=payment) for payment in line)
+
+
+def _retries(wallets: AllWallets, name: str) -> list[Earlier]:
+    """Return the payment `name`, followed by its retries."""
+    places = [wallets.named(name)]
+    while (later := _next_retry(wallets, places[-1][1])) is not None and later not in places:
+        places.append(later)
+    return [next(_loaded(wallets, wallet, [payment_id], Match.RETRY)) for wallet, payment_id in places]
+
+
+def _next_retry(wallets: AllWallets, payment_id: bytes) -> tuple[str, bytes] | None:
+    return next(((name, later) for name, ledger in wallets if (later := retry_of(ledger, payment_id))), None)
+
+
+def _by_payees(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
+    """Apply the rules for equal payments as if a wallet and its successors were one."""
+    if order.kind is not PaymentKind.PAY or not wallets.joined_by_moves:
+        return
+    standing = []
+    for name in (wallets.here, *wallets.joined_by_moves):
+        equal = _loaded(wallets, name, wallets[name].index.equal(order.fingerprint), Match.PAYEES)
+        if (first := next((each for each in equal if each.stands), None)) is not None:
+            standing.append(first)
+    newest = max(standing, key=lambda each: each.payment.record.at_ms, default=None)
+    if newest is not None and is_repeated(newest.state, newest.payment, order):
+        yield newest
+    for stopped in () if order.again else _stopped_before_move(wallets, order):
+        yield from (replace(stopped, payment=payment) for payment in stopped.state.line(stopped.payment))
+
+
+def _stopped_before_move(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
+    for name in wallets.joined_by_moves:
+        stopped = _loaded(wallets, name, wallets[name].index.stopped(order.fingerprint), Match.PAYEES)
+        yield from (each for each in stopped if paid_for(each.state, each.payment) is None)
+
+
+def _by_other_half(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
+    """Apply the rule for equal payments to the address and the amount of a link that is paid over Lightning.
+
+    The invoice need not be the same, since a shop replaces one that has expired.
+    """
+    is_invoice = order.kind is PaymentKind.INVOICE
+    outputs = [output_of(link.script, link.sats) for link in order.links] if is_invoice else order.outputs
+    if len(outputs) != 1 or order.again:
+        return
+    for name, ledger in wallets:
+        linked = _loaded(wallets, name, paying_address(ledger.book, outputs[0]), Match.PAYEES)
+        yield from (each for each in linked if each.payment.record.kind is PaymentKind.INVOICE)
+        if is_invoice:
+            equal = ledger.index.equal(fingerprint(PaymentKind.PAY, outputs))
+            yield from _loaded(wallets, name, equal, Match.PAYEES)
+
+
+def _loaded(wallets: AllWallets, name: str, payment_ids: Iterable[bytes], match: Match) -> Iterator[Earlier]:
+    for payment_id in payment_ids:
+        state = wallets[name].state_of(payment_id)
+        yield Earlier(name, name == wallets.here, state, state.payments[payment_id], match)
