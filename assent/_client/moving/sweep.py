@@ -175,6 +175,7 @@ class Sweep:
             leaf=self._options.leaf,
             offline=self._options.offline,
             again=True,
+            is_move=True,
             key=f"{move_key(self._successor_id)}-{number}",
             note=f"move of wallet {self._wallet.known.wallet.charter.name}, part {number}",
         )

@@ -11,10 +11,12 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.batches import batch_without
 from assent._client.payments.events import AncestorsUsed, PaymentWithdrawn
-from assent._client.payments.one_way import check_not_by_channel
+from assent._client.payments.once import check_unpaid
+from assent._client.payments.order import Order
 from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.selection import ancestors_of, fee_shortfall
 from assent._client.payments.wording import shown_txid, summarise
@@ -54,6 +56,7 @@ class Plan:
         leaves_batch: the plan withdraws the payment from its batch, whose other members get a new one.
         was_broadcast: the payment was broadcast or confirmed before this instruction.
         notices: what the user should know, apart from the transaction itself.
+        order: what a new payment was planned from, if it pays a bill.
     """
 
     role: Role
@@ -66,6 +69,7 @@ class Plan:
     was_broadcast: bool = False
     notices: tuple[Event, ...] = ()
     leaves_batch: bool = False
+    order: Order | None = None
 
     @property
     def transaction(self) -> AttemptRecord | None:
@@ -131,9 +135,11 @@ def commit(
             shown, plan = plan, planner(plan)
             if was_shown and not (plan.has_summary_of if only_summary else plan.has_effect_of)(shown):
                 raise StalePlan("the wallet has changed since this draft was made; review it and try again")
-        if plan.is_new and plan.payment.kind is PaymentKind.INVOICE:
-            check_not_by_channel(ledger, plan.payment.reference)
         records: list[Body] = [plan.payment] if plan.is_new else []
+        if plan.order is not None:  # the revision does not show the payments of other wallets
+            with all_wallets(ledger) as wallets:
+                check_unpaid(wallets, plan.order, plan.payment.replaces)
+            records += plan.order.link_records(plan.payment)
         if plan.leaves_batch:  # before the old batch's stop, which then reaches only this member
             records += batch_without(ledger, authority, plan.payment.id)
         records += plan.stops

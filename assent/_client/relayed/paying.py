@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections import defaultdict
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
@@ -28,6 +29,7 @@ from assent._client.signing_events import (
 from assent._client.verdicts import wait_left
 from assent.events import Event, Level, Progress
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, error_of, one_line
+from cluster.inputs.destinations import with_invoice
 from cluster.records.payments import PaymentKind
 from cluster.requests.age_reports import reason_codes
 from cluster.requests.draft_checks import check_fee, check_payees, read_draft
@@ -45,7 +47,7 @@ from cluster.requests.wallet_payloads import (
     PaymentShown,
     Standing,
 )
-from taproot import CHANGE, Payment, script_to_address
+from taproot import CHANGE, Invoice, Payment, script_to_address
 
 __all__ = ["FirstDeviceNotice", "RelayedCommand"]
 
@@ -139,9 +141,14 @@ class RelayedCommand:
 
     def _transfer(self, order: Order) -> DraftTransfer:
         network = self.service.wallet.public.network
-        payees = (
-            Payee(script_to_address(out.script, network) or "", out.sats, out.name) for out in order.outputs
-        )
+        linked, payees = defaultdict[tuple[bytes, int], list[Invoice]](list), []
+        for link in order.links:
+            linked[link.script, link.sats].append(link.invoice)
+        for out in order.outputs:
+            address, invoices = script_to_address(out.script, network) or "", linked[out.script, out.sats]
+            payees.append(
+                Payee(with_invoice(address, invoices.pop() if invoices else None), out.sats, out.name)
+            )
         return DraftTransfer(
             tuple(payees),
             order.note,
