@@ -12,6 +12,7 @@ from msgspec.structs import replace
 from assent._client.channel_warnings import ChannelWarning, ChannelWarningCode
 from assent._client.invoice_wish import InvoiceWish
 from assent._client.payment_state.channel_index import StoredInvoice
+from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.channel_intake import check_channel_wallet
 from assent._client.receivable import theft_warning, warnings_for
 from assent._client.session import ClientSession
@@ -79,6 +80,9 @@ def create_invoices(
 ) -> list[tuple[OwnInvoice, bool]]:
     """Create invoices as `create_invoice` does, with one message and one commit for each 128."""
     check_channel_wallet(wallet)
+    _check_hide_no_hash(
+        wallet, [wish.key for wish in wishes if wish.key and _HASH.fullmatch(wish.key.lower())]
+    )
     from assent._client.channels.invoicing import issue
 
     issued, theft = issue(client, wallet, wishes), theft_warning(wallet)
@@ -131,9 +135,26 @@ def watch_invoice(wallet: SyncedWallet, name: str, wait_s: float) -> OwnInvoice:
     return invoice
 
 
+def _check_hide_no_hash(wallet: SyncedWallet, keys: list[str]) -> None:
+    """Raise UsageError if a new key is a payment hash of one of the client's invoices, or the start of one."""
+    if not keys:
+        return
+    with all_wallets(wallet.ledger) as wallets:
+        new = (key.lower() for key in keys if wallet.ledger.index.invoices.with_key(key) is None)
+        if any(ledger.index.invoices.starting_with(key) for key in new for _, ledger in wallets):
+            raise UsageError(
+                "a key must not be the payment hash of another invoice; add a prefix to it",
+                code="invalid-key",
+            )
+
+
 def _named(wallet: SyncedWallet, name: str) -> StoredInvoice:
     index = wallet.ledger.index.invoices
-    stored = index.with_key(name) if name.isprintable() else None
+    # Whoever chooses keys must not make an unpaid invoice's hash mean a paid invoice.
+    is_whole_hash = len(name) == 64 and _HASH.fullmatch(name.lower())
+    stored = index.with_hash(bytes.fromhex(name)) if is_whole_hash else None
+    if stored is None and name.isprintable():
+        stored = index.with_key(name)
     if stored is None and is_lightning(name):
         invoice = parse_invoice(name, wallet.book.wallet.network)
         stored = index.with_hash(invoice.payment_hash)
