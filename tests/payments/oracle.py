@@ -72,9 +72,12 @@ class Oracle:
         """Return the confirmations of the transaction that really paid a payment."""
         return max(map(self._bitcoin.depth, payment.paying), default=0)
 
-    def line(self, payment: Noted) -> list[Noted]:
-        replaced = self.payments.get(payment.record.replaces)
-        return [payment, *(self.line(replaced) if replaced else ())]
+    def line(self, payment: Noted, *, same_bill: bool = False) -> list[Noted]:
+        """Return a payment and those that it replaces. A new key that names no other payment begins a bill."""
+        record, replaced = payment.record, self.payments.get(payment.record.replaces)
+        if not replaced or (same_bill and record.key and not record.is_named_retry):
+            return [payment]
+        return [payment, *self.line(replaced, same_bill=same_bill or record.is_named_retry)]
 
     def own(self) -> list[Noted]:
         """Return the payments that this client started, oldest first."""
@@ -275,7 +278,7 @@ class Oracle:
             return
         payment = self.payments[bytes.fromhex(info.id)]
         if outcome in ("paid", "already_paid"):
-            txids = [txid for member in self.line(payment) for txid in member.paying]
+            txids = [txid for member in self.line(payment, same_bill=True) for txid in member.paying]
             # Exit 11 only says that the payment was broadcast at some time.
             broadcast = self._ever_broadcast if exit_code == 11 else self._evidence
             is_out = any(txid in self._bitcoin.mined or txid in broadcast for txid in txids)
@@ -284,7 +287,8 @@ class Oracle:
             assert (info.id, info.txid) not in self._reported_paid, "outcome paid for the second time"
             self._now_paid.add((info.id, info.txid))
         if outcome in ("pending", "not_paid"):
-            assert bool(payment.stop) == (outcome == "not_paid"), f"outcome {outcome}, stop '{payment.stop}'"
+            has_ended = bool(payment.stop) and not (payment.stop == "cancel" and info.status == "cancelling")
+            assert has_ended == (outcome == "not_paid"), f"outcome {outcome}, stop '{payment.stop}'"
             assert not (is_synced and self.depth(payment)), f"outcome {outcome} for a confirmed payment"
 
     # The chain.

@@ -299,8 +299,12 @@ def a_smaller_batch_replaces_the_old_one(h):
 
 
 def _always_batched(queue_payment):
-    return lambda intake, submission, state, retried: queue_payment(
-        intake, submission, SimpleNamespace(now_ms=state.now_ms, guards=lambda _: []), retried
+    return lambda intake, submission, repeat: queue_payment(
+        intake,
+        submission,
+        repeats.Repeat(
+            SimpleNamespace(now_ms=repeat.state.now_ms, guards=lambda _: []), None, False, repeat.replaces
+        ),
     )
 
 
