@@ -130,7 +130,10 @@ class Pricing:
         claim = self._at_bid(doubtful, is_anew=True)
         if claim is not None or not is_refused:
             return claim
-        return self._for_less(doubtful, is_used) or self._at_bid({*busy, *own}, is_anew=True)
+        cheap, full = self._for_less(doubtful, is_used), self._at_bid({*busy, *own}, is_anew=True)
+        # They take turns, or a peer could send us small coins that keep the claim at its first bid.
+        was_cheap = not is_used and self.held.tx.fee_sats() <= self._fee_sats(self._bid_rate(0), len(own))
+        return (full or cheap) if was_cheap else (cheap or full)
 
     def _for_less(self, busy: Container[Outpoint], is_used: bool) -> Claim | None:
         """Return a version from coins that cannot pay the fee which the refused one has reached."""

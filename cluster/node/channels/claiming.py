@@ -103,7 +103,7 @@ class Claiming:
         self._children: set[bytes] = set()
         self.preimages = KnownPreimages(membership)
         self.past = PastHtlcs(membership.wallet_id, find)
-        self._own = self._new_view()
+        self._own = self._new_view(lambda: self._doubts)
         self._shown: dict[bytes, ClaimView] = {}
         self._of_backend: Sight | None = None
         self._proven: tuple[Sight, Now | None] | None = None
@@ -148,7 +148,8 @@ class Claiming:
         if sight is None:
             self._shown.pop(source, None)
         else:
-            self._shown.setdefault(source, self._new_view()).see(sight)
+            # It proposes nothing. With doubts it would ignore the others' versions, and its limit would not grow.
+            self._shown.setdefault(source, self._new_view(CoinDoubts)).see(sight)
 
     def shown_scripts(self, source: bytes) -> Mapping[bytes, bytes]:
         """Return the scripts of the second levels in a source's view, by the txid of their commitment."""
@@ -319,8 +320,8 @@ class Claiming:
         self._refresh()
         return self._own.look()
 
-    def _new_view(self) -> ClaimView:
-        return ClaimView(self._membership, lambda: self._held, lambda: self._doubts, self._knowledge)
+    def _new_view(self, doubts: Callable[[], CoinDoubts]) -> ClaimView:
+        return ClaimView(self._membership, lambda: self._held, doubts, self._knowledge)
 
     def _outdate(self) -> None:
         for view in (self._own, *self._shown.values()):

@@ -38,6 +38,10 @@ class Exit(HtlcWatchers):
         for member in self.members:
             member.reserved.add(coin)
 
+    def broadcast(self, member=0):
+        """Return only the claims with wallet coins."""
+        return [tx for tx in super().broadcast(member) if len(tx.inputs) > 1]
+
     def coin(self, member=0):
         return self.broadcast(member)[-1].inputs[-1].outpoint
 
@@ -59,9 +63,6 @@ def world(request, parties, tmp_path):
     else:
         world.open(htlc(False, 0, 1_000) if request.param == "success" else htlc(True, 0, 5))
         world.close_by(is_ours=True)
-        # The sweep of the main output is no claim with coins.
-        everything = world.broadcast
-        world.broadcast = lambda member=0: [tx for tx in everything(member) if len(tx.inputs) > 1]
     return world
 
 
@@ -123,3 +124,36 @@ def test_a_leader_cannot_put_a_cheap_version_in_place_of_a_refused_one(world):
     world.give(60_000)
     world.lead(says=lambda _, claims: [replace(it, fee_sats=400) for it in claims])
     assert world.coin() == first
+
+
+def near_its_deadline(parties, folder):
+    world = Exit(parties, folder)
+    world.feerate = 2_500
+    world.open(htlc(False, 0, 60, sats=80_000))
+    world.close_by(is_ours=True)
+    return world
+
+
+def test_small_coins_do_not_keep_a_claim_at_its_first_bid(parties, tmp_path):
+    world, fees = near_its_deadline(parties, tmp_path), []
+    large = world.give(90_000)
+    bid_sats = world.report().claims[0].fee_sats
+    world.blocks_pass(6)
+    reached_sats = world.fee_sats()
+    world.conflicting = [*large, *world.give(*[bid_sats * 3 // 4] * 24)]  # as if a rival paid more
+    for _ in range(7):
+        world.blocks_pass(1)
+        fees.append(world.fee_sats())
+    assert max(fees[-2:]) > reached_sats
+
+
+def test_the_limit_of_a_signer_without_a_backend_grows_though_it_doubts_the_coin(parties, tmp_path):
+    world = near_its_deadline(parties, tmp_path)
+    first, _ = world.give(90_000, 100_000)
+    bid_sats = world.report().claims[0].fee_sats
+    for member in world.members[1:]:
+        member.reserved.add(first)  # it cannot see that the spend has lost
+        member.claiming.see(None, world.now)
+        member.claiming.see = lambda sight, now, it=member.claiming: it.show(b"fellow", sight)
+    world.blocks_pass(9)
+    assert world.fee_sats() > 4 * bid_sats
