@@ -1,5 +1,4 @@
-"""A node's handler for wallet freezes: local ones, those received from others, and those that it sends to all
-nodes.
+"""A node's handler for wallet freezes: local ones, those from others, and those that it sends to all nodes.
 
 A received freeze starts on receipt and lasts as long as requested, up to the profile's limit. Each node or
 approver may freeze a wallet once in 30 days. The message is valid for an hour, so a coordinator cannot delay it
@@ -9,6 +8,7 @@ freeze early.
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
@@ -94,7 +94,10 @@ class FreezeHandler:
 
     def _held_by_peers(self) -> list[bytes]:
         """Return the ids of the wallets in peers' heartbeats. A phone knows of a channel wallet only from those."""
-        return sorted({w.wallet_id for peer in self.peers.values() if peer.beat for w in peer.beat.wallets})
+        named = ({w.wallet_id for w in peer.beat.wallets} for peer in self.peers.values() if peer.beat)
+        counts = Counter(key for keys in named for key in sorted(keys) if key not in self._wallets)
+        # A stolen peer can invent wallets, and a coordinator keeps only a few freezes of each issuer.
+        return [key for rank, (key, peers) in enumerate(counts.most_common()) if peers > 1 or rank < 2]
 
     def _obey(self, command: Freeze | Thaw, turn: Turn) -> None:
         wallet_id = command.wallet_id
@@ -104,10 +107,8 @@ class FreezeHandler:
         own = self._judge.holds.own(wallet_id)
         if isinstance(command, Thaw) and not own:
             by_others = self._judge.frozen(wallet_id)
-            text = (
-                f"{by_others}; that freeze cannot be ended early" if by_others else "the wallet is not frozen"
-            )
-            raise ValueError(text)
+            text = f"{by_others}; that freeze cannot be ended early"
+            raise ValueError(text if by_others else "the wallet is not frozen")
         if isinstance(command, Freeze) and own and not everywhere_ms:
             raise ValueError("the wallet is already frozen")
         if everywhere_ms:
@@ -221,12 +222,8 @@ class FreezeHandler:
 
     def due(self, turn: Turn) -> int | None:
         """Return when an unacknowledged wallet freeze is next resent, on the monotonic clock, or None."""
-        wakes = [
-            issued.said_ms + REPEAT_MS
-            for issued in self.issued.values()
-            if issued.said_ms is not None and self._needs_resend(issued, turn)
-        ]
-        return min(wakes, default=None)
+        sent = (issued.said_ms for issued in self.issued.values() if self._needs_resend(issued, turn))
+        return min((at_ms + REPEAT_MS for at_ms in sent if at_ms is not None), default=None)
 
     def _rest_ms(self, issued: Issued, turn: Turn) -> int:
         """Return the freeze's length less its age in whole hours, so that it ends everywhere at about one time."""

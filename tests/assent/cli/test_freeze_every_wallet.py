@@ -120,3 +120,21 @@ def test_a_node_without_a_share_of_the_channel_wallet_freezes_it_at_its_members(
         world.restart(name)
     world.run(ms=40_000)
     assert frozen(world, "node1") == {"vault", "channels"}
+
+
+def test_wallets_that_a_stolen_node_invents_do_not_push_a_freeze_out_of_the_coordinator():
+    world = PolicedWorld(FRIENDS, 2, 3)
+    world.make_wallet()
+    world.run(ms=11_000)
+    world.stop("node1")
+    phone = world.node("node0")
+    stolen = phone.beats.peers[world.seats["node2"].identity.public]
+    invented = [replace(stolen.beat.wallets[0], wallet_id=b"\xff" * 31 + bytes([i])) for i in range(32)]
+    stolen.beat = replace(stolen.beat, wallets=tuple(invented * 2))
+    handler, request = NodeHandler(phone, b"", phone._judge), {"do": "freeze", "everywhere_ms": DAY_MS}
+    world.perform("node0", handler.handle(request, world.now, world.entropy())[1])
+    world.run(ms=1_000)
+    world.stop("node0")
+    world.restart("node1")
+    world.run(ms=6_000)
+    assert frozen(world, "node1") == {"vault"}
