@@ -218,7 +218,7 @@ IN_THE_LOG = {
         "A member never opens an exit lock before its current one, and none until commitment 0 is certified.", _HOST
     ),
     "policy-mutual-no-pending-htlcs": Rule(
-        "A mutual close needs a certified state without HTLCs or pending updates.", "wait, or close by force"
+        "A mutual close needs a certified state without HTLCs or pending updates.", f"wait, or {_FORCE}"
     ),
     "policy-mutual-value-matches-commitment": Rule(
         "A mutual close pays our whole balance to the wallet, less the fee of our own offer.", _HOST

@@ -119,7 +119,8 @@ def closing_violations(
             text = f"the fee of {sats(fee_sats)} is above the maximum of {sats(rule.close_fee_sats)}"
             yield Violation(tags.CLOSE_FEE, f"{text}; offer less, or raise channels.close_fee")
     if frozen and not force:
-        yield Violation(tags.FROZEN, f"the wallet is frozen ({shown(frozen)}); thaw it, or close by force")
+        advice = "thaw it, or close by force, unless the machines were restored from a copy"
+        yield Violation(tags.FROZEN, f"the wallet is frozen ({shown(frozen)}); {advice}")
 
 
 def _total(profile: Profile, opening: Opening, standing: Standing) -> Violations:

@@ -79,7 +79,8 @@ def close_channel(client: ClientSession, wallet: SyncedWallet, closing: Closing)
         if error.code not in HOST_AWAY:
             raise
         raise PeerError(
-            f"{error}; without the host, a close needs --force and another coordinator (`assent member add`)",
+            f"{error}; without the host, add another coordinator (`assent member add`) and close with --force, "
+            f"{UNLESS_RESTORED}",
             code=error.code,
         ) from None
     finally:

@@ -88,7 +88,7 @@ export default {
   "safety.lost.text": "Freeze the wallet from any other device. Then get a link from {first}, and open it on a new phone.",
   "safety.stolen": "A device was stolen",
   "safety.stolen.text": "Freeze the wallet from another device, and move the coins to a new wallet. Replacing the device is not enough: old seed phrases and an old backup give the old shares for ever.",
-  "safety.stolen.channels": "A wallet for Lightning channels cannot be moved. Close its channels by force, and then send its coins away.",
+  "safety.stolen.channels": "A wallet for Lightning channels cannot be moved. Close its channels by force, unless the computers were restored from a copy, and then send its coins away.",
   "safety.stolen.command": "Type this on {first} to move the coins.",
   "safety.drill": "Test that every device can sign",
   "safety.drill.text": "This test, called a drill, pays nothing. You start it on {first}.",
