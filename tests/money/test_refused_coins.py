@@ -7,6 +7,8 @@ from worlds.btcd import MINER
 from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket, submission
 
+from cluster.errors import Refused
+
 pytestmark = pytest.mark.slow
 
 RESERVE = 100_000_000
@@ -82,3 +84,46 @@ def test_the_coin_is_spent_once_the_policies_allow_it(make):
     for name in pocket.world.node_names:
         pocket.world.adopt(name, POLICY)
     assert pocket("pay", MINER, "6_000_000sat", *NOW)["outcome"] == "paid"
+
+
+@pytest.mark.parametrize("liar", ["the coordinator rejected the request", "refused by a (policy-frozen), b"])
+def test_one_party_cannot_freeze_a_coin_by_repeating_the_code(make, monkeypatch, liar):
+    def refuse(*_):
+        raise Refused(f"{liar} (policy-coin-frozen, policy-coin-frozen, policy-coin-frozen)")
+
+    pocket = make(rule="")
+    monkeypatch.setattr("assent._client.payments.requesting.CommandSigner.request", refuse)
+    pocket("pay", MINER, "10_000sat", *NOW, fails=4)
+    assert pocket("balance")["available_sats"] == RESERVE
+
+
+def test_a_coordinator_that_claims_a_frozen_coin_cannot_lift_the_conflict_rule(make, monkeypatch):
+    def refuse(*_):
+        raise Refused("the coordinator rejected the request (policy-coin-frozen)", code="request-rejected")
+
+    pocket, pay = make(rule=""), ("pay", MINER, "10_000sat", *NOW)
+    with monkeypatch.context() as patch:
+        patch.setattr("assent._client.payments.requesting.CommandSigner.request", refuse)
+        pocket(*pay, "--key", "first", fails=4)
+    pocket.node.confirm(pocket.node.tx([], [(pocket.own(1), 500_000)]))
+    pocket(*pay, "--key", "second")
+    assert RESERVE not in [coin["sats"] for coin in pocket("coins")["coins"]]
+
+
+def test_a_payment_that_needs_the_coin_is_not_queued_and_spoils_no_batch(make):
+    pocket = make(500_000)
+    token = pocket.token()
+    pocket("pay", MINER, "5_000_000sat", *NOW, fails=4)
+    large, _ = pocket.submit(submission(9, token, sats=600_000, batch=True), submission(1, token, batch=True))
+    assert large.code == "insufficient-funds"
+    [reserve] = (coin["coin"] for coin in pocket("coins")["coins"] if coin["frozen"])
+    pocket("label", reserve, "--thaw")
+    assert pocket.submit(submission(9, token, sats=600_000))[0].is_new
+
+
+def test_a_payment_whose_retry_would_need_the_coin_names_the_way_out(make):
+    pocket, pay = make(), ("pay", MINER, "10_000sat", *NOW)
+    pocket(*pay, fails=4)
+    pocket.node.confirm(pocket.node.tx([], [(pocket.own(1), 500_000)]))
+    assert "--again" in pocket(*pay, fails=4)["error"]["text"]
+    assert pocket(*pay, "--again")["outcome"] == "paid"

@@ -270,3 +270,12 @@ def test_another_devices_payment_with_a_parts_key_is_no_part(solo, monkeypatch):
     solo.approving = {"home", "spare"}
     result = solo(*MOVE, "--to", "vault")
     assert amounts(result) == [solo("balance")["available_sats"]]
+
+
+def test_one_node_cannot_make_a_move_count_a_coin_as_frozen(solo):
+    [coin] = solo.earn(BTC)
+    adopt(solo, policy())
+    solo.adopt("phone", policy(more=f'coins: {{frozen: ["{coin}"]}}'))
+    solo.answer("home", Freeze(solo.wallets["savings"].wallet_id))
+    solo(*NOW, fails=5)
+    assert solo("balance", "--wallet", "savings")["frozen_sats"] == 0

@@ -17,7 +17,7 @@ from assent._client.moving.remains import Remains, remains_of
 from assent._client.moving.sizing import Sizer
 from assent._client.paying import start_payment
 from assent._client.payment_state.model import OPEN, Payment, Status
-from assent._client.payment_state.refused_coins import Objection
+from assent._client.payment_state.refused_coins import COIN_FROZEN, Objection
 from assent._client.payments import waiting
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
@@ -162,7 +162,9 @@ class Sweep:
                 self._start(part)
             elif part.is_about_coin:
                 self._refused.add(remains.movable[0].outpoint)
-                wallet.ledger.refused.store({remains.movable[0].outpoint: Objection.CERTAIN})
+                refusing = sum(COIN_FROZEN in codes for codes in part.codes.values())
+                objection = Objection.of(wallet.known.wallet, refusing)
+                wallet.ledger.refused.store({remains.movable[0].outpoint: objection})
             else:
                 return remains, part
 

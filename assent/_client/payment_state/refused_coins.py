@@ -11,6 +11,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from cluster.records.payments import StopReason
 from cluster.walletdb.database import WalletDb
+from cluster.wallets.wallet import Wallet
 from policy.judging import tags
 from policy.judging.channel_tags import EXIT_COIN, FUNDING_KEPT
 from taproot import OutPoint
@@ -32,7 +33,7 @@ _ABOUT_COINS = frozenset(
     | {tags.DENY, tags.UNLESS, tags.TIER, tags.FREEZE}  # these do not say which condition applied
 )
 
-_CODE = re.compile(r"[a-z]+(?:-[a-z]+)+")
+_CODES_OF_A_NODE = re.compile(r"\(([^)]*)")
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS refused_coin (txid BLOB, vout INTEGER, objection INTEGER, PRIMARY KEY (txid, vout))
@@ -48,21 +49,36 @@ class Objection(IntEnum):
     POSSIBLE = 1
     CERTAIN = 2
 
+    @classmethod
+    def of(cls, wallet: Wallet, refusing: int) -> Objection:
+        """Return the objection of one or more nodes. It is certain only if the others are too few to sign."""
+        route = wallet.routes[""]
+        return cls.CERTAIN if len(route.nodes) - refusing < route.approvals else cls.POSSIBLE
+
 
 def refusal_codes(attempt: Attempt) -> Counter[str]:
     """Return how many nodes refused an attempt with each code."""
     if attempt.stop is None or attempt.stop.reason is not StopReason.REFUSED:
         return Counter()
-    said = Counter(
-        code for verdict in attempt.verdicts if verdict.decision == "refuse" for code in verdict.codes
-    )
+    if not attempt.stop.detail.startswith("refused by "):
+        return Counter()  # a coordinator's rejection has codes too, but no node has signed them
+    refusals = [verdict.codes for verdict in attempt.verdicts if verdict.decision == "refuse"]
     # Verdicts are lost with the database. The stop's record lists the codes too, as far as they fit.
-    return said | Counter[str](_CODE.findall(attempt.stop.detail))
+    recorded = [codes.split(", ") for codes in _CODES_OF_A_NODE.findall(attempt.stop.detail)]
+    return _once_a_node(refusals) | _once_a_node(recorded)
+
+
+def _once_a_node(refusals: Iterable[Iterable[str]]) -> Counter[str]:
+    return Counter(code for codes in refusals for code in set(codes))
 
 
 def may_be_about_coins(attempt: Attempt) -> bool:
     """Return True if an attempt was refused, and one of its coins may have been the reason."""
-    return not _ABOUT_COINS.isdisjoint(refusal_codes(attempt))
+    stop = attempt.stop
+    if stop is None or stop.reason is not StopReason.REFUSED:
+        return False
+    # A coordinator rejects a coin beyond its gap limit before any node sees it.
+    return not _ABOUT_COINS.isdisjoint((*refusal_codes(attempt), *re.split(r"[(), ]", stop.detail)))
 
 
 class RefusedCoins:
@@ -84,6 +100,14 @@ class RefusedCoins:
                 kept = (a for a in payment.attempts if a.raw and not state.graph.rivals(a.txid))
                 known |= {point: Objection.CERTAIN for attempt in kept for point in attempt.inputs}
         return known
+
+    def certain(self) -> set[OutPoint]:
+        """Return the unspent coins that the policies are known to freeze."""
+        query = (
+            "SELECT txid, vout FROM refused_coin CROSS JOIN coin USING (txid, vout)"
+            " WHERE objection = ? AND NOT spent"
+        )
+        return {OutPoint(txid, vout) for txid, vout in self._book.rows(query, int(Objection.CERTAIN))}
 
     def unexamined(self, state: PaymentState) -> list[Attempt]:
         """Return the attempts that were refused for a frozen coin, which nobody has tried to identify yet."""

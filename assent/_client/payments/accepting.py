@@ -17,6 +17,7 @@ from assent._client.payments.all_wallets import AllWallets, all_wallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.bills import Match
 from assent._client.payments.channel_intake import channel_records, check_channel_wallet, repeated_payment
+from assent._client.payments.coins import unfrozen_sats
 from assent._client.payments.errors import already_paid, in_other_wallet
 from assent._client.payments.once import checked_repeat
 from assent._client.payments.order import Order
@@ -240,11 +241,8 @@ class _Intake:
                 "the balance is unknown, because this wallet was never synced; check the chain backend",
                 code="never-synced",
             )
-        frozen = wallet.labels.frozen()
         with book.reading():
-            held = (utxo.coin for utxo in book.coins()) if frozen else ()
-            frozen_sats = sum(coin.amount_sats for coin in held if str(coin.outpoint) in frozen)
-            return sum(book.totals()) - frozen_sats - wallet.ledger.index.queue.owed_sats()
+            return unfrozen_sats(wallet) - wallet.ledger.index.queue.owed_sats()
 
     def _queue(self, submission: Submission, repeat: Repeat) -> bytes:
         state, retried = repeat.state, repeat.replaces

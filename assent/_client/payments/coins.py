@@ -16,7 +16,7 @@ from cluster.walletdb.database import Utxo
 from policy.profile.wording import sats
 from taproot import OutPoint
 
-__all__ = ["MAX_ANCESTORS", "CoinSet", "Use", "classify"]
+__all__ = ["MAX_ANCESTORS", "CoinSet", "Use", "classify", "unfrozen_sats"]
 
 MAX_ANCESTORS = 24
 """The most unconfirmed ancestors of a new transaction. Bitcoin Core relays chains of up to 25 transactions."""
@@ -157,6 +157,15 @@ def classify(
         else:
             by_use[Use.AVAILABLE if _is_ready(state, held) else Use.UNCONFIRMED].append(held)
     return CoinSet(wallet, state, by_use, taken, _objections(wallet, state, utxos))
+
+
+def unfrozen_sats(wallet: SyncedWallet) -> int:
+    """Return the balance without the coins that a label or the policies freeze. This loads no payment."""
+    book, labelled, refused = wallet.book, wallet.labels.frozen(), wallet.ledger.refused.certain()
+    if not labelled and not refused:
+        return sum(book.totals())
+    coins = (held.coin for held in book.coins() if held.coin.outpoint not in refused)
+    return sum(coin.amount_sats for coin in coins if str(coin.outpoint) not in labelled)
 
 
 def _objections(

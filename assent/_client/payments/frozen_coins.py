@@ -40,8 +40,9 @@ class _Search:
     dry_runs_left: int = _MOST_DRY_RUNS
 
     def examine(self, attempt: Attempt, state: PaymentState) -> dict[OutPoint, Objection]:
-        if len(attempt.inputs) == 1:
-            return dict.fromkeys(attempt.inputs, self._objection(refusal_codes(attempt)[COIN_FROZEN]))
+        said = Objection.of(self.wallet.known.wallet, refusal_codes(attempt)[COIN_FROZEN])
+        if len(attempt.inputs) == 1 and said is Objection.CERTAIN:
+            return dict.fromkeys(attempt.inputs, said)
         unspent = (point for point in sorted(attempt.inputs) if not state.graph.is_spent(point))
         # A policy can freeze an address, so its coins stay together.
         coins = sorted(filter(None, map(self.wallet.book.coin, unspent)), key=lambda coin: coin.path.index)
@@ -49,8 +50,12 @@ class _Search:
 
     def _bisect(self, coins: Sequence[Coin]) -> dict[OutPoint, Objection]:
         objections: dict[OutPoint, Objection] = {}
-        for half in filter(None, (coins[: len(coins) // 2], coins[len(coins) // 2 :])):
-            objection = self._ask(half)
+        halves = [half for half in (coins[: len(coins) // 2], coins[len(coins) // 2 :]) if half]
+        answers = [self._ask(half) for half in halves]
+        if Objection.CERTAIN in answers:
+            # That explains the refusal. A node that objects to every coin must not use up the dry runs.
+            answers = [Objection.NONE if said is Objection.POSSIBLE else said for said in answers]
+        for half, objection in zip(halves, answers, strict=True):
             if objection and len(half) > 1:
                 objections |= self._bisect(half)
             elif objection is not None:
@@ -69,7 +74,7 @@ class _Search:
         except ClusterError:
             return None
         if refusing := sum(COIN_FROZEN in answer.codes for answer in forecasts):
-            return self._objection(refusing)
+            return Objection.of(wallet, refusing)
         judged = [
             a for a in forecasts if a.decision and all(code.startswith("policy-") for code in a.codes[:1])
         ]
@@ -77,7 +82,3 @@ class _Search:
             return Objection.NONE
         self.dry_runs_left = 0  # each further one would wait for the same nodes
         return None
-
-    def _objection(self, refusing: int) -> Objection:
-        route = self.wallet.known.wallet.routes[""]
-        return Objection.CERTAIN if len(route.nodes) - refusing < route.approvals else Objection.POSSIBLE

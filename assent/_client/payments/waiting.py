@@ -22,7 +22,7 @@ from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet, backend_unreachable
 from cluster.errors import ChainError, ClusterError, Refused
 from cluster.process.control_socket import process_at
-from cluster.records.payments import Role
+from cluster.records.payments import PaymentKind, Role
 from cluster.requests.age_reports import wait_in
 
 __all__ = [
@@ -124,10 +124,11 @@ class Wait:
         broadcaster = Broadcaster(wallet, force=is_first)
         try:
             driver.advance(payment_id, broadcaster)
-        except Refused:
+        except Refused as refusal:
             driver.close_requests()
             find_frozen_coins(self.client, wallet, wallet.ledger.state())
             if not self._pays_and_is_signed():  # otherwise only another command's bump was refused
+                self._advise_on_frozen_coin(refusal)
                 raise
             broadcaster.broadcast(payment_id)
         except ClusterError as error:
@@ -142,6 +143,12 @@ class Wait:
             collect_signatures(self.client, wallet, [payment_id])
             Broadcaster(wallet).resend_all([payment_id])
         return True
+
+    def _advise_on_frozen_coin(self, refusal: Refused) -> None:
+        state, payment = self._indexed()
+        if payment.record.kind is PaymentKind.PAY and self.wallet.ledger.refused.bar_retry(state, payment):
+            advice = "a retry needs the same frozen coin; pay from others with --again or a new --key, not --replaces"
+            refusal.args = (f"{refusal}; {advice}",)
 
     def _report_broadcast(self, state: PaymentState, payment: Payment) -> None:
         """Report a broadcast that another process, such as the wallet service, has made for this command."""
