@@ -35,6 +35,7 @@ class Group(IntEnum):
     DEPOSIT = auto()
     """Unconfirmed, and its sender can replace it."""
     SUSPECTED = auto()
+    """Like FREE, but a node may refuse it."""
     REFUSED = auto()
     """The nodes have refused it before. It is tried, because the policies may have changed."""
 
@@ -128,6 +129,10 @@ class RescueCoins:
                 named.append(SentPayment(payment.id.hex(), shown_txid(sent[-1].txid), is_replaced, advice))
         return tuple(named)
 
+    def replaced_by(self, inputs: Set[OutPoint]) -> frozenset[str]:
+        """Return the shown txids of the sent transactions that a transaction with these inputs evicts."""
+        return frozenset(map(shown_txid, self._evicted_by(inputs)))
+
     def _sent_attempts(self, payment: Payment) -> list[Attempt]:
         """Return the attempts that may be in a mempool, stopped or not."""
         graph = self._state.graph
@@ -161,11 +166,13 @@ class RescueCoins:
 
     def _group(self, held: Utxo) -> Group:
         outpoint = held.coin.outpoint
-        if self._coins.objection(outpoint):
-            return Group.REFUSED if self._coins.is_refused(outpoint) else Group.SUSPECTED
+        if self._coins.is_refused(outpoint):
+            return Group.REFUSED
         if outpoint in self._contested:
             return Group.CONTESTED if held.height else Group.CONTESTED_CHANGE
-        return Group.FREE if held.height else Group.CHANGE if held.own else Group.DEPOSIT
+        if not held.height:
+            return Group.CHANGE if held.own else Group.DEPOSIT
+        return Group.SUSPECTED if self._coins.objection(outpoint) else Group.FREE
 
     def _is_whole(self, attempt: Attempt) -> bool:
         """Return False if a coin of an open rescue is gone, or could hold up its other coins."""

@@ -6,6 +6,8 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from msgspec import structs
+
 from assent._client.backups import export_backup
 from assent._client.payment_state.model import Attempt
 from assent._client.records import wallet_of, wallets_of_client
@@ -88,13 +90,17 @@ class RescueOrder:
 
 @dataclass(frozen=True, slots=True)
 class Part:
-    """One transaction of a rescue. `is_signed` means that an earlier run has had it signed."""
+    """One transaction of a rescue. `is_signed` means that an earlier run has had it signed.
+
+    `replaces` has the txids of the sent payments with which it conflicts.
+    """
 
     psbt: bytes
     coins: frozenset[OutPoint]
     rate_kvb: int
     group: Group = Group.FREE
     is_signed: bool = False
+    replaces: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,14 +136,20 @@ class Sweep:
     def only_first(self) -> Sweep:
         """Return the sweep with the coins of all but its first transaction deferred."""
         later = sum(len(part.coins) for part in self.parts[1:])
-        return replace(self, parts=self.parts[:1], deferred=self.deferred + later)
+        return replace(self._keeping(self.parts[:1]), deferred=self.deferred + later)
 
     def without(self, part: Part, reason: str) -> Sweep:
         """Return the sweep with the coins of `part` staying behind."""
         parts = tuple(other for other in self.parts if other is not part)
         return replace(
-            self, parts=parts, staying={**self.staying, **dict.fromkeys(sorted(part.coins), reason)}
+            self._keeping(parts), staying={**self.staying, **dict.fromkeys(sorted(part.coins), reason)}
         )
+
+    def _keeping(self, parts: tuple[Part, ...]) -> Sweep:
+        spared = {txid for part in self.parts for txid in part.replaces}
+        spared -= {txid for part in parts for txid in part.replaces}
+        sent = (structs.replace(p, replaced=False) if p.txid in spared else p for p in self.sent)
+        return replace(self, parts=parts, sent=tuple(sent))
 
     def report(self, progress: Progress) -> None:
         """Report the coins that are not swept."""
@@ -161,7 +173,8 @@ class Sweep:
 
 def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
     """Load a wallet from a client or a running node. Raise StateError if it cannot hold funds yet."""
-    exported = export_backup(datadir, name)
+    is_client = read_config(datadir).role == "client"
+    exported = export_backup(datadir, _default_wallet(datadir) if is_client and not name else name)
     name = exported.name
     backup, wallet = open_backup(exported.content)
     if exported.stage not in {Stage.COPIED, Stage.COMPLETE}:
@@ -169,13 +182,19 @@ def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
             f"wallet {name} is still being created, so it holds no funds", code="wallet-incomplete"
         )
     addresses: tuple[str, ...] = ()
-    if read_config(datadir).role == "client":
+    if is_client:
         with opened(datadir, "client") as party:
             used = KnownWallet.of(wallet_of(wallets_of_client(party), name)).used
     else:
         summary: NodeWallet = next(summary for summary in Node(datadir).wallets() if summary.name == name)
         used, addresses = (summary.next_receive, summary.next_change), tuple(summary.rescue)
     return RescuedWallet(name, backup, wallet.with_acks().with_used(*used), addresses)
+
+
+def _default_wallet(datadir: DataDir) -> str:
+    with opened(datadir, "client") as party:
+        book = wallets_of_client(party)
+    return next((name for name, entry in book.wallets.items() if entry is book.default), "")
 
 
 def list_coins(wallet: Wallet, scan_file: Path | None, typed: Sequence[str]) -> Sequence[Listed]:
@@ -237,6 +256,7 @@ def sweep_of_wallet(wallet: SyncedWallet, order: RescueOrder) -> Sweep:
     if builder.too_dear is not None and not builder.parts:
         raise builder.too_dear
     parts = sorted(builder.parts, key=lambda part: (part.group is Group.REFUSED, part.is_signed, part.group))
+    parts = [replace(part, replaces=coins.replaced_by(part.coins)) for part in parts]
     sent = coins.sent_payments({outpoint for part in parts for outpoint in part.coins})
     return Sweep(
         tuple(parts), builder.deferred, builder.staying, sent=sent, in_swaps_sats=wallet.swaps.locked_sats()

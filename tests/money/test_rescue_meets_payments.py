@@ -9,6 +9,7 @@ from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket, submission
 from worlds.spends import RESCUE
 
+from assent._client.payment_state.refused_coins import Objection
 from chain.source import ChainTx, NotTaken
 from cluster.node.owner_commands import Freeze, Thaw
 from taproot import Network, script_to_address
@@ -252,3 +253,39 @@ def test_a_coin_that_another_client_is_spending_goes_apart(pocket, monkeypatch):
         )
     ask(pocket, fails=0)
     assert [len(tx.spends) for tx in sweeps(pocket)] == [2, 1]
+
+
+def objects_to_every_coin(pocket):
+    everything = ", ".join(f"own/0/{index}" for index in range(32))
+    pocket.world.adopt(pocket.world.node_names[-1], f"{POLICY}coins: {{frozen: [{everything}]}}\n")
+
+
+def test_one_node_that_calls_every_coin_frozen_does_not_hide_the_one_that_is(pocket):
+    pocket.earn(*[COIN] * 32)
+    objects_to_every_coin(pocket)
+    freeze(pocket)
+    result = ask(pocket)
+    assert (result["coins"], result["stay"]) == (31, 1)
+    assert len(pocket.questions()) == 1
+    with pocket.program() as (wallet, _):
+        assert len(wallet.ledger.refused.objections(wallet.ledger.state())) == 1
+
+
+def test_a_doubt_about_all_coins_does_not_tie_them_to_a_stopped_payment(pocket):
+    paid = theft(pocket, cancels=True)
+    with pocket.program() as (wallet, _):
+        coins = [*paid.spends, *(held.coin.outpoint for held in wallet.book.coins())]
+        wallet.ledger.refused.store(dict.fromkeys(coins, Objection.POSSIBLE))
+    assert len(rescue(pocket)["transactions"]) == 2
+
+
+def test_a_payment_that_the_fee_cap_cannot_outbid_is_not_called_replaced(pocket):
+    for name in pocket.world.node_names:
+        pocket.world.adopt(name, f"{POLICY}rescue: {{to: {TO}, fee: 5_000sat, then: ask}}\n")
+    theft(pocket, cancels=True, rate=100)
+    assert not ask(pocket, "--out", "sweep.psbt", fails=0)["unconfirmed_payments"][0]["replaced"]
+    ask(pocket)
+    approve(pocket)
+    result = ask(pocket, fails=4)
+    assert (len(sweeps(pocket)), result["stay"]) == (1, 1)
+    assert not result["unconfirmed_payments"][0]["replaced"]

@@ -16,3 +16,10 @@ def test_a_rescue_takes_the_coins_of_a_waiting_move_and_names_the_successor(star
     assert (result["coins"], result["outcome"]) == (2, "paid")
     assert result["other_wallets"] == [{"wallet": "savings-2", "sats": 70_000, "is_channel_wallet": False}]
     assert "assent rescue --wallet savings-2" in " ".join(world.said.split())
+
+
+def test_a_rescue_that_names_no_wallet_means_the_successor_after_a_move(solo):
+    solo.earn(5_000_000)
+    assert solo("wallet", "move", "--fee", "2sat/vB")["done"]
+    result = solo("rescue", "--to", RESCUE, "--fee-rate", "5sat/vB", "--out", "sweep.psbt")
+    assert (result["wallet"], result["coins"]) == ("savings-2", 1)
