@@ -119,6 +119,10 @@ class PaymentIndex:
         query = "SELECT id FROM payment_record WHERE replaces = ? AND replaces <> x'' ORDER BY number DESC"
         return next(iter(self._ids(query, payment_id)), None)
 
+    def retry_elsewhere(self, payment_id: bytes) -> bytes | None:
+        """Return the id of another wallet's payment that retries this one, or None."""
+        return next(iter(self._ids("SELECT retry FROM retry_elsewhere WHERE payment = ?", payment_id)), None)
+
     def equal(self, fingerprint: bytes) -> Iterator[bytes]:
         """Yield the ids of the payments with this fingerprint, newest first."""
         return self._newest_first("fingerprint = ?", fingerprint)

@@ -12,7 +12,7 @@ from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.loading import Extent, load_state
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.refused_coins import RefusedCoins
-from assent._client.payment_state.tables import INDEXED_KINDS, clear, index_record
+from assent._client.payment_state.tables import INDEXED_KINDS, clear, index_other_payment, index_record
 from assent._client.payment_state.turns import LockTurns
 from assent._client.records import reading_records, wallets_of_client
 from assent.events import Event, Progress
@@ -196,6 +196,8 @@ class Ledger:
                 is_relevant = record.wallet_id == self.wallet_id or record.kind in TOKEN_KINDS
                 if is_relevant and record.kind in INDEXED_KINDS:
                     index_record(db, height, record, is_restored=not first)
+                elif record.kind == "payment":
+                    index_other_payment(db, record)
                 if (height - first + 1) % _REPORT_EVERY == 0:
                     self._progress(PaymentsIndexed(height + 1, store.height))
             db.execute("UPDATE payment_log SET height = ?, hash = ?", (store.height, store.head.hash))

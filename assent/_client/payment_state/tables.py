@@ -20,6 +20,7 @@ from cluster.records.payments import (
     AddressKeyRecord,
     AttemptRecord,
     ChannelOrderRecord,
+    PaymentKind,
     PaymentLinkRecord,
     PaymentRecord,
     QueuedRecord,
@@ -31,7 +32,7 @@ from cluster.records.payments import (
 from cluster.records.tokens import TOKEN_KINDS, TokenRecord, TokenRevokedRecord
 from taproot.swap_fields import may_have_swap
 
-__all__ = ["INDEXED_KINDS", "TABLES", "clear", "index_record"]
+__all__ = ["INDEXED_KINDS", "TABLES", "clear", "index_other_payment", "index_record"]
 
 _TABLES = """
 CREATE TABLE IF NOT EXISTS payment_log (only INTEGER PRIMARY KEY CHECK (only = 1), height INTEGER, hash BLOB,
@@ -50,6 +51,7 @@ CREATE INDEX IF NOT EXISTS payment_by_replaced ON payment_record (replaces) WHER
 CREATE INDEX IF NOT EXISTS payment_unclosed ON payment_record (number) WHERE NOT is_closed;
 CREATE INDEX IF NOT EXISTS payment_unpaid ON payment_record (number) WHERE NOT is_paid;
 CREATE INDEX IF NOT EXISTS payment_restored ON payment_record (number) WHERE is_restored;
+CREATE TABLE IF NOT EXISTS retry_elsewhere (payment BLOB PRIMARY KEY, retry BLOB) STRICT, WITHOUT ROWID;
 CREATE TABLE IF NOT EXISTS payment_attempt (number INTEGER PRIMARY KEY AUTOINCREMENT, txid BLOB UNIQUE,
     shown_txid TEXT, payment BLOB, psbt_hash BLOB, body BLOB, stop BLOB, raw BLOB, was_offered INTEGER,
     was_broadcast INTEGER, has_evidence INTEGER DEFAULT 0, checked TEXT DEFAULT '', verdicts BLOB,
@@ -88,7 +90,7 @@ TABLES = (
 _REBUILT = (
     *("payment_log", "payment_record", "payment_attempt", "payment_request"),
     *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key"),
-    *("channel_payment", "own_invoice", "payment_link"),
+    *("channel_payment", "own_invoice", "payment_link", "retry_elsewhere"),
 )
 
 _INSTRUCTED: tuple[tuple[str, str, type[AttemptRecord | QueuedRecord | ChannelOrderRecord]], ...] = (
@@ -147,6 +149,17 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
         )
     if record.kind in _PAYMENT_KINDS:
         db.execute("UPDATE payment_log SET revision = ?", (height + 1,))
+
+
+def index_other_payment(db: Connection, record: Record) -> None:
+    """Note which payment of this wallet is retried by one of another wallet: by its id, or by paying its invoice."""
+    entry = decode(record.body, PaymentRecord)
+    insert = "INSERT OR IGNORE INTO retry_elsewhere SELECT id, ? FROM payment_record WHERE "
+    if entry.replaces:
+        db.execute(insert + "id = ?", (entry.id, entry.replaces))
+    if entry.kind is PaymentKind.INVOICE:
+        invoice = fingerprint(entry.kind, entry.outputs, entry.reference)
+        db.execute(insert + "fingerprint = ? ORDER BY number DESC LIMIT 1", (entry.id, invoice))
 
 
 def _index_for_programs(db: Connection, entry: Body, body: bytes, *, is_restored: bool) -> None:

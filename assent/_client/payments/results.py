@@ -195,7 +195,7 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
     explanation = explain_stop(stop) if stop else explain_stage(payment, stage) or explain_queued(carrier)
     if status is Status.CANCELLING:
         explanation = "it can still be mined instead of its cancellation"
-    retry = None if payment.stop is None or payment.members else retry_of(ledger, payment.id)
+    retry = None if payment.stop is None or payment.members else _retry(ledger, payment)
     return PaymentInfo(
         id=record.id.hex(),
         key=record.key or None,
@@ -229,7 +229,7 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
 def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel: ByChannel) -> PaymentInfo:
     record, order, request_id = payment.record, channel.order, channel.open_request_id
     stop, payee = None if channel.preimage else payment.stop, node_text(record.outputs[0].script)
-    retry = None if stop is None else retry_of(ledger, payment.id)
+    retry = None if stop is None else _retry(ledger, payment)
     return PaymentInfo(
         id=record.id.hex(),
         key=record.key or None,
@@ -258,6 +258,10 @@ def _channel_info(ledger: Ledger, state: PaymentState, payment: Payment, channel
             order.invoice, payee, order.description, order.amount_msat, order.max_fee_msat, channel.fee_msat
         ),
     )
+
+
+def _retry(ledger: Ledger, payment: Payment) -> bytes | None:
+    return ledger.index.retry_elsewhere(payment.id) or retry_of(ledger, payment.id)
 
 
 def _invoice_progress(payment: Payment, stage: InvoiceStage) -> InvoiceProgress:
