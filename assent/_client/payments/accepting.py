@@ -144,7 +144,7 @@ class _Intake:
             _check_not_revoked(self._wallet, token)
         if order.invoice is not None:
             check_channel_wallet(self._wallet)
-        self._check_retried(order)
+        self._check_retried(order, token)
         if (earlier := bills.earlier_payment(self._wallets, order)) is not None and not earlier.is_here:
             is_invoice = earlier.match is Match.INVOICE  # that refusal shows no amount and no txid
             if token is not None and token.wallet_id and not is_invoice:
@@ -198,11 +198,13 @@ class _Intake:
         if self._has_channel_payment:
             Reporter(self._wallet.ledger).report_channels()
 
-    def _check_retried(self, order: Order) -> None:
+    def _check_retried(self, order: Order, token: TokenRecord | None) -> None:
         """Raise UsageError unless a new payment's `replaces` can only mean the payment that the program intends."""
         if order.replaces is None or any(self._wallets.with_key(order.key or "")):
             return
         holder, retried_id = self._wallets.named(order.replaces, is_exact=True)
+        if token is not None and token.wallet_id and bills.retried_elsewhere(self._wallets, order):
+            raise in_other_wallet()  # a retry of any amount would make that bill count as paid
         if self._wallets[holder].index.members(retried_id):
             raise UsageError(
                 "`replaces` names a whole batch; give the key or the id of the payment to retry",
