@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sqlite3
+
 from msgspec import Struct
 
 from assent._client.channel_overview import stored_channel_wallets
@@ -75,5 +77,5 @@ def _held_sats(datadir: DataDir, known: KnownWallet, progress: Progress) -> int 
             held_sats = sum(wallet.book.totals()) + wallet.swaps.locked_sats()
             is_leaving = not held_sats and any(wallet.ledger.state().holders())
             return None if wallet.source is None or is_leaving else held_sats
-    except ClusterError:
+    except (ClusterError, sqlite3.Error):
         return None

@@ -5,6 +5,7 @@ from worlds.btcd import MINER
 from worlds.http_api import ApiClient, new_token
 
 import assent
+from assent._client.rescue_remains import other_wallets
 from assent._client.service_config import HttpConfig
 from assent.cli.known_wallet import named_wallet
 from assent.events import ignore
@@ -99,3 +100,37 @@ def test_a_stopped_payment_is_retried_once_when_it_is_final(solo, retry):
     for wallet in ("savings", "savings-2"):
         late = solo(*PAY, "--key", "third", "--replaces", "rent", "--wallet", wallet, fails=11)
         assert late["payment"]["id"] == retried["payment"]["id"]
+        assert solo("payments", "rent")["payment"]["retried_by"] == retried["payment"]["id"]
+        for file in solo.datadir.path.glob("coins-*"):
+            file.unlink()
+
+
+def test_a_limited_token_cannot_retry_a_payment_of_another_wallet(solo):
+    keys = unseal_seed(solo.datadir, b"correct horse").keys("regtest")
+    solo("balance")
+    with serving_http(ignore, solo.datadir, keys, HttpConfig(port=0)) as port:
+        shop = ApiClient(port, new_token(solo.datadir, keys), "savings").pay("rent", to=MINER)["payment"]
+    solo("token", "revoke", shop["device"])
+    assert solo(*MOVE)["done"] and solo("balance")
+    with serving_http(ignore, solo.datadir, keys, HttpConfig(port=0)) as port:
+        limited = ApiClient(port, new_token(solo.datadir, keys, wallet="savings-2"), "savings-2")
+        assert limited.pay("new", to=MINER, replaces="rent").error == (409, "key-reused")
+
+
+def test_a_damaged_database_of_another_wallet_stops_only_what_must_search_it(solo, rent):
+    solo.is_mining = False
+    bad = solo(*PAY, "--key", "bad", "--wait", "0s")["payment"]["id"]
+    with named_wallet(ignore, solo.datadir, "savings") as old:
+        file, size = old.book.file, old.book.scalar("PRAGMA page_size")
+        page = old.book.scalar("SELECT rootpage FROM sqlite_schema WHERE name = 'payment_log'")
+    with file.open("r+b") as damaged:
+        damaged.seek((page - 1) * size)
+        damaged.write(b"\xff" * size)
+    assert solo("cancel", bad[:12], "--fee", "9sat/vB", "--wait", "0s")["payment"]["status"] == "cancelling"
+    [beside] = other_wallets(solo.datadir, "savings-2", ignore, syncs=True, may_be_moving=False)
+    assert beside.sats is None
+    for key in ((), ("--key", "rent")):
+        refused = solo(*PAY, *key, fails=3)
+        assert refused["outcome"] is None and file.name in refused["error"]["text"]
+    file.unlink()
+    assert solo(*PAY, "--key", "rent")["payment"]["id"] == rent

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import sqlite3
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from functools import cached_property
@@ -10,7 +11,7 @@ from functools import cached_property
 from assent._client.payment_state.ledger import Ledger
 from assent.events import ignore
 from cluster.devices.client_wallets import ClientWallets
-from cluster.errors import UsageError
+from cluster.errors import StateError, UsageError
 from cluster.process.party import Party
 from cluster.walletdb.database import WalletDb
 from policy.profile.wording import shown
@@ -18,6 +19,7 @@ from policy.profile.wording import shown
 __all__ = ["AllWallets", "all_wallets"]
 
 _WHOLE_ID = re.compile(r"[0-9a-fA-F]{32}|[0-9a-fA-F]{64}")
+_SHOWN_DIGITS = 12
 
 
 class AllWallets:
@@ -41,9 +43,15 @@ class AllWallets:
             party, wallet = self._party, self._entries[name].wallet
             assert party is not None  # only a client has other wallets
             assert wallet is not None  # they are finished
-            book = self._stack.enter_context(WalletDb.opened(party.datadir, wallet))
-            ledger = Ledger(book, wallet.wallet_id, party, ignore)
-            ledger.catch_up()
+            try:
+                book = self._stack.enter_context(WalletDb.opened(party.datadir, wallet))
+                ledger = Ledger(book, wallet.wallet_id, party, ignore)
+                ledger.catch_up()
+            except sqlite3.Error as error:
+                raise StateError(
+                    f"{party.datadir.coins_file(wallet.wallet_id)}: cannot search the payments of wallet {name} "
+                    f"({error}); if this file is damaged, move it away, and all but its labels is rebuilt"
+                ) from None
             self._ledgers[name] = ledger
         return self._ledgers[name]
 
@@ -79,13 +87,16 @@ class AllWallets:
         whole = next(self.starting_with(name), None) if _WHOLE_ID.fullmatch(name.strip()) else None
         if whole is not None:
             return whole
+        own = self[self.here].index.named(name) if self.here in self._names and not is_exact else []
+        is_shown_id = len(own) == 1 and len(name) >= _SHOWN_DIGITS and name.isprintable()
+        if is_shown_id:  # `assent cancel ID` must work while another wallet's database is damaged
+            return self.here, self[self.here].index.with_key(name) or own[0]
         matches = list[tuple[str, bytes]]()
         for keyed in self.with_key(name):
             if keyed[0] == self.here:
                 return keyed
             matches.append(keyed)
         if not matches and not is_exact:
-            own = self[self.here].index.named(name) if self.here in self._names else []
             matches = [(self.here, payment_id) for payment_id in own] or list(self.starting_with(name))
         if len(matches) > 1:
             raise UsageError(
