@@ -10,7 +10,7 @@ from msgspec.structs import asdict
 from assent._client.channel_money.choosing import Via, has_channel_wallet, paying_wallet, quote
 from assent._client.channel_money.orders import channel_order
 from assent._client.channel_money.paying import pay_by_channel
-from assent._client.dry_run import preview_plan
+from assent._client.dry_run import Preview, preview_plan
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice
 from assent._client.payments.command import PaymentCommand
@@ -92,10 +92,14 @@ def _by_channel(call: Call, command: PaymentCommand, order: Order, *, dry_run: b
             f"{msats(quoted.fee_msat)} and at most {msats(quoted.max_fee_msat)}; the nodes were not asked, and "
             "nothing was paid"
         )
-        call.output.give({"via": Via.CHANNEL, **asdict(quoted)}, call.output.amounts(text))
+        as_transaction = asdict(
+            Preview((), -(-quoted.fee_msat // 1000), 0, 0, (), "the nodes were not asked")
+        )
+        facts = {**(as_transaction if order.links else {}), "via": Via.CHANNEL, **asdict(quoted)}
+        call.output.give(facts, call.output.amounts(text))
         return
     try:
-        _print_receipt(call.output, pay_by_channel(command, order))
+        _print_receipt(call.output, pay_by_channel(command, order), is_link=bool(order.links))
     except KeyboardInterrupt:
         if command.payment_id is not None and command.is_stored and not call.output.given:
             name = command.payment_id.hex()[:12]
@@ -105,7 +109,7 @@ def _by_channel(call: Call, command: PaymentCommand, order: Order, *, dry_run: b
         raise
 
 
-def _print_receipt(output: Output, result: PaymentResult) -> None:
+def _print_receipt(output: Output, result: PaymentResult, *, is_link: bool) -> None:
     payment = result.payment
     assert payment.invoice is not None
     assert payment.channel is not None
@@ -113,6 +117,7 @@ def _print_receipt(output: Output, result: PaymentResult) -> None:
     fee = "not certified yet" if fee_msat is None else output.amounts(msats(fee_msat))
     output.talk(f"payment {payment.id[:12]} of wallet {result.wallet}; fee {fee}")
     facts = {
+        **(asdict(result) if is_link else {}),  # a script cannot know which half of a link will be paid
         "via": Via.CHANNEL,
         "wallet": result.wallet,
         "payment_hash": payment.invoice.payment_hash,
