@@ -11,6 +11,7 @@ from assent._client.fees import Fee
 from assent._client.payees import listed_payees
 from assent._client.payments.order import Order
 from assent._client.payments.repeats import exact_id
+from assent._client.payments.unstored import reading_bill
 from assent._client.state import SyncedWallet
 from assent._client.values import rate_kvb
 from cluster.records.payments import PaymentKind
@@ -73,6 +74,7 @@ def way_of(via: Via | None, provider: str, max_fee_msat: int | None) -> Via | No
 
 def completed(order: Order, wallet: SyncedWallet, listed: _Listed) -> Order:
     """Return the order with its outputs, and with the id of the payment that it replaces."""
-    payees = listed_payees(listed, wallet.book.wallet.network, wallet.labels)
-    replaces = None if order.replaces is None else exact_id(wallet.ledger, order.replaces)
-    return replace(order.paying(payees), replaces=replaces)
+    with reading_bill(order, (to for to, _, _ in listed)):
+        payees = listed_payees(listed, wallet.book.wallet.network, wallet.labels)
+        replaces = None if order.replaces is None else exact_id(wallet.ledger, order.replaces)
+        return replace(order.paying(payees), replaces=replaces)

@@ -38,6 +38,7 @@ from assent._client.payments.following import at_named, on_wallet, wallet_beside
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.order import Order
 from assent._client.payments.results import PaymentInfo, PaymentResult
+from assent._client.payments.unstored import invoice_bill
 from assent._client.psbt_text import psbt_of
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
@@ -322,6 +323,7 @@ class Wallet(WalletAccess):
         order = replace(order_of(key, note, fee, within, None), kind=PaymentKind.INVOICE)
         with self._paying(wait_s, key=key) as command:
             network = self._wallet.public.network
+            command.bill = invoice_bill(order, invoice, network)
             if is_channel_wallet(self._wallet.charter) or way is Via.CHANNEL:
                 by_channel = channel_order(order, invoice, network, max_fee_msat)
                 if name := paying_wallet(command, by_channel, is_named=True, via=way):

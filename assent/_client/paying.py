@@ -53,13 +53,14 @@ def start_payment(command: PaymentCommand, order: Order) -> Plan:
 
 def pay_order(command: PaymentCommand, order: Order, *, until_confirmed: bool = True) -> PaymentResult:
     """Start a payment, or follow the one that the order repeats in whichever wallet, while the command waits."""
+    command.bill = order
     with at_repeated(command, order) as holder:
         return holder.settle(start_payment(holder, order), until_confirmed=until_confirmed)
 
 
 def queue_payment(command: PaymentCommand, order: Order, *, batch: bool) -> PaymentInfo:
     """Store an order for the running wallet service, or return the payment that has its key. This uses no network."""
-    wallet = command.wallet
+    wallet, command.bill = command.wallet, order
     if not has_service(wallet):
         raise StateError(
             "the wallet service is not running, so nothing was queued now; start it with `assent run` or "

@@ -13,6 +13,7 @@ from assent._client.payees import PayeeList, read_payees
 from assent._client.paying import pay_order, preview_order
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
+from assent._client.payments.unstored import invoice_bill, reading_bill
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.paying import InvoiceOptions, pay_an_invoice
@@ -134,7 +135,7 @@ def pay(
       assent pay alice 5,000 sat --key rent-2027-01 --note "January rent"
       assent pay lnbc1...
     """
-    with unpaid_on_usage_error(key):
+    with unpaid_on_usage_error(may_be_paid=True):
         wait_s = duration_s(wait, "--wait", zero=True)
         inputs, kind = _coins_of(coins), PaymentKind.SWEEP if everything else PaymentKind.PAY
         order = Order(kind, (), fee_of(fee, within), b"", inputs, leaf, offline, again, key, note, replaces)
@@ -149,8 +150,10 @@ def pay(
     options = options.with_wallet(call, payees)
     with paying(call, options.wallet, wait_s=wait_s, confirms=not yes and not dry_run, key=key) as command:
         network = command.wallet.book.wallet.network
-        asked = read(network, command.wallet.labels)
-        order = order.with_link(payees[0], network) if asked.invoice else order.paying(asked.payees)
+        with reading_bill(order, payees, has_file=batch is not None):
+            asked = read(network, command.wallet.labels)
+            order = order.with_link(payees[0], network) if asked.invoice else order.paying(asked.payees)
+        command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
         if batch is None and (way := prefers_invoice(command, order, is_named=bool(wallet))):
             asked, options = PayeeList(invoice=order.links[0].invoice.text), replace(options, via=way)
         _pay_asked(call, command, order, asked, options, dry_run=dry_run)

@@ -177,7 +177,8 @@ def test_bad_input_gets_one_line_and_starts_nothing(purse, cluster):
         ([good, "--max-fee", "5sat", "--via", "swap"], "invalid-payment", 2),
         ([good, "--via", "channel", "--wallet", "vault"], "no-channel-wallet", 3),
     ):
-        assert refusal(purse("pay", *words, fails=exit_code)) == (code, "not_paid")
+        outcome = None if code.startswith("invalid-") else "not_paid"  # no invoice was looked up
+        assert refusal(purse("pay", *words, fails=exit_code)) == (code, outcome)
     cluster.is_peer_up = False
     cluster.cut()
     assert (purse.printed("pay", good, fails=7), purse.said.count("\n")) == ("", 1)

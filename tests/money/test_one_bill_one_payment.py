@@ -1,6 +1,7 @@
 """A key, an invoice or a link is paid once, whether on chain, by a swap or through a channel."""
 
 from contextlib import contextmanager
+from hashlib import sha256
 
 import pytest
 from worlds.btcd import MINER
@@ -10,6 +11,7 @@ from worlds.nested import fresh
 from worlds.paper_money import POLICY
 
 from assent._client.payments import command
+from assent._client.payments.order import Order
 from assent._client.records import wallet_of
 from assent._client.state import KnownWallet, synced_wallet
 from assent.events import ignore
@@ -17,6 +19,7 @@ from assent.phone.instructions import DeviceInstructions
 from cluster.errors import Refused
 from cluster.judge.profiles import Texts
 from cluster.phone.typed import Typed
+from cluster.records.payments import PaymentKind
 from cluster.requests.wallet_payloads import DraftTransfer, Payee
 from taproot import Network, WalletPath
 
@@ -222,3 +225,32 @@ def test_a_key_does_not_pass_for_the_txid_of_another_payment(purse, invoice, mon
         decoy = purse(*other, txid)
     assert purse(*other, txid)["txid"] == decoy["txid"]
     assert purse("payments", txid)["payment"]["txid"] == txid
+
+
+def test_a_mistake_never_calls_a_paid_invoice_not_paid(purse, invoice):
+    purse("pay", invoice)
+    for words, exit_code in (
+        ((invoice, "--offline"), 2),
+        ((invoice, "5sat"), 2),
+        ((link_of(invoice), "5000sat"), 2),
+        ((invoice, "--via", "channel", "--wallet", "vault"), 3),
+    ):
+        for key in ((), ("--key", "new")):
+            assert purse("pay", *words, *key, fails=exit_code)["outcome"] is None, words
+
+
+def test_a_link_has_the_fields_of_a_transaction_also_through_a_channel(purse, invoice):
+    for options in (("--dry-run",), ()):
+        by_channel = purse("pay", link_of(invoice), *options)
+        assert by_channel.keys() > purse("pay", FRIEND, "3000sat", *FEE, *options).keys()
+    assert (by_channel["state"], by_channel["txid"], by_channel["sent_sats"]) == ("confirmed", "", SATS)
+
+
+def test_a_failed_invoice_shows_its_retry_in_another_wallet(purse):
+    invoice, preimage = purse.cluster.peer_invoice(5_000)
+    del purse.cluster.peer.network.invoices[hashed := sha256(preimage).digest()]
+    purse("pay", invoice, "--key", "first", fails=7)
+    swap = Order(PaymentKind.INVOICE, reference=hashed).record(b"s" * 16, 1, 1_000, 2)
+    with savings(purse) as wallet:
+        wallet.ledger.append([swap])
+    assert purse("payments", "first")["payment"]["retried_by"] == swap.id.hex()

@@ -2,6 +2,7 @@
 
 import time
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 from worlds.btcd import MINER
@@ -15,7 +16,7 @@ from assent._client.payments.driver import Driver
 from assent._client.payments.plan import StalePlan
 from assent.cli.commands import run
 from assent.events import ignore
-from chain.source import ChainTx
+from chain.source import ChainFault, ChainTx
 from cluster.errors import NoQuorum, PeerError, Refused, Waiting
 from taproot import Network, address_to_script, script_to_address
 
@@ -101,9 +102,7 @@ def test_a_refusal_that_only_the_coordinator_claims_stops_nothing(pocket):
     ("command", "exit_code"),
     [
         (("pay", MINER, "5", "BTC"), 9),
-        (("pay", MINER, "5"), 2),
-        ((*PAY, "--key", ""), 2),
-        ((*PAY, "--fee", "x"), 2),
+        (("pay", MINER, "5", "--key", "unused"), 2),
     ],
 )
 def test_a_payment_that_was_never_created_is_not_paid(pocket, command, exit_code):
@@ -392,3 +391,38 @@ def test_a_command_that_is_always_overtaken_gives_up(pocket, monkeypatch):
     monkeypatch.setattr(PaymentCommand, "_instruct_once", overtaken)
     reply = pocket(*PAY, fails=3)
     assert (reply["error"]["code"], reply["outcome"]) == ("concurrent-payment", "not_paid")
+
+
+def test_a_retry_that_is_not_stored_reports_the_payment_that_can_still_pay(pocket):
+    first = pocket(*PAY, "--key", "old")["payment"]["id"]
+    early = pocket(*PAY, "--key", "new", "--replaces", "old", fails=2)
+    assert (early["error"]["code"], early["outcome"]) == ("payment-still-open", "pending")
+    assert early["payment"]["id"] == first
+    stopped = waiting(pocket, *OTHER, "--key", "stopped")["id"]
+    pocket("cancel", "stopped")
+    large = pocket("pay", MINER, "5 BTC", "--key", "new", "--replaces", "stopped", fails=9)
+    assert (large["outcome"], large["payment"]["id"], large["payment"]["final"]) == (None, stopped, False)
+
+
+def test_a_mistake_never_calls_a_repeat_or_a_retry_not_paid(pocket):
+    pocket(*PAY, "--key", "old")
+    for words, exit_code in (
+        ((*PAY, "--fee", "x"), 2),
+        ((*PAY, "--key", ""), 2),
+        ((*PAY, "--wallet", "nowhere"), 3),
+        ((*PAY, "--key", "new", "--replaces", "odl"), 2),
+        (("pay", MINER, "30000"), 2),
+        (("pay", MINER, "30000", "--key", "new", "--replaces", "old"), 2),
+        (("pay", "--batch", "gone.csv"), 3),
+    ):
+        assert pocket(*words, fails=exit_code).get("outcome") is None, words
+
+
+def test_a_wallet_that_could_never_read_the_chain_does_not_call_a_bill_unpaid(pocket, monkeypatch):
+    def unreachable(*_):
+        raise ChainFault("down")
+
+    for file in Path("client/regtest").glob("coins-*"):
+        file.unlink()
+    monkeypatch.setattr("assent._client.state.connect_backends", unreachable)
+    assert pocket(*PAY, fails=9)["outcome"] is None

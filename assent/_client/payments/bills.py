@@ -16,7 +16,7 @@ from assent._client.payments.order import Order, output_of
 from assent._client.payments.repeats import is_repeated, retry_of
 from cluster.records.payments import PaymentKind
 
-__all__ = ["Earlier", "Match", "earlier_payment", "retried_elsewhere"]
+__all__ = ["Earlier", "Match", "earlier_payment", "live_here", "retried_elsewhere"]
 
 
 class Match(Enum):
@@ -73,6 +73,22 @@ def earlier_payment(wallets: AllWallets, order: Order, rivals: Collection[bytes]
     if order.key is None and order.replaces is None:
         candidates = chain(candidates, _by_payees(wallets, order), _by_other_half(wallets, order))
     return next((each for each in candidates if each.is_live and each.payment.id not in rivals), None)
+
+
+def live_here(wallets: AllWallets, order: Order) -> Earlier | None:
+    """Return a payment of the order's wallet that it repeats or retries, and that has paid or still can, or None.
+
+    `earlier_payment` leaves these to the repeat rules and the conflict rule.
+    """
+    candidates: Iterable[Earlier] = ()
+    if order.replaces is not None:
+        retried = (each for each in reversed(_retries(wallets, order.replaces)) if each.is_here)
+        candidates = (replace(r, payment=p) for r in retried for p in r.state.line(r.payment, same_bill=True))
+    elif order.key is None and not order.again:
+        index, is_plain = wallets[wallets.here].index, order.kind is PaymentKind.PAY
+        equal = index.equal(order.fingerprint) if is_plain else index.stopped(order.fingerprint)
+        candidates = _loaded(wallets, wallets.here, equal, Match.PAYEES)
+    return next((each for each in candidates if each.is_live), None)
 
 
 def retried_elsewhere(wallets: AllWallets, order: Order) -> Payment | None:

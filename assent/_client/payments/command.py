@@ -10,12 +10,12 @@ from functools import cache, partial
 
 from assent._client.coordinator import require_coordinator
 from assent._client.payment_state.upkeep import refresh
-from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.errors import stop_error
 from assent._client.payments.events import CoinsAwaited
 from assent._client.payments.frozen_coins import find_frozen_coins
+from assent._client.payments.order import Order
 from assent._client.payments.other_clients import SIGNED_ELSEWHERE, OtherClientFollowed, look_at_other_clients
 from assent._client.payments.plan import Plan, Planner, StalePlan, commit
 from assent._client.payments.repeats import Repeat
@@ -30,6 +30,7 @@ from assent._client.payments.results import (
 from assent._client.payments.standing import consequence
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.summary import report_plan
+from assent._client.payments.unstored import unstored_outcome
 from assent._client.payments.waiting import (
     LOOK_EVERY_S,
     OVERRUN_S,
@@ -62,6 +63,7 @@ class PaymentCommand:
         wait_s: how long to wait for approvals and for the confirmation.
         payment_id: the payment that the command is about, once that is known.
         only_follows: the user did not choose this wallet, so the command starts no on-chain payment in it.
+        bill: what the command is to pay, once that is read. It decides the outcome of an error without a payment.
     """
 
     wallet: SyncedWallet
@@ -70,6 +72,7 @@ class PaymentCommand:
     wait_s: float = 0
     payment_id: bytes | None = None
     only_follows: bool = False
+    bill: Order | None = None
     _was_broadcast: bool | None = None
     _is_again: bool = False
     _retried_id: bytes = b""
@@ -83,8 +86,7 @@ class PaymentCommand:
     def reporting_outcome(self, *, needs_payment: bool = False, key: str | None = None) -> Iterator[None]:
         """Add `payment` and `outcome` to the facts of any ClusterError in the `with` block.
 
-        If no payment was found or made, the outcome is `not_paid`. It is None with `needs_payment`, and if `key`
-        belongs to a payment that the command failed to match, since that payment may well be paid.
+        If no payment was found or made, the outcome is None with `needs_payment`, and else `unstored_outcome`.
         """
         try:
             yield
@@ -95,7 +97,9 @@ class PaymentCommand:
             elif info is not None:
                 outcome = outcome_of(info, was_broadcast=self._was_broadcast is not False)
             else:
-                outcome = None if needs_payment or self._may_be_used(key) else Outcome.NOT_PAID
+                outcome = None
+                if not needs_payment and "outcome" not in error.facts:
+                    info, outcome = unstored_outcome(self.wallet.ledger, key, self.bill)
                 self._name_retried(error)
             error.facts = {"payment": info, "outcome": outcome, **error.facts}
             raise
@@ -106,13 +110,6 @@ class PaymentCommand:
         retried = state.payments.get(self._retried_id)
         if retried is not None and not state.is_final(retried) and error.code != "earlier-attempt-pending":
             error.args = (f"{error}; the stopped payment {retried.short_id} can still be mined",)
-
-    def _may_be_used(self, key: str | None) -> bool:
-        if not key:
-            return False
-        with suppress(ClusterError), all_wallets(self.wallet.ledger) as wallets:
-            return any(wallets.with_key(key))
-        return True
 
     def info(self) -> PaymentInfo | None:
         """Return the facts of the command's payment, or None if it has none."""
@@ -137,6 +134,7 @@ class PaymentCommand:
         Raise PeerError at once if this is a first attempt and this device's coordinator is stopped.
         """
         party, self._is_again = self.wallet.ledger.party, planner.order.again
+        self.bill = self.bill or planner.order
         # An error may rest on outdated data. If it does not, it is raised again after the sync.
         with suppress(UsageError):
             repeat = self._find_repeat(planner)

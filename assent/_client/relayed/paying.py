@@ -90,7 +90,7 @@ class RelayedCommand:
     is_attended: bool = False
     payment: PaymentShown | None = None
     may_be_stored: bool = False
-    _is_drafted: bool = False
+    _is_new_bill: bool = False
     _was_broadcast: bool = True
     _reported: set[Event] = field(default_factory=set)
 
@@ -121,8 +121,8 @@ class RelayedCommand:
     def reporting_outcome(self, *, needs_payment: bool = False) -> Iterator[None]:
         """Add `payment` and `outcome` to the facts of any ClusterError in the `with` block.
 
-        The outcome is `not_paid` without a payment only if the first device has drafted a new one, and so knows of
-        no earlier one. Otherwise, and with `needs_payment`, it is None.
+        The outcome is `not_paid` without a payment only if the first device has drafted a new one that is no named
+        retry. Otherwise, and with `needs_payment`, it is None.
         """
         try:
             yield
@@ -135,7 +135,7 @@ class RelayedCommand:
             elif self.may_be_stored:
                 outcome = Outcome.PENDING
             else:
-                outcome = Outcome.NOT_PAID if self._is_drafted and not needs_payment else None
+                outcome = Outcome.NOT_PAID if self._is_new_bill and not needs_payment else None
             error.facts = {"payment": info, "outcome": outcome}
             raise
 
@@ -185,7 +185,7 @@ class RelayedCommand:
         self, wish: DraftTransfer | DraftCancel, order: Order | None
     ) -> tuple[Drafted, Subject | None]:
         client, drafted = self._ask(wish, Drafted)
-        self.payment, self._is_drafted = drafted.payment, True
+        self.payment, self._is_new_bill = drafted.payment, order is not None and order.replaces is None
         subject = read_draft(self.service.wallet, drafted.psbt, client) if drafted.psbt else None
         if order is None and drafted.payment is not None:
             summary = f"payment {drafted.payment.id[:12]} ({one_line(drafted.payment.summary)})"

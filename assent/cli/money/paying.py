@@ -89,15 +89,15 @@ def unlockable(
 
 
 @contextmanager
-def unpaid_on_usage_error(key: str | None = None) -> Iterator[None]:
+def unpaid_on_usage_error(*, may_be_paid: bool = False) -> Iterator[None]:
     """Give a UsageError in the `with` block the outcome `not_paid`, for options that are read before the wallet.
 
-    With a `key` the outcome is None, because that key may have been paid earlier.
+    With `may_be_paid` the outcome is None, because the command may repeat an earlier payment.
     """
     try:
         yield
     except UsageError as error:
-        error.facts = {"payment": None, "outcome": None if key else Outcome.NOT_PAID}
+        error.facts = {"payment": None, "outcome": None if may_be_paid else Outcome.NOT_PAID}
         raise
 
 
