@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -21,7 +23,7 @@ from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_optio
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
-from cluster.errors import UsageError
+from cluster.errors import AlreadyPaid, Refused, UsageError
 from cluster.records.payments import PaymentKind
 from taproot import OutPoint
 
@@ -154,9 +156,24 @@ def pay(
             asked = read(network, command.wallet.labels)
             order = order.with_link(payees[0], network) if asked.invoice else order.paying(asked.payees)
         command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
+        is_link = len(order.outputs) == len(order.links) == 1
         if batch is None and (way := prefers_invoice(command, order, is_named=bool(wallet))):
             asked, options = PayeeList(invoice=order.links[0].invoice.text), replace(options, via=way)
-        _pay_asked(call, command, order, asked, options, dry_run=dry_run)
+        with _as_for_an_address() if is_link else nullcontext():
+            _pay_asked(call, command, order, asked, options, dry_run=dry_run)
+
+
+@contextmanager
+def _as_for_an_address() -> Iterator[None]:
+    """Exit with code 11 if a link was paid by its invoice, since a script cannot know which half was chosen."""
+    try:
+        yield
+    except Refused as error:
+        if error.code != "invoice-already-paid":
+            raise
+        paid = AlreadyPaid(str(error))
+        paid.facts = error.facts
+        raise paid from None
 
 
 def _coins_of(text: str) -> frozenset[OutPoint]:

@@ -106,8 +106,9 @@ def test_a_link_goes_through_the_channel_and_then_no_other_way(purse, invoice, t
     assert purse("pay", link, "--dry-run")["via"] == purse("pay", link, "--key", "tea")["via"] == "channel"
     purse.lose_database()
     assert purse("pay", link, *FEE, "--key", "tea")["outcome"] == "already_paid"
-    for options in ((), FEE, ("--again",), (*FEE, "--key", "new"), ("--via", "swap"), ("--dry-run",)):
-        assert refusal(purse("pay", link, *options, fails=4)) == PAID
+    for options in ((), FEE, ("--again",), (*FEE, "--key", "new"), ("--dry-run",)):
+        assert refusal(purse("pay", link, *options, fails=11)) == ("already-paid", "already_paid")
+    assert refusal(purse("pay", link, "--via", "swap", fails=4)) == PAID
     renewed = link_of(purse.cluster.peer_invoice(1000 * SATS)[0])
     for words in (ADDRESS, (renewed,)):
         assert refusal(purse("pay", *words, fails=11)) == ("already-paid", "already_paid")
