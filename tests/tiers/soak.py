@@ -25,6 +25,7 @@ LONG = {
     "ASSENT_MEMBER_CHANGES": "all",  # of a channel wallet: twice, after a loss, and with a restart at each stage
     "ASSENT_PAYER_RESTARTS": "all",  # of the host, at every message of a payment that needs a second route
     "ASSENT_PAYMENT_HISTORIES": "10000",
+    "ASSENT_WALLET_HISTORIES": "2000",
     "ASSENT_PHONE_NEWCOMER": "1",  # a phone joins a running cluster
     "ASSENT_PROOFS": "100000",  # altered proofs of blocks and swaps
     "ASSENT_SIM_SEEDS": "1-5000,100001-102000,200001-202000",  # plain, with roster changes, with changes of nodes

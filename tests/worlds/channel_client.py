@@ -4,6 +4,7 @@ The process's clock is the cluster's, so a wait costs no time.
 """
 
 import json
+import math
 import shutil
 import time
 from contextlib import contextmanager
@@ -90,9 +91,9 @@ class _Link:
         self.cluster.inboxes = [inbox for inbox in self.cluster.inboxes if inbox is not self.inbox]
 
 
-def lay_down(root, patch):
+def lay_down(root, patch, kind=Hosted):
     """Return a cluster with an open channel and a wallet `vault`, and write its client to `root`/made."""
-    cluster = Hosted()
+    cluster = kind()
     cluster.savings = cluster.make_wallet(1)
     cluster.accept()
     cluster.stop("client")
@@ -156,7 +157,7 @@ class Purse:
         patch.setattr(time, "time_ns", lambda: cluster.now.wall_ms * 10**6)
         patch.setattr(time, "monotonic", lambda: cluster.now.monotonic_ms / 1000)
         patch.setattr(time, "monotonic_ns", lambda: cluster.now.monotonic_ms * 10**6)
-        patch.setattr(time, "sleep", lambda seconds: cluster.run(ms=int(1000 * seconds)))
+        patch.setattr(time, "sleep", lambda seconds: cluster.run(ms=math.ceil(1000 * seconds)))
 
     def __call__(self, *words, fails=0):
         return json.loads(self.printed(*words, "--json", fails=fails))
