@@ -14,9 +14,10 @@ from assent._client.payments.once import check_unpaid
 from assent._client.payments.order import Order
 from assent._client.payments.results import Outcome, PaymentInfo, stored_info
 from cluster.errors import ClusterError
-from cluster.inputs.destinations import is_lightning, parse_invoice
+from cluster.inputs.destinations import parse_invoice
 from cluster.records.payments import PaymentKind
 from taproot import Network
+from taproot.invoices import is_lightning
 from taproot.uri import is_link
 
 __all__ = ["invoice_bill", "reading_bill", "unstored_outcome"]
