@@ -130,9 +130,14 @@ class Pricing:
         claim = self._at_bid(doubtful, is_anew=True)
         if claim is not None or not is_refused:
             return claim
-        cheap, full = self._for_less(doubtful, is_used), self._at_bid({*busy, *own}, is_anew=True)
-        # They take turns, or a peer could send us small coins that keep the claim at its first bid.
-        was_cheap = not is_used and self.held.tx.fee_sats() <= self._fee_sats(self._bid_rate(0), len(own))
+        # A peer could send us small coins to hold back the fee. So they get one try while it can grow, and then take
+        # turns with the large ones.
+        paid_sats, full = self.held.tx.fee_sats(), self._at_bid({*busy, *own}, is_anew=True)
+        small = (it.outpoint for it in self._sight.coins if it.sats < paid_sats and it.outpoint not in own)
+        if not is_used and self._bid_sats(len(own)) is not None and any(it in self._refused for it in small):
+            return full
+        cheap = self._for_less(doubtful, is_used)
+        was_cheap = not is_used and paid_sats <= self._fee_sats(self._bid_rate(0), len(own))
         return (full or cheap) if was_cheap else (cheap or full)
 
     def _for_less(self, busy: Container[Outpoint], is_used: bool) -> Claim | None:

@@ -147,6 +147,21 @@ def test_small_coins_do_not_keep_a_claim_at_its_first_bid(parties, tmp_path):
     assert max(fees[-2:]) > reached_sats
 
 
+def test_small_coins_delay_the_fee_of_a_claim_by_two_blocks_at_most(parties, tmp_path):
+    def highest_fee_sats(small_coins, blocks):
+        (folder := tmp_path / str(small_coins)).mkdir()
+        world, fees = near_its_deadline(parties, folder), []
+        large = world.give(90_000)
+        bid_sats = world.report().claims[0].fee_sats
+        world.conflicting = [*large, *world.give(*[bid_sats * 3 // 4] * small_coins)]
+        for _ in range(blocks):
+            world.blocks_pass(1)
+            fees.append(world.fee_sats())
+        return max(fees)
+
+    assert highest_fee_sats(60, blocks=13) >= highest_fee_sats(0, blocks=11)
+
+
 def test_the_limit_of_a_signer_without_a_backend_grows_though_it_doubts_the_coin(parties, tmp_path):
     world = near_its_deadline(parties, tmp_path)
     first, _ = world.give(90_000, 100_000)
