@@ -63,23 +63,42 @@ def _words(value: Value) -> Iterator[str]:
 
 
 def _approvers(layer: Profile) -> Section:
-    """Return an `ask` that demands all that the tiers of one file do, or {} if none of them asks approvers."""
-    asks = [tier.then.ask for tier in layer.tiers if tier.then.ask and not _only_rescues(tier, layer)]
-    people: Section = dict(
-        sorted(group for ask in asks for group in ask.people.groups)
-    )  # the highest count stays
+    """Return an `ask` that demands all that the tiers of one file do, or {} if none of them asks approvers.
+
+    Approvers of some payees are left out if others can pay anyone any amount. The owner is asked too, unless the
+    approvers can do that alone and at once.
+    """
+    open_tier = next(filter(_takes_all, layer.tiers), None)
+    tiers = [tier for tier in layer.tiers if not _only_rescues(tier, layer)]
+    asks = [tier.then.ask for tier in tiers if tier.then.ask and (open_tier is None or _pays_anyone(tier))]
+    # The highest count of a role stays.
+    people: Section = dict(sorted(group for ask in asks for group in ask.people.groups))
     distinct = max((ask.distinct for ask in asks), default=0)
     if not people and not distinct:
         return {}
     within_ms = min((ask.within_ms for ask in asks if ask.within_ms), default=0)
     merged: Section = {
-        "owner": any(ask.owner for ask in asks),
+        "owner": any(ask.owner for ask in asks) or not (open_tier and _only_asks(open_tier)),
         "match": any(ask.match for ask in asks),
         "people": people,
         "distinct": distinct,
         "within": within_ms and duration(within_ms),
     }
     return {key: value for key, value in merged.items() if value}
+
+
+def _pays_anyone(tier: Tier) -> bool:
+    payees = (clause.value for clause in tier.clauses if clause.key == "pays_only")
+    return all(isinstance(to, Destinations) and to.anyone for to in payees)
+
+
+def _takes_all(tier: Tier) -> bool:
+    has_conditions = tier.unless or tier.limits or any(clause.key != "pays_only" for clause in tier.clauses)
+    return _pays_anyone(tier) and not has_conditions
+
+
+def _only_asks(tier: Tier) -> bool:
+    return tier.then.ask is not None and tier.then.wait is None and tier.quorum is None
 
 
 def _only_rescues(tier: Tier, layer: Profile) -> bool:

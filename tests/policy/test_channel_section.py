@@ -1,6 +1,7 @@
 """The `channels:` section: how it is read, compared, linted and explained, and what a thief could take with it."""
 
 import json
+from dataclasses import replace
 
 import pytest
 from profiles.shipped import shipped, texts
@@ -269,7 +270,32 @@ def test_it_keeps_the_rescue_and_the_deny_rules(name):
 def test_it_keeps_the_approvers_of_payments_but_not_those_of_the_vault():
     assert first_profile(node_with("company")).tiers[-1].then == shipped("company").tiers[-1].then
     ask = first_profile(node_with("enterprise/audit")).base.tiers[-1].then.ask
-    assert ask == shipped("enterprise/audit").base.tiers[1].then.ask
+    assert ask == replace(shipped("enterprise/audit").base.tiers[1].then.ask, owner=True)
+
+
+CLERK, ANYONE = "{ask: {people: {clerk: 1}}}", "when: {pays_only: anyone}"
+PETTY = f"when: {{pays_only: anyone, sent_up_to: 100_000sat}}, then: {CLERK}"
+
+
+@pytest.mark.parametrize(
+    ("tiers", "owner", "roles"),
+    [
+        ([f"{ANYONE}, then: {CLERK}"], False, ["clerk"]),
+        ([PETTY], True, ["clerk"]),
+        ([PETTY, f"{ANYONE}, then: {{wait: {{delay: 72h, cancel: [board]}}}}"], True, ["clerk"]),
+        ([f"{ANYONE}, then: {{ask: {{people: {{clerk: 1}}}}, wait: {{delay: 72h}}}}"], True, ["clerk"]),
+        ([f"{ANYONE}, then: {CLERK}, quorum: {{roles: [audit]}}"], True, ["clerk"]),
+        ([f'when: {{pays_only: ["script:51"]}}, then: {CLERK}', f"{ANYONE}, then: ask"], True, []),
+    ],
+    ids=["alone", "small sums", "before a delay", "with a delay", "with a quorum", "one payee"],
+)
+def test_approvers_get_no_more_power_and_no_veto_that_they_lacked(tiers, owner, roles):
+    head = texts("company").text.partition("\ntiers:")[0]
+    lines = (f"  - {{name: tier-{number}, {tier}}}\n" for number, tier in enumerate(tiers))
+    profiles = Profiles(profile_of_texts, "regtest")
+    profiles.adopt(Texts(f"{head}\ntiers:\n{''.join(lines)}"), NO_WALLET, at_ms=1, policy_ms=1)
+    ask = first_profile(profiles).tiers[-1].then.ask
+    assert (ask.owner, [role for role, _ in ask.people.groups]) == (owner, roles)
 
 
 def test_a_deny_rule_keeps_the_lists_that_it_uses_through_others():
