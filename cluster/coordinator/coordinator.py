@@ -109,7 +109,7 @@ class Coordinator:
         self._known = OfflineSigners()
         mailbox = Mailbox()
         self.policies = PolicyForwarder(roster, mailbox, self._known.nodes)
-        self._freezes = FreezeForwarder(roster, mailbox)
+        self._freezes = FreezeForwarder(roster, mailbox, self.keygen.wallets)
         self.heads = HeadForwarder(roster)
         self.wallet_requests = WalletForwarder()
         self.oracles = OracleRouter(roster, self._presence)

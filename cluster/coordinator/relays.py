@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Container
+
 from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, WrongParty
@@ -28,15 +30,16 @@ from cluster.requests.request_store import HasQuota
 from cluster.roster.roster import Roster
 
 MAX_KEPT = 8
-"""The maximum number of wallet freezes kept in memory for each node or approver that issues them."""
+"""The most freezes of unknown wallets that are kept in memory for each node or approver that issues them."""
 
 
 class FreezeForwarder:
     """Relays orders to freeze a wallet to the nodes, and their receipts back. It uses no disk, as senders retry."""
 
-    def __init__(self, roster: Roster, mailbox: Mailbox) -> None:
+    def __init__(self, roster: Roster, mailbox: Mailbox, wallets: Container[bytes]) -> None:
         self._roster = roster
         self._mailbox = mailbox
+        self._wallets = wallets
 
     def carry(self, message: Message, turn: Turn) -> None:
         """Relay a freeze or its receipt unchanged. The recipient verifies its signature."""
@@ -66,7 +69,7 @@ class FreezeForwarder:
         others = sorted(
             (by[issuer].letter.header.expires_at_ms, wallet)
             for wallet, by in self._mailbox.of(Kind.FREEZE).items()
-            if issuer in by and wallet != wallet_id
+            if issuer in by and wallet != wallet_id and wallet not in self._wallets
         )
         for _, wallet in others[: 1 - MAX_KEPT]:
             self._mailbox.drop(Kind.FREEZE, wallet, issuer)

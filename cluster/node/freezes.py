@@ -94,10 +94,12 @@ class FreezeHandler:
 
     def _held_by_peers(self) -> list[bytes]:
         """Return the ids of the wallets in peers' heartbeats. A phone knows of a channel wallet only from those."""
-        named = ({w.wallet_id for w in peer.beat.wallets} for peer in self.peers.values() if peer.beat)
-        counts = Counter(key for keys in named for key in sorted(keys) if key not in self._wallets)
-        # A stolen peer can invent wallets, and a coordinator keeps only a few freezes of each issuer.
-        return [key for rank, (key, peers) in enumerate(counts.most_common()) if peers > 1 or rank < 2]
+        beats = (peer.beat for peer in self.peers.values() if peer.beat)
+        named = [sorted({w.wallet_id for w in beat.wallets} - self._wallets.keys()) for beat in beats]
+        peers = Counter(key for keys in named for key in keys)
+        # A stolen peer can invent wallets, and a coordinator before release 14 keeps eight freezes of each issuer.
+        alone = (key for keys in named for key in [key for key in keys if peers[key] == 1][:4])
+        return [*(key for key, count in peers.items() if count > 1), *alone]
 
     def _obey(self, command: Freeze | Thaw, turn: Turn) -> None:
         wallet_id = command.wallet_id

@@ -101,20 +101,36 @@ def test_a_theft_freezes_every_wallet_before_waiting_for_the_stolen_node(home, m
     assert {wallet.name for wallet in secure_wallets(voter, ["node2"])} == seen[0] == ALL
 
 
-def test_a_node_without_a_share_of_the_channel_wallet_freezes_it_at_its_members():
-    """A phone is such a node, and its app sends this request."""
+def world_with_a_phone():
+    """node3 has no share of the channel wallet."""
     world = PolicedWorld(FRIENDS, 2, 4)
     world.make_wallet()
     equip(world)
     charter = channel_charter(world)
     world.charter = lambda index, name: replace(charter, members=charter.members[:3])
     world.make_wallet(1, "channels")
+    return world
+
+
+def freeze_as_a_phone(world, name):
+    node = world.node(name)
+    handler, request = NodeHandler(node, b"", node._judge), {"do": "freeze", "everywhere_ms": DAY_MS}
+    world.perform(name, handler.handle(request, world.now, world.entropy())[1])
+    world.run(ms=1_000)
+
+
+def invent_wallets(world, thieves, told):
+    for name in thieves:
+        stolen = world.node(told).beats.peers[world.seats[name].identity.public]
+        invented = (replace(stolen.beat.wallets[0], wallet_id=b"\xff" * 31 + bytes([i])) for i in range(32))
+        stolen.beat = replace(stolen.beat, wallets=tuple(invented) * 2)
+
+
+def test_a_node_without_a_share_of_the_channel_wallet_freezes_it_at_its_members():
+    world = world_with_a_phone()
     world.run(ms=11_000)
     world.stop("node1")
-    phone = world.node("node3")
-    handler, request = NodeHandler(phone, b"", phone._judge), {"do": "freeze", "everywhere_ms": DAY_MS}
-    world.perform("node3", handler.handle(request, world.now, world.entropy())[1])
-    world.run(ms=1_000)
+    freeze_as_a_phone(world, "node3")
     assert (frozen(world, "node3"), frozen(world)) == ({"vault"}, {"vault", "channels"})
     for name in ("coord", "node3", "node1"):
         world.restart(name)
@@ -122,18 +138,29 @@ def test_a_node_without_a_share_of_the_channel_wallet_freezes_it_at_its_members(
     assert frozen(world, "node1") == {"vault", "channels"}
 
 
-def test_wallets_that_a_stolen_node_invents_do_not_push_a_freeze_out_of_the_coordinator():
-    world = PolicedWorld(FRIENDS, 2, 3)
+def test_a_stolen_node_cannot_keep_the_channel_wallet_out_of_a_phones_freeze():
+    world = world_with_a_phone()
+    world.stop("node2")
+    for name in ("coord", "node3"):
+        world.restart(name)
+    world.run(ms=21_000)
+    invent_wallets(world, ["node0"], told="node3")
+    freeze_as_a_phone(world, "node3")
+    assert frozen(world, "node1") == {"vault", "channels"}
+
+
+@pytest.mark.parametrize(
+    ("t", "n", "is_old"), [(2, 3, True), (3, 5, False)], ids=["one thief, old coordinator", "two thieves"]
+)
+def test_wallets_that_stolen_nodes_invent_do_not_push_a_freeze_out_of_the_coordinator(t, n, is_old):
+    world = PolicedWorld(FRIENDS, t, n)
     world.make_wallet()
     world.run(ms=11_000)
     world.stop("node1")
-    phone = world.node("node0")
-    stolen = phone.beats.peers[world.seats["node2"].identity.public]
-    invented = [replace(stolen.beat.wallets[0], wallet_id=b"\xff" * 31 + bytes([i])) for i in range(32)]
-    stolen.beat = replace(stolen.beat, wallets=tuple(invented * 2))
-    handler, request = NodeHandler(phone, b"", phone._judge), {"do": "freeze", "everywhere_ms": DAY_MS}
-    world.perform("node0", handler.handle(request, world.now, world.entropy())[1])
-    world.run(ms=1_000)
+    if is_old:
+        world.coordinator._freezes._wallets = ()
+    invent_wallets(world, world.node_names[t:], told="node0")
+    freeze_as_a_phone(world, "node0")
     world.stop("node0")
     world.restart("node1")
     world.run(ms=6_000)
