@@ -1,13 +1,14 @@
 """Chooses the policies with which a new node starts, and says where they come from.
 
 A node hears only the digests of its peers' policies, so a predecessor's is known only if some text at hand has that
-digest: a ready policy, one of this node's, or one from a policy change that this node has heard.
+digest: a ready policy, one of this node's, one from a policy change that this node has heard, or a channel wallet's
+first policy made from one of those.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import cached_property
@@ -24,11 +25,13 @@ from cluster.errors import ClusterError, ConfigError, UsageError, one_line
 from cluster.joining.admission.policies import Policies, StartingPolicy
 from cluster.joining.earlier_policies import EARLIER_POLICIES
 from cluster.joining.set_ups import SPARE, ready_policy
+from cluster.judge.channel_policy import first_channel_texts
 from cluster.judge.first_policies import starting_policy
-from cluster.judge.profiles import Texts
+from cluster.judge.profiles import Profiles, Texts
 from cluster.members.board import Board
 from cluster.records.log import NO_WALLET
 from cluster.roster.roster import NodeEntry
+from cluster.settings.files import profile_of_texts
 from cluster.wallets.channel_wallet import is_channel_wallet
 from policy.comparing.diff import Direction, compare
 from policy.linting.offline import offline
@@ -123,9 +126,8 @@ class PolicySource:
                 Choice((file,), "the policy from --policy"),
                 self._kept_beside(file, known, default),
             )
-        elif predecessor is not None and default is not None and not unknown:
-            others = {key: policy for key, policy in known.items() if policy != default}
-            return Choice(_merged((default,), others), f"the policy of the old {predecessor.name}")
+        elif predecessor is not None and default is not None and self._are_for_channels(unknown):
+            return self._inherited(predecessor, default, known, unknown)
         elif predecessor is not None and (is_spare := self._is_unheard_spare(predecessor)) is not None:
             choice = self._for_newcomer(name, predecessor, is_spare=is_spare)
             policies = _merged(choice.policies, self._for_channels(predecessor))
@@ -148,6 +150,23 @@ class PolicySource:
                 f"Its successor gets {choice.origin} instead, which MAY BE LOOSER{advice}"
             )
         return Choice(policies, choice.origin, tuple(warnings))
+
+    def _are_for_channels(self, names: Iterable[str]) -> bool:
+        return {charter.name for charter in self._channel_wallets.values()}.issuperset(names)
+
+    def _inherited(
+        self, old: NodeEntry, default: StartingPolicy, known: _ByWallet, unknown: Sequence[str]
+    ) -> Choice:
+        """Return a predecessor's policies. For the `unknown` channel wallets, this node's stand in."""
+        others = {key: policy for key, policy in known.items() if policy != default}
+        copied = {key: policy for key, policy in self._for_channels(old).items() if key not in known}
+        instead = f"a copy of {self._me}'s" if copied else "the default policy"
+        warning = (
+            f"the policy of the old {old.name} for wallet {', '.join(unknown)} is not known here. "
+            f"There its successor gets {instead} instead, which MAY BE LOOSER"
+        )
+        policies = _merged((default,), copied | others)
+        return Choice(policies, f"the policy of the old {old.name}", (warning,) if unknown else ())
 
     def _ordinary(self, by_wallet: _ByWallet) -> Policies:
         return tuple(policy for key, policy in by_wallet.items() if key not in self._channel_wallets)
@@ -215,9 +234,22 @@ class PolicySource:
         texts: dict[str, StartingPolicy] = {}
         for policy in self._candidates(peer) if digests else ():
             texts.setdefault(policy.digest.hex(), policy)
+        for policy in self._first_for_channels({texts[each] for each in digests.values() if each in texts}):
+            texts.setdefault(policy.digest.hex(), policy)
         held = [c for c in self._board.current_charters() if c.participants([peer.identity])]
         known = {c.wallet_id: texts[digests[c.name]] for c in held if digests.get(c.name) in texts}
         return known, [charter.name for charter in held if charter.wallet_id not in known]
+
+    def _first_for_channels(self, policies: Iterable[StartingPolicy]) -> Iterator[StartingPolicy]:
+        """Yield the first policies that a node with one of `policies` gave its channel wallets."""
+        rules = (profile_in(own).channel_rules for own in self._own_for_channels)
+        dealers = {tuple(name for name, _ in each.dealers) for layers in rules for each in layers}
+        for policy, names in product(policies, dealers):
+            with suppress(ValueError, ClusterError):
+                profiles = Profiles(profile_of_texts, self._network)
+                profiles.adopt(_texts(policy, ""), NO_WALLET, at_ms=0, policy_ms=0)
+                if (texts := first_channel_texts(profiles, self._network, names)) is not None:
+                    yield starting_policy(texts, self._network)
 
     def _candidates(self, peer: NodeEntry) -> Iterator[StartingPolicy]:
         """Yield the policies that a peer may have, the ready ones first. Different texts can have one digest."""

@@ -8,8 +8,11 @@ from worlds.nodes import OPEN, NodeWorld
 
 from assent._device.members import starting_policies
 from assent._device.members.starting_policies import PolicySource, profile_in
+from cluster.judge.channel_policy import first_channel_texts
 from cluster.judge.first_policies import starting_policy
+from cluster.judge.profiles import Profiles, Texts
 from cluster.records.log import NO_WALLET
+from cluster.settings.files import profile_of_texts
 
 POLICIES = {"savings": "solo", "channels": "channels", "channels-2": "channels"}
 
@@ -58,3 +61,35 @@ def test_a_further_node_gets_the_inviters_policies_for_channels(world):
 
 def test_an_air_gapped_signer_gets_none_that_needs_a_clock(world):
     assert chosen(world, texts("drawer"), is_air_gapped=True) == ("drawer", [])
+
+
+def first_for_channels(own, dealer="laptop"):
+    profiles = Profiles(profile_of_texts, "regtest")
+    profiles.adopt(own, NO_WALLET, at_ms=1, policy_ms=1)
+    return first_channel_texts(profiles, "regtest", (dealer,))
+
+
+@pytest.mark.parametrize("is_known", [True, False], ids=["first policies", "one was changed"])
+def test_a_successor_keeps_the_deny_rule_that_its_predecessor_gave_the_channel_wallets(world, is_known):
+    mine = texts("solo")
+    theirs = Texts(mine.text + "\ndeny:\n  - {name: large, when: {sent_above: 0.1btc}}\n")
+    held = {
+        "savings": theirs,
+        "channels": first_for_channels(theirs),
+        "channels-2": first_for_channels(theirs, "laptop" if is_known else "other"),
+    }
+    digests = {wallet: starting_policy(each, "regtest").digest.hex() for wallet, each in held.items()}
+    status = SimpleNamespace(heads=SimpleNamespace(peers=[SimpleNamespace(name="node2", policies=digests)]))
+    own = {None: mine, "channels": first_for_channels(mine), "channels-2": first_for_channels(mine)}
+    node = SimpleNamespace(
+        status=lambda: status,
+        policies=lambda: [SimpleNamespace(wallet=name, text=it.text, base=None) for name, it in own.items()],
+        payee_lists=tuple,
+        changes=lambda: [SimpleNamespace(node="node2", id="1")],
+        change_texts=lambda _: SimpleNamespace(text=theirs.text, base="", old_text=mine.text, old_base=""),
+    )
+    board = world.board("node0")
+    choice = PolicySource(node, board).choose("node2", board.history.nodes[world.key("node2")], None)
+    denies = {world.names.get(it.wallet_id, "default"): bool(profile_in(it).deny) for it in choice.policies}
+    assert denies == {"default": True, "channels": True, "channels-2": is_known}
+    assert ["channels-2" in warning for warning in choice.warnings] == ([] if is_known else [True])
