@@ -45,13 +45,13 @@ class AllWallets:
             assert wallet is not None  # they are finished
             try:
                 book = self._stack.enter_context(WalletDb.opened(party.datadir, wallet))
+            except StateError as error:
+                raise _unreadable(name, str(error)) from None
+            try:
                 ledger = Ledger(book, wallet.wallet_id, party, ignore)
                 ledger.catch_up()
             except sqlite3.Error as error:
-                raise StateError(
-                    f"{party.datadir.coins_file(wallet.wallet_id)}: cannot search the payments of wallet {name} "
-                    f"({error}); if this file is damaged, move it away, and all but its labels is rebuilt"
-                ) from None
+                raise _unreadable(name, f"{party.datadir.coins_file(wallet.wallet_id)}: {error}") from None
             self._ledgers[name] = ledger
         return self._ledgers[name]
 
@@ -109,6 +109,13 @@ class AllWallets:
                 code="unknown-payment",
             )
         return matches[0]
+
+
+def _unreadable(name: str, cause: str) -> StateError:
+    return StateError(
+        f"cannot search the payments of wallet {name}: {cause}; "
+        "if this file is damaged, move it away, and all but its labels is rebuilt"
+    )
 
 
 @contextmanager

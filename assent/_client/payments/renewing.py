@@ -3,18 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from contextlib import closing
 from itertools import islice
 
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
+from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.authority import Authority
 from assent._client.records import wallets_of_client
 from assent._client.tokens import read_tokens
-from assent.events import ignore
 from cluster.keys.seed import ConnectionKeys
 from cluster.process.party import Party
 from cluster.records.payments import AttemptRecord, ChannelOrderRecord, QueuedRecord, RenewedRecord
-from cluster.walletdb.database import WalletDb
 
 __all__ = ["reissue_instructions"]
 
@@ -36,14 +36,12 @@ def reissue_instructions(party: Party, keys: ConnectionKeys) -> None:
     keeps the client's lock, uses no network, and can be repeated.
     """
     tokens = {token.record.id for token in read_tokens(party) if token.revoked_ms is None}
-    for wallet_id, wallet in wallets_of_client(party).by_id.items():
-        authority = Authority(keys.identity(), party.need_roster().cluster_id, wallet_id)
-        with WalletDb.opened(party.datadir, wallet) as book:
-            ledger = Ledger(book, wallet_id, party, ignore)
-            ledger.catch_up()
+    with closing(AllWallets(party, wallets_of_client(party))) as wallets:
+        for _, ledger in wallets:
+            authority = Authority(keys.identity(), party.need_roster().cluster_id, ledger.wallet_id)
             records = _renewed(ledger, authority, party.part.identity, tokens)
             while part := list(islice(records, _STORED_AT_ONCE)):
-                party.append_records(*part, wallet_id=wallet_id)
+                party.append_records(*part, wallet_id=ledger.wallet_id)
 
 
 def _renewed(
