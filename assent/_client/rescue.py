@@ -12,6 +12,7 @@ from assent._client.fees import Fee
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.refused_coins import COIN_FROZEN, refusal_codes
 from assent._client.payment_state.upkeep import refresh
+from assent._client.payments.broadcasting import forget_evicted
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.frozen_coins import find_frozen_coins
 from assent._client.payments.given import GivenPlanner
@@ -290,6 +291,8 @@ def finish_without_coordinator(
         ):
             payment_id = _planner(own, signed.subject.psbt, rate_kvb).record_signed(final.tx).payment.id
             own.ledger.index.store_evidence(final.txid, "", has_evidence=is_broadcast)
+            if is_broadcast:
+                forget_evicted(own.ledger, frozenset(coin.outpoint for coin in signed.subject.spend.inputs))
             state = refresh(own.ledger, payment_id)
             info = payment_info(own, state, state.payments[payment_id])
     outcome = Outcome.PAID if is_broadcast else Outcome.PENDING

@@ -19,8 +19,9 @@ from chain.source import ChainFault, NoEvidence, NotTaken
 from cluster.errors import ChainError
 from cluster.messages.types import MAX_NOTE_CHARS
 from cluster.records.payments import PaymentKind, StopReason, StopRecord
+from taproot import OutPoint
 
-__all__ = ["Broadcaster", "state_version"]
+__all__ = ["Broadcaster", "forget_evicted", "state_version"]
 
 _QUICK_S = 10.0
 """How long a command that only shows the wallet spends on rebroadcasts."""
@@ -167,6 +168,9 @@ class Broadcaster:
             return self._unreachable(attempt, fault)
         self._ledger.index.store_evidence(attempt.txid, wallet.backend_and_tip, has_evidence=True)
         if not attempt.has_evidence:
+            payment = self._ledger.index.load(payment_id)
+            if payment is not None and payment.record.kind is PaymentKind.RESCUE:
+                forget_evicted(self._ledger, attempt.inputs)
             self.reported.add(attempt.txid)
             wallet.progress(Broadcast(shown_txid(attempt.txid)))
         return None
@@ -212,6 +216,15 @@ class Broadcaster:
             f"{shown_txid(attempt.txid)} {status}: {fault}. It can still be mined, so do not pay another way; {advice}",
             code="broadcast-uncertain",
         )
+
+
+def forget_evicted(ledger: Ledger, inputs: frozenset[OutPoint]) -> None:
+    """Store that the payments which a rescue with these inputs has outbid are no longer in the mempool."""
+    state = ledger.state()
+    for payment in filter(state.is_outranked, state.holders()):
+        for attempt in state.wanted(payment):
+            if attempt.has_evidence and state.graph.conflicting(attempt.txid, inputs):
+                ledger.index.store_evidence(attempt.txid, attempt.checked, has_evidence=False)
 
 
 def state_version(ledger: Ledger) -> object:

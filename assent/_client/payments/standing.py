@@ -77,6 +77,9 @@ def still_open(state: PaymentState, payment: Payment) -> ClusterError:
         return Waiting(f"the payment is queued: {explain_queued(carrier)}", code="payment-queued")
     if state.to_request(payment) is not None:
         return Waiting("the payment is not signed yet", code="awaiting-approval")
+    if state.is_outranked(carrier):
+        text = "a rescue spends the payment's coins, and either can be mined; do not pay another way yet"
+        return ChainError(text, code="broadcast-uncertain")
     if state.best(payment) is not None:
         return ChainError(
             "the payment is signed, but may not have reached the network", code="broadcast-uncertain"
