@@ -15,6 +15,7 @@ from assent._client.payees import PayeeList, read_payees
 from assent._client.paying import pay_order, preview_order
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
+from assent._client.payments.results import PaymentInfo
 from assent._client.payments.unstored import invoice_bill, reading_bill
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
@@ -23,7 +24,7 @@ from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_optio
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
-from cluster.errors import AlreadyPaid, Refused, UsageError
+from cluster.errors import AlreadyPaid, ClusterError, UsageError
 from cluster.records.payments import PaymentKind
 from taproot import OutPoint
 
@@ -157,18 +158,26 @@ def pay(
             order = order.with_link(payees[0], network) if asked.invoice else order.paying(asked.payees)
         command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
         is_link = len(order.outputs) == len(order.links) == 1
-        if batch is None and (way := prefers_invoice(command, order, is_named=bool(wallet))):
+        way = prefers_invoice(command, order, is_named=bool(wallet)) if batch is None else None
+        if way is not None:
             asked, options = PayeeList(invoice=order.links[0].invoice.text), replace(options, via=way)
-        with _as_for_an_address() if is_link else nullcontext():
+        with _as_for_an_address(order) if is_link else nullcontext():
             _pay_asked(call, command, order, asked, options, dry_run=dry_run)
 
 
 @contextmanager
-def _as_for_an_address() -> Iterator[None]:
-    """Exit with code 11 if a link was paid by its invoice, since a script cannot know which half was chosen."""
+def _as_for_an_address(order: Order) -> Iterator[None]:
+    """Exit with code 11 if a link was paid by its invoice, since a script cannot know which half was chosen.
+
+    If its invoice has failed, say how to pay its address.
+    """
     try:
         yield
-    except Refused as error:
+    except ClusterError as error:
+        payment = error.facts.get("payment")
+        if isinstance(payment, PaymentInfo) and payment.channel and payment.final and payment.reason:
+            new_key = " with a new --key" if order.key else ""
+            error.args = (f"{error}; to pay the link's address instead, repeat this command{new_key}",)
         if error.code != "invoice-already-paid":
             raise
         paid = AlreadyPaid(str(error))

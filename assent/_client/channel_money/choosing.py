@@ -109,8 +109,8 @@ def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via:
 def prefers_invoice(command: PaymentCommand, order: Order, *, is_named: bool) -> Via | None:
     """Return the way to pay the invoice of the one link that an order pays, or None to pay its address.
 
-    A repeat goes the way of its payment. A new payment goes through channels if they can pay the same amount, and
-    if the order has no option for a transaction.
+    A repeat goes the way of its payment. A new payment goes through channels if they can pay the same amount, have
+    not failed at it before, and if the order has no option for a transaction.
     """
     if order.kind is not PaymentKind.PAY or len(order.outputs) != 1 or not order.links:
         return None
@@ -127,6 +127,13 @@ def prefers_invoice(command: PaymentCommand, order: Order, *, is_named: bool) ->
         is_swap = earlier.payment.record.kind is PaymentKind.INVOICE
         return Via.SWAP if is_swap and earlier.stands else None
     if not names or order.fee.rate_kvb or link.invoice.expires_s <= time.time():
+        return None
+    with all_wallets(wallet.ledger) as wallets:
+        has_failed = any(any(wallets[name].index.stopped(by_channel.fingerprint)) for name in names)
+    if has_failed:
+        wallet.progress(
+            AddressChosen("an earlier payment of this invoice has failed (--via channel tries again)")
+        )
         return None
     _, reason = _first_able(command, by_channel, [KnownWallet.of(wallet_of(book, n)).wallet for n in names])
     if reason is None:
