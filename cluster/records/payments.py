@@ -77,7 +77,8 @@ class PaymentRecord(Body, frozen=True):
     amount of a channel. `device` names the origin.
 
     `rate_kvb` is 0 if a queued payment leaves the rate to an estimate. `replaces` is the id of a stopped
-    payment that must not be mined as well as this one, or empty. `is_named_retry` is True if the user named that one.
+    payment that must not be mined as well as this one, or empty. `is_named_retry` is True if the user named that
+    one, or its link.
     """
 
     id: Bytes16

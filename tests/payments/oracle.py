@@ -73,9 +73,9 @@ class Oracle:
         return max(map(self._bitcoin.depth, payment.paying), default=0)
 
     def line(self, payment: Noted, *, same_bill: bool = False) -> list[Noted]:
-        """Return a payment and those that it replaces. A new key that names no other payment begins a bill."""
+        """Return a payment and those that it replaces. A new key or `again` that names no other begins a bill."""
         record, replaced = payment.record, self.payments.get(payment.record.replaces)
-        if not replaced or (same_bill and record.key and not record.is_named_retry):
+        if not replaced or (same_bill and (record.key or record.again) and not record.is_named_retry):
             return [payment]
         return [payment, *self.line(replaced, same_bill=same_bill or record.is_named_retry)]
 

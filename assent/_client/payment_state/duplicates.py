@@ -26,7 +26,7 @@ def reported_stop(state: PaymentState, payment: Payment) -> StopRecord | None:
         return stop
     mined = next(filter(state.has_paid, state.line(other)), other)
     detail = (
-        f"payment {mined.short_id}, which has the same payees and amounts but not this key, was mined instead; "
+        f"payment {mined.short_id}, which has the same payees and amounts, was mined instead; "
         "if this is another bill, retry it with a new key that replaces this one"
     )
     return structs.replace(stop, reason=StopReason.CONFLICT, detail=detail)

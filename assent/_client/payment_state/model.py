@@ -272,9 +272,13 @@ class Payment:
 
     @property
     def is_own_bill(self) -> bool:
-        """True if the payment is no retry, even if it replaces an equal one: it has a new key, and names no other."""
+        """True if the payment is no retry, even if it replaces an equal one: it has `again` or a key of its own."""
         record = self.record
-        return bool(record.key) and not record.is_named_retry and record.kind is not PaymentKind.INVOICE
+        return (
+            bool(record.key or record.again)
+            and not record.is_named_retry
+            and record.kind is not PaymentKind.INVOICE
+        )
 
     @property
     def is_funding(self) -> bool:

@@ -249,8 +249,8 @@ class _Intake:
     def _queue(self, submission: Submission, repeat: Repeat) -> bytes:
         state, retried = repeat.state, repeat.replaces
         order, token_id = submission.order, b"" if submission.token is None else submission.token.id
-        deadline_ms, replaces = state.now_ms + life_ms(offline=False), repeat.replaced_id
-        payment = order.record(os.urandom(16), state.now_ms, order.fee.rate_kvb or 0, deadline_ms, replaces)
+        deadline_ms = state.now_ms + life_ms(offline=False)
+        payment = repeat.new_record(order, os.urandom(16), order.fee.rate_kvb or 0, deadline_ms)
         # A batch can conflict with only one earlier payment, so a retry that needs the conflict rule goes alone.
         batch = submission.batch and (retried is None or not state.guards(retried))
         within = 0 if payment.rate_kvb else order.fee.within
@@ -264,7 +264,7 @@ class _Intake:
         self._queued[token_id] += 1
         self._owed_sats += sum(output.sats for output in order.outputs)
         self._keys.add(order.key)
-        self._has_retry |= bool(replaces)
+        self._has_retry |= bool(payment.replaces)
         return payment.id
 
 

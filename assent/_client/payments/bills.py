@@ -16,7 +16,7 @@ from assent._client.payments.order import Order, output_of
 from assent._client.payments.repeats import is_repeated, retry_of
 from cluster.records.payments import PaymentKind
 
-__all__ = ["Earlier", "Match", "earlier_payment", "live_here", "retried_elsewhere"]
+__all__ = ["Earlier", "Match", "earlier_payment", "is_named_retry", "live_here", "retried_elsewhere"]
 
 
 class Match(Enum):
@@ -91,6 +91,14 @@ def live_here(wallets: AllWallets, order: Order) -> Earlier | None:
     return next((each for each in candidates if each.is_live), None)
 
 
+def is_named_retry(wallets: AllWallets, order: Order, replaced_id: bytes) -> bool:
+    """Return True if an order names the payment that it replaces: by `replaces`, or by the invoice of a link."""
+    if order.replaces is not None:
+        return True
+    hashes = {link.invoice.payment_hash for link in order.links if order.kind is PaymentKind.PAY}
+    return bool(hashes) and not hashes.isdisjoint(linked_hashes(wallets[wallets.here].book, replaced_id))
+
+
 def retried_elsewhere(wallets: AllWallets, order: Order) -> Payment | None:
     """Return the last payment of another wallet that a new payment for this order would retry, or None."""
     if order.replaces is not None:
@@ -117,7 +125,7 @@ def _is_other_half(wallets: AllWallets, keyed: Earlier, order: Order) -> bool:
     record = keyed.payment.record
     if record.kind is order.kind or len(record.outputs) > 1 or len(order.outputs) > 1:
         return False
-    hashes = {record.reference, *linked_hashes(wallets[keyed.wallet].book, record.id)}
+    hashes = _hashes_of(wallets, keyed.wallet, keyed.payment)
     shares_invoice = any(invoice.payment_hash in hashes for invoice in order.invoices)
     halves = (fingerprint(PaymentKind.PAY, [output_of(link.script, link.sats)]) for link in order.links)
     return shares_invoice or keyed.payment.fingerprint in halves
@@ -125,25 +133,48 @@ def _is_other_half(wallets: AllWallets, keyed: Earlier, order: Order) -> bool:
 
 def _by_invoice(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
     for invoice in order.invoices:
-        for name, ledger in wallets:
-            bare = ledger.index.equal(fingerprint(PaymentKind.INVOICE, (), invoice.payment_hash))
-            linked = paying_hash(ledger.book, invoice.payment_hash)
-            yield from _loaded(wallets, name, chain(bare, linked), Match.INVOICE)
+        yield from _by_hash(wallets, invoice.payment_hash, set())
+
+
+def _by_hash(wallets: AllWallets, payment_hash: bytes, seen: set[bytes]) -> Iterator[Earlier]:
+    """Yield the payments of an invoice, and their retries, which may name only a link's address."""
+    for name, ledger in wallets:
+        bare = ledger.index.equal(fingerprint(PaymentKind.INVOICE, (), payment_hash))
+        for payment_id in chain(bare, paying_hash(ledger.book, payment_hash)):
+            yield from _with_retries(wallets, (name, payment_id), Match.INVOICE, seen)
 
 
 def _by_retry(wallets: AllWallets, order: Order) -> Iterator[Earlier]:
+    """Yield the payments of a retried bill that the conflict rule does not reach: those of another wallet, or line."""
+    hashes, seen = set[bytes](), set[bytes]()
     for retried in () if order.replaces is None else _retries(wallets, order.replaces):
-        if not retried.is_here:  # within one wallet, the conflict rule applies
-            line = retried.state.line(retried.payment, same_bill=True)
-            yield from (replace(retried, payment=payment) for payment in line)
+        for payment in retried.state.line(retried.payment, same_bill=True):
+            if payment.id not in seen:
+                seen.add(payment.id)
+                hashes |= _hashes_of(wallets, retried.wallet, payment)
+                if not retried.is_here:
+                    yield replace(retried, payment=payment)
+    for payment_hash in sorted(hashes):
+        yield from _by_hash(wallets, payment_hash, seen)
+
+
+def _hashes_of(wallets: AllWallets, name: str, payment: Payment) -> set[bytes]:
+    own = [payment.record.reference] if payment.record.kind is PaymentKind.INVOICE else []
+    return {*own, *linked_hashes(wallets[name].book, payment.id)}
 
 
 def _retries(wallets: AllWallets, name: str) -> list[Earlier]:
     """Return the payment `name`, followed by its retries."""
-    places = [wallets.named(name)]
-    while (later := _next_retry(wallets, places[-1][1])) is not None and later not in places:
-        places.append(later)
-    return [next(_loaded(wallets, wallet, [payment_id], Match.RETRY)) for wallet, payment_id in places]
+    return list(_with_retries(wallets, wallets.named(name), Match.RETRY, set()))
+
+
+def _with_retries(
+    wallets: AllWallets, place: tuple[str, bytes] | None, match: Match, seen: set[bytes]
+) -> Iterator[Earlier]:
+    while place is not None and place[1] not in seen:
+        seen.add(place[1])
+        yield from _loaded(wallets, place[0], [place[1]], match)
+        place = _next_retry(wallets, place[1])
 
 
 def _next_retry(wallets: AllWallets, payment_id: bytes) -> tuple[str, bytes] | None:

@@ -9,7 +9,15 @@ from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, Peer
 from cluster.records.payments import StopReason, StopRecord
 from policy.profile.wording import shown
 
-__all__ = ["already_paid", "channel_failure", "in_other_wallet", "key_reused", "stop_error", "trouble_error"]
+__all__ = [
+    "already_paid",
+    "channel_failure",
+    "frozen_coin_advice",
+    "in_other_wallet",
+    "key_reused",
+    "stop_error",
+    "trouble_error",
+]
 
 
 def already_paid(state: PaymentState, payment: Payment, advice: str, *, lead: str = "") -> ClusterError:
@@ -46,6 +54,12 @@ def in_other_wallet() -> UsageError:
         "that key belongs to a payment of a wallet that this token cannot see; it may be paid, so ask the owner",
         code="key-reused",
     )
+
+
+def frozen_coin_advice(*, is_link: bool) -> str:
+    """Return how to pay a bill whose retry would have to spend a coin that the policies freeze."""
+    what = "the link's address and amount, without its invoice, " if is_link else ""
+    return f"a retry needs the same frozen coin; pay {what}from others with --again or a new --key, not --replaces"
 
 
 def stop_error(stop: StopRecord, consequence: str) -> ClusterError:

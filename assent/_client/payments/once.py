@@ -10,7 +10,7 @@ from assent._client.payment_state.model import OPEN, InvoiceStage, Status
 from assent._client.payments import bills
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.bills import Earlier, Match
-from assent._client.payments.errors import already_paid, key_reused
+from assent._client.payments.errors import already_paid, frozen_coin_advice, key_reused
 from assent._client.payments.order import Order
 from assent._client.payments.repeats import Repeat, check_hides_no_id, find_repeat, was_broadcast
 from assent._client.payments.results import Outcome, stored_info
@@ -39,6 +39,7 @@ def checked_repeat(
     repeat = find_repeat(ledger, order, has_coins_to_move, retried_id, for_draft=for_draft)
     if repeat.match is None:
         repeat = replace(repeat, elsewhere=elsewhere)
+        repeat = replace(repeat, is_named=bills.is_named_retry(wallets, order, repeat.replaced_id))
         check_unpaid(wallets, order, repeat.replaced_id)
     return repeat
 
@@ -62,7 +63,9 @@ def _rivals(wallets: AllWallets, order: Order, replaced_id: bytes) -> set[bytes]
     if order.swapped is not None:
         rivals.update(ledger.index.equal(order.fingerprint))
     if replaced_id and order.invoices and replaced_id in (state := ledger.state_of(replaced_id)).payments:
-        line = state.line(state.payments[replaced_id], same_bill=order.replaces is not None)
+        line = state.line(
+            state.payments[replaced_id], same_bill=bills.is_named_retry(wallets, order, replaced_id)
+        )
         rivals.update(payment.id for payment in line)
     return {payment_id for payment_id in rivals if ledger.index.channels.load(payment_id) is None}
 
@@ -83,7 +86,8 @@ def _refusal(wallets: AllWallets, earlier: Earlier, order: Order) -> ClusterErro
         return key_reused(payment, earlier.wallet)
     has_invoice = earlier.match is Match.INVOICE or PaymentKind.INVOICE in (order.kind, payment.record.kind)
     if not earlier.is_live or (has_invoice and earlier.match is not Match.PAYEES):
-        return _for_order(other_way(earlier), order)
+        is_barred = wallets[earlier.wallet].refused.bar_retry(state, payment)
+        return _for_order(other_way(earlier, needs_frozen_coin=is_barred), order)
     error, outcome = _same_payees(earlier)
     error.facts = {"payment": stored_info(wallets[earlier.wallet], state, payment), "outcome": outcome}
     return error
@@ -103,7 +107,7 @@ def _same_payees(earlier: Earlier) -> tuple[ClusterError, Outcome]:
     return ChainError(text, code="earlier-attempt-pending"), Outcome.PENDING
 
 
-def other_way(earlier: Earlier) -> ClusterError:
+def other_way(earlier: Earlier, *, needs_frozen_coin: bool = False) -> ClusterError:
     """Return the error for an invoice or a key that an earlier payment has taken. Its outcome is that payment's."""
     state, payment = earlier.state, earlier.payment
     stage, named = state.stage(payment), f"{payment.short_id} --wallet {earlier.wallet}"
@@ -119,6 +123,8 @@ def other_way(earlier: Earlier) -> ClusterError:
         return UsageError(text, code="key-reused")
     can_cancel = payment.channel is None and state.status(payment) in (Status.WITHDRAWN, Status.FAILED)
     advice = f"`assent cancel {named} --on-chain` ends it" if can_cancel else f"see `assent payments {named}`"
+    if can_cancel and stage is None and needs_frozen_coin:
+        advice = frozen_coin_advice(is_link=True)
     text = f"payment {payment.short_id} can still pay this invoice {how}, so no other was started; {advice}"
     return _invoice_taken(text, is_paid=False)
 

@@ -6,6 +6,8 @@ import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
+from msgspec import structs
+
 from assent._client.payment_state.duplicates import paid_for
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
@@ -14,7 +16,7 @@ from assent._client.payments.all_wallets import AllWallets, all_wallets
 from assent._client.payments.errors import key_reused
 from assent._client.payments.order import Order
 from cluster.errors import UsageError
-from cluster.records.payments import PaymentKind
+from cluster.records.payments import PaymentKind, PaymentRecord
 from policy.profile.wording import shown
 
 __all__ = [
@@ -43,7 +45,7 @@ class Repeat:
 
     `match` is the payment that the order means, or None if the order starts a new one. `is_too_late` means that the
     match is paid and the order must fail. `replaces` is the stopped payment that a new one retries. Failing that,
-    it retries `elsewhere`, which has ended in another wallet.
+    it retries `elsewhere`, which has ended in another wallet. `is_named` means that the order is for that very bill.
     """
 
     state: PaymentState
@@ -51,12 +53,18 @@ class Repeat:
     is_too_late: bool = False
     replaces: Payment | None = None
     elsewhere: Payment | None = None
+    is_named: bool = False
 
     @property
     def replaced_id(self) -> bytes:
         """The id that a new payment's record names as replaced, or empty bytes."""
         replaced = self.replaces or self.elsewhere
         return b"" if replaced is None else replaced.id
+
+    def new_record(self, order: Order, payment_id: bytes, rate_kvb: int, deadline_ms: int) -> PaymentRecord:
+        """Return the record of the payment that an order starts."""
+        record = order.record(payment_id, self.state.now_ms, rate_kvb, deadline_ms, self.replaced_id)
+        return structs.replace(record, is_named_retry=True) if self.is_named else record
 
 
 def find_repeat(
@@ -150,7 +158,7 @@ def _retry(ledger: Ledger, load: _Load, order: Order, named_id: bytes) -> Repeat
 def retry_of(ledger: Ledger, payment_id: bytes) -> bytes | None:
     """Return the id of the payment that retries this one, or None.
 
-    An equal payment with a key of its own also replaces it, but is for another bill unless it names it.
+    An equal payment with `again` or a key of its own also replaces it, but is for another bill unless it names it.
     """
     later = ledger.index.load(ledger.index.replacement(payment_id) or b"")
     return None if later is None or later.is_own_bill else later.id

@@ -108,14 +108,12 @@ class PaymentPlanner:
         state, replaced = repeat.state, repeat.replaces
         order, terms = self._completed(replaced), self._terms(state, None)
         payment_id = earlier.payment.id if earlier is not None and earlier.is_new else os.urandom(16)
-        payment = order.record(
-            payment_id, state.now_ms, terms.rate_kvb, terms.deadline_ms, repeat.replaced_id
-        )
+        payment = repeat.new_record(order, payment_id, terms.rate_kvb, terms.deadline_ms)
         plan = Plan(Role.PAY, payment, revision, is_new=True, order=order)
         try:
             return self._with_attempt(plan, state, terms, replaced, earlier)
         except ChainError as error:
-            if error.code != "earlier-attempt-pending" or not order.again or order.replaces is not None:
+            if error.code != "earlier-attempt-pending" or not order.again or payment.is_named_retry:
                 raise
         unprotected = replace(plan, payment=structs.replace(payment, replaces=b""))
         return self._with_attempt(unprotected, state, terms, None, earlier)

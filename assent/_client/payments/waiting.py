@@ -6,6 +6,7 @@ import time
 from dataclasses import dataclass, field
 
 from assent._client.events import BackendLost, Broadcast, ConfirmationAwaited
+from assent._client.payment_state.links import linked_hashes
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
 from assent._client.payment_state.upkeep import refresh
@@ -13,6 +14,7 @@ from assent._client.payments import standing
 from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.driver import Driver
+from assent._client.payments.errors import frozen_coin_advice
 from assent._client.payments.frozen_coins import find_frozen_coins
 from assent._client.payments.plan import Plan
 from assent._client.payments.requesting import CommandSigner, collect_signatures
@@ -147,7 +149,7 @@ class Wait:
     def _advise_on_frozen_coin(self, refusal: Refused) -> None:
         state, payment = self._indexed()
         if payment.record.kind is PaymentKind.PAY and self.wallet.ledger.refused.bar_retry(state, payment):
-            advice = "a retry needs the same frozen coin; pay from others with --again or a new --key, not --replaces"
+            advice = frozen_coin_advice(is_link=bool(linked_hashes(self.wallet.book, payment.id)))
             refusal.args = (f"{refusal}; {advice}",)
 
     def _report_broadcast(self, state: PaymentState, payment: Payment) -> None:
