@@ -66,9 +66,12 @@ def steps_of(seed):
     yield "fund", {"coins": random.randint(1, 3), "has_reserve": random.random() < 0.4}
     for _, name, arguments in (_RULES[0], *random.choices(_RULES, weights, k=STEPS - 1)):
         yield name, {argument: draw(argument, values) for argument, values in arguments.items()}
-    yield "rescue", {}
+    yield "rescue", {"replaces_payments": seed % 3 == 0}
+    if seed % 3 == 0:
+        yield "repeat", {}
     yield "reorganise", {}
     yield "repeat", {}
+    yield "pay_invoices", {}
     yield "release", {}
     yield "mine", {"blocks": 6}
     yield "look", {}

@@ -46,6 +46,7 @@ class WalletsHistory:
         self.cluster.tamper = self.oracle.see_reply
         self.reached, self.story, self.invoices = set(), [], []
         self.current, self._reserve, self._settled_height = SAVINGS, None, 0
+        self._invoiced = []
         with client.opened() as (session, _):
             self._token = create_token(session.party, client.keys, TokenOrder("shop", (Scope.PAY,))).record
 
@@ -90,7 +91,16 @@ class WalletsHistory:
         )
         bill.keys.append(name)
         self.oracle.bills.append(bill)
-        return self._order(bill, way=way, by=by, wallet=wallet)
+        answer = self._order(bill, way=way, by=by, wallet=wallet)
+        if way != "address" and answer.get("payment"):
+            self._invoiced.append(bill)
+        return answer
+
+    def pay_invoices(self):
+        """Order the bare invoice of each bill whose first payment has named it."""
+        for bill in self._invoiced:
+            bill.is_given_up = False
+            self._type("pay", bill.invoice, "--note", bill.name, "--wait", "0s")
 
     def pay_batch(self, count=2, rounds=8):
         """Queue small bills for one batch, and run the service. Five are enough for the owners to be asked."""
@@ -233,14 +243,13 @@ class WalletsHistory:
         for name in sorted({name for name, _ in frozen}):
             self.cluster.answer(name, Thaw(NO_WALLET))
 
-    def rescue(self, wallet=""):
+    def rescue(self, wallet="", replaces_payments=False):
         """Run a rescue that the owners approve, and compare the coins that stay with its report."""
         name = wallet if wallet in self.cluster.wallets else self.current
         cluster, oracle = self.cluster, self.oracle
         cluster.attend = lambda: cluster.answer_all(cluster.node_names, about=oracle.is_rescue)
-        answer = self._type(
-            "rescue", "--wallet", name, "--to", _address(RESCUE), "--fee-rate", "30sat/vB", "--timeout", "10s"
-        )
+        words = ["--wallet", name, "--to", _address(RESCUE), "--fee-rate", "30sat/vB", "--timeout", "10s"]
+        answer = self._type("rescue", *words, *["--replace-payments"] * replaces_payments)
         cluster.attend = None
         oracle.hear_rescue(name, answer, self._reserve)
 
