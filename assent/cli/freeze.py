@@ -95,6 +95,7 @@ def thaw(call: Call, *, wallet: str, yes: bool) -> None:
     replies = [node.thaw(name, signer) for name in names]
     for reply in replies:
         _print_holds(call.output, reply.wallet, reply.frozen_by)
+        _print_still_frozen(call.output, reply)
     _print_result(call.output, replies[0], "thawed", names)
 
 
@@ -152,6 +153,18 @@ def _print_holds(output: Output, wallet: str, holds: Sequence[Hold]) -> None:
     for freeze in holds:
         output.talk(
             f"  {freeze.who} also froze {wallet}: {_hours(freeze.left_ms)} left, which nobody can shorten",
+            Level.WARNING,
+        )
+
+
+def _print_still_frozen(output: Output, state: FreezeState) -> None:
+    if (spread := state.frozen_everywhere) is None:
+        return
+    left_ms = {node: receipt.left_ms - spread.age_ms for node, receipt in spread.taken.items()}
+    if nodes := [node for node, ms in left_ms.items() if ms > 0]:
+        output.talk(
+            f"  {state.wallet} stays frozen at {', '.join(nodes)} for about {_hours(max(left_ms.values()))}, "
+            "which nobody can shorten",
             Level.WARNING,
         )
 

@@ -7,6 +7,7 @@ the rule be loosened. It guarantees nothing, since a changed spend is judged aga
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import dataclass
 
 from policy.budget.bookings import WALLET, Scope
 from policy.explaining.budgets import MEASURES, THROUGH_CHANNELS, Budget, stand
@@ -40,8 +41,22 @@ def advice(reason: Reason, profile: Profile, facts: Facts) -> str:
         return f"no advice is available ({type(error).__name__})"
 
 
+@dataclass(frozen=True, slots=True)
+class _Fixed:
+    text: str
+
+    def __call__(self, look: Look) -> str:
+        return self.text
+
+
 def _fixed(text: str) -> Advise:
-    return lambda look: text
+    return _Fixed(text)
+
+
+def general_advice(tag: str) -> str:
+    """Return the advice on a tag if it is the same for every spend, or else ""."""
+    advise = ADVICE.get(tag)
+    return advise.text if isinstance(advise, _Fixed) else ""
 
 
 # Settings.
@@ -277,7 +292,8 @@ ADVICE: dict[str, Advise] = {
     "policy-change": _fixed("retry with change to an address of this wallet"),
     "policy-change-gap": _fixed("retry with change to the next unused address"),
     "policy-frozen": _fixed(
-        "run `assent thaw`, or wait for another party's freeze to expire; a rescue is still allowed"
+        "run `assent thaw`, or wait for another party's freeze to expire; a rescue is still allowed, but only to "
+        "the address under `rescue` in this policy"
     ),
     "policy-receive-only": lambda look: f"set a policy that is not receive-only (line {look.reason.line})",
     "policy-leaf": _fixed("add that leaf to `leaves`, if this node should sign with it"),

@@ -25,6 +25,7 @@ from cluster.admin.reports import DraftShown, Simulated, WalletBudgets
 from cluster.errors import ConfigError, StateError, UsageError, one_line
 from cluster.judge.profiles import Texts
 from cluster.storage.datadir import DataDir
+from policy.explaining.advice import general_advice
 from policy.explaining.channel_rules import RULES, Rule
 from policy.explaining.prose import Sentence, explain_profile
 from policy.judging.registry import TAGS
@@ -70,7 +71,7 @@ def explain_policy(call: Call, *, file: Path | None, base: Path | None, wallet: 
 
 def _explain_tag(call: Call, tag: str) -> bool:
     """Print the rule with this tag, and return False if there is none."""
-    rules = {known.name: Rule(known.checks, "") for known in TAGS} | RULES
+    rules = {known.name: Rule(known.checks, general_advice(known.name)) for known in TAGS} | RULES
     if tag not in rules:
         return False
     demands, advice = rules[tag]
