@@ -107,7 +107,7 @@ def _print_result(output: Output, result: MoveResult) -> None:
         f"phrases with an old backup can spend that for ever; `assent wallet move --wallet {old}` moves it.",
         f"On each till and other client, run `assent wallet take {new}`, and show only its addresses.",
         f"Point programs at wallet {new}, and replace the tokens that are limited to {old} (`assent token list`). "
-        "Payment keys, labels and grants stay with the old wallet, so repeating an old payment would pay it again.",
+        "Labels and grants stay with the old wallet. Its payments still count, so a repeat does not pay again.",
         f"Keep the backups of {old}, and enough of its nodes to sign.",
     ):
         output.talk(line)

@@ -79,7 +79,8 @@ def choose_threshold(n: int, f: int, wanted: int | None) -> int:
         problem = (
             f"a channel wallet needs at least {_MIN_MEMBERS} nodes that stay on, not {n}, or else one hostile member "
             "could help the peer steal; phones and air-gapped signers do not count, so add a computer with "
-            "`assent member add` (2-of-3 works, and 3-of-4 lets one be off)"
+            "`assent member add` (2-of-3 works, and 3-of-4 lets one be off); if the nodes called phone or offline "
+            "are such computers, name all members with --members"
         )
     elif f < 1 or not possible:
         most = (n - 1) // 2

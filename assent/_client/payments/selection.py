@@ -47,7 +47,8 @@ class Selector:
             if not fitting:
                 raise ChainError(
                     f"an earlier attempt at this payment, {shown_txid(guard.txid)}, can still be mined, and no coin "
-                    f"that this payment may spend would prevent that; it needs coin {min(guard.inputs)}, or must wait "
+                    f"that this payment may spend would prevent that; it needs coin {min(guard.inputs)}, so let a "
+                    "payment that holds that coin go first, or wait "
                     f"until another transaction of that coin has {FINAL_DEPTH} confirmations",
                     code="earlier-attempt-pending",
                 )
