@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from msgspec import structs
 
 from assent._client.backups import export_backup
+from assent._client.boards import node_beside
 from assent._client.payment_state.model import Attempt
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.rescue_coins import Group, RescueCoins, SentPayment
@@ -28,7 +30,7 @@ from cluster.devices.sweep import (
     scan_command,
     sweep,
 )
-from cluster.errors import StateError, UsageError
+from cluster.errors import ClusterError, StateError, UsageError
 from cluster.members.copies import open_backup
 from cluster.messages.states import Stage
 from cluster.process.config import read_config
@@ -59,8 +61,7 @@ class RescuedWallet:
     """A wallet whose funds are to be swept to safety in an emergency. `name` is the wallet's name on this
     device.
 
-    `rescue_addresses` lists the destinations that this node's policy allows. A client has no policy, so there
-    the list is empty.
+    `rescue_addresses` lists the destinations that the policy of this device's running node allows, if it has one.
     """
 
     name: str
@@ -181,14 +182,22 @@ def wallet_to_rescue(datadir: DataDir, name: str) -> RescuedWallet:
         raise StateError(
             f"wallet {name} is still being created, so it holds no funds", code="wallet-incomplete"
         )
-    addresses: tuple[str, ...] = ()
     if is_client:
+        addresses = _addresses_beside(datadir, name)
         with opened(datadir, "client") as party:
             used = KnownWallet.of(wallet_of(wallets_of_client(party), name)).used
     else:
         summary: NodeWallet = next(summary for summary in Node(datadir).wallets() if summary.name == name)
         used, addresses = (summary.next_receive, summary.next_change), tuple(summary.rescue)
     return RescuedWallet(name, backup, wallet.with_acks().with_used(*used), addresses)
+
+
+def _addresses_beside(client: DataDir, name: str) -> tuple[str, ...]:
+    """Return the rescue addresses in the policy of the node that runs on a client's device, if there is one."""
+    with suppress(ClusterError):  # nothing may hold up a rescue
+        if (node := node_beside(client)) is not None:
+            return next((tuple(each.rescue) for each in Node(node).wallets() if each.name == name), ())
+    return ()
 
 
 def _default_wallet(datadir: DataDir) -> str:

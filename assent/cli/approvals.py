@@ -110,7 +110,9 @@ def approve(
     _print_result(call.output, reply, _approvals_now(node, matter), "approved", Level.APPROVAL)
     check_approval(reply)
     if isinstance(matter, RequestShown):
-        call.output.talk(after_approval(matter.wallet, by_channel=matter.channel_payment is not None))
+        call.output.talk(
+            after_approval(matter.wallet, matter.note, by_channel=matter.channel_payment is not None)
+        )
 
 
 @click.command()

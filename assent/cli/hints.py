@@ -7,9 +7,11 @@ from __future__ import annotations
 
 from cluster.errors import ClusterError
 
-__all__ = ["with_hint"]
+__all__ = ["hint_at_fee_option", "with_hint"]
 
-_FEE = "--fee RATE sets the fee rate"
+_SETS_FEE = "RATE sets the fee rate"
+
+_FEE = f"--fee {_SETS_FEE}"
 
 _SWAP = "--provider URL pays by a swap instead"
 
@@ -47,4 +49,10 @@ _HINTS = {
 def with_hint(error: ClusterError) -> str:
     """Return the error's message, followed by the hint for its code if there is one."""
     hint = _HINTS.get(error.code)
-    return f"{error}; {hint}" if hint else str(error)
+    return f"{error}; {hint}" if hint and not str(error).endswith(_SETS_FEE) else str(error)
+
+
+def hint_at_fee_option(error: ClusterError, option: str) -> None:
+    """Add the hint about the fee, if the error has one, for a command in which `option` stands for --fee."""
+    if _HINTS.get(error.code) == _FEE:
+        error.args = (f"{error}; {option} {_SETS_FEE}",)

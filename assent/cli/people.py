@@ -84,7 +84,9 @@ def answer(call: Call, prefix: str, gatherer: str, *, yes: bool, sure: bool) -> 
     _print_reply(call.output, answered, roster, verdicts, approve=yes)
     approver.check_delivered(view, roster, approve=yes)
     subject = answered.view.subject
-    approved = after_approval(subject.wallet.charter.name, by_channel=subject.is_channel_payment)
+    approved = after_approval(
+        subject.wallet.charter.name, subject.note, by_channel=subject.is_channel_payment
+    )
     outlook = approved if yes else after_rejection(answered.approvals)
     people = [person.name for person in roster.people]
     call.output.talk("\n".join([*approval_rows(answered.approvals, people), outlook]))

@@ -26,6 +26,7 @@ from assent._client.rescue_sweep import (
 )
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.hints import hint_at_fee_option
 from assent.cli.money.paying import paying
 from assent.cli.output import Output
 from assent.cli.psbt_files import PsbtFile
@@ -35,6 +36,7 @@ from cluster.errors import ClusterError, UsageError
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_public
+from policy.explaining.prose_words import counted
 from policy.profile.spend_words import Unusual
 from policy.profile.units import RATE, NotAQuantity
 from policy.profile.wording import sats
@@ -66,8 +68,8 @@ _BROADCAST_IT = "Signed. Broadcast this transaction with any wallet or block exp
     "--to",
     default="",
     help=(
-        "Address that receives the funds. The nodes' policies must list it under `rescue`. On a node, the "
-        "default is the rescue address in that node's policy."
+        "Address that receives the funds. The nodes' policies must list it under `rescue`. On a device "
+        "whose node is running, the default is the rescue address in that node's policy."
     ),
 )
 @click.option("--fee-rate", default="", help="Fee rate, such as 5sat/vB (required unless --psbt is given).")
@@ -130,7 +132,7 @@ def rescue(
 
     If no coordinator is available, add --listen and run it on a client or on a
     running node's device. Then start each node with `assent node run --rescue NAME=tcp://HOST:PORT`, giving the
-    name and address of the listening device.
+    name that this command prints, and the address of the listening device.
 
     If an external co-signer must sign too, first write the PSBT with --out and prepare it with `assent psbt
     export`. Have the co-signer add its nonces, and run this command again with --psbt. The co-signer then signs
@@ -194,6 +196,7 @@ def _run_with_coordinator(call: Call, run: RescueRun, report: _Report, timeout_s
         for signed in run.signed.values():
             if not signed.is_broadcast:
                 call.output.talk(f"{_BROADCAST_IT}\n{signed.transaction.hex()}", Level.WARNING)
+        hint_at_fee_option(error, "--fee-rate")
         error.facts = {**error.facts, **remains(), "transactions": list(map(_facts, run.signed.values()))}
         raise
     report.give(list(run.signed.values()), remains())
@@ -248,10 +251,10 @@ class _Report:
             )
         if sweep.deferred:
             when = "" if self.syncs else "once this confirms, list the coins again and "
-            warnings.append(f"{sweep.deferred} coins are left; {when}repeat the rescue")
+            warnings.append(f"{counted(sweep.deferred, 'coin')} left; {when}repeat the rescue")
         if sweep.staying:
             warnings.append(
-                f"{len(sweep.staying)} coins STAY BEHIND, as listed above; keep the wallet until they are spent too"
+                f"{counted(len(sweep.staying), 'coin')} LEFT BEHIND, as listed above; keep the wallet until it is empty"
             )
         if sweep.in_swaps_sats:
             warnings.append(

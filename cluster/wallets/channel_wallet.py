@@ -69,9 +69,9 @@ def meant(name: str, wallets: Iterable[_Item], facts: Callable[[_Item], tuple[st
 def how_to_empty(name: str) -> str:
     """Return how to get all coins out of a channel wallet, which cannot be moved to a successor."""
     return (
-        "close each channel with `assent channel close ID --force`, which works while frozen, but not if the "
-        "machines were restored from a copy; once the coins are back and no freeze is left, "
-        f"run `assent pay ADDRESS --all --wallet {name}`"
+        "close each channel that is still open with `assent channel close ID --force`, which works while frozen, but "
+        f"not if the machines were restored from a copy; once the coins are back, run `assent rescue --wallet {name}`, "
+        f"or without a rescue address, `assent pay ADDRESS --all --wallet {name}` when no freeze is left"
     )
 
 

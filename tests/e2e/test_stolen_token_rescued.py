@@ -67,13 +67,15 @@ def test_the_rescue_outbids_a_stolen_tokens_payment_that_could_not_be_cancelled(
         == "refused-by-nodes"
     )
 
-    rescue = f"rescue --to {RESCUE} --fee-rate 5sat/vB"  # less than the thief pays
+    rescue = "rescue --fee-rate 5sat/vB"  # less than the thief pays, and to the address in home's policy
     asking = devices.begin("home", *rescue.split(), "--passphrase-file", str(devices.root / "home.pass"))
     for name in ("home", "phone"):
         eventually(lambda name=name: len(run(name, "pending")["pending"]) == 2)
     for payment in run("home", "payments")["payments"]:
         for name in ("home", "phone") if payment["kind"] == "rescue" else ():
-            run(name, f"approve {payment['request_id']} --number {payment['number']}", unlocks=True)
+            words = ("approve", payment["request_id"], "--number", payment["number"])
+            done = devices.run(name, *words, "--passphrase-file", str(devices.root / f"{name}.pass"))
+            assert done.returncode == 0 and "a rescue with --listen" in done.stderr, done.stderr
     assert asking.end() == 0, asking.screen
 
     height = btcd("getblockcount")

@@ -289,3 +289,20 @@ def test_a_payment_that_the_fee_cap_cannot_outbid_is_not_called_replaced(pocket)
     result = ask(pocket, fails=4)
     assert (len(sweeps(pocket)), result["stay"]) == (1, 1)
     assert not result["unconfirmed_payments"][0]["replaced"]
+
+
+def test_the_refusals_in_a_freeze_name_the_way_out(pocket):
+    theft(pocket, cancels=False)
+    assert "`assent rescue`" in pocket("cancel", "--fee", "50sat/vB", fails=4)["error"]["text"]
+    wrong = pocket("rescue", "--to", MINER, "--fee-rate", "20sat/vB", "--timeout", "1s", *PASS, fails=4)
+    assert "only to the address under `rescue`" in wrong["error"]["text"]
+
+
+def test_a_repeat_gives_only_advice_that_holds(pocket):
+    pocket.earn(COIN, COIN)
+    freeze(pocket)
+    assert rescue(pocket)["payment"]["summary"] == f"2 coins to {TO}"
+    ask(pocket, fails=0)
+    assert "rebroadcast failed" not in pocket.said
+    text = ask(pocket, rate=5, fails=2)["error"]["text"]
+    assert "--fee-rate RATE" in text and "--fee RATE" not in text

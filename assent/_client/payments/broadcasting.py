@@ -201,7 +201,7 @@ class Broadcaster:
 
     def _unreachable(self, attempt: Attempt, fault: Exception) -> ChainError | None:
         if attempt.has_evidence:
-            if self._wallet.source is not None or self._force:
+            if self._wallet.source is not None or (self._force and self._wallet.trouble):
                 self._wallet.progress(RebroadcastFailed(str(fault)))
             return None
         if attempt.was_offered:

@@ -9,6 +9,7 @@ from assent._client.events import BackendLost, Broadcast, ConfirmationAwaited
 from assent._client.payment_state.links import linked_hashes
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, Payment, Status
+from assent._client.payment_state.refused_coins import refusal_codes
 from assent._client.payment_state.upkeep import refresh
 from assent._client.payments import standing
 from assent._client.payments.authority import Authority
@@ -26,6 +27,7 @@ from cluster.errors import ChainError, ClusterError, Refused
 from cluster.process.control_socket import process_at
 from cluster.records.payments import PaymentKind, Role
 from cluster.requests.age_reports import wait_in
+from policy.judging.channel_tags import FROZEN
 
 __all__ = [
     "LOOK_EVERY_S",
@@ -130,7 +132,7 @@ class Wait:
             driver.close_requests()
             find_frozen_coins(self.client, wallet, wallet.ledger.state())
             if not self._pays_and_is_signed():  # otherwise only another command's bump was refused
-                self._advise_on_frozen_coin(refusal)
+                self._advise_on(refusal)
                 raise
             broadcaster.broadcast(payment_id)
         except ClusterError as error:
@@ -146,11 +148,21 @@ class Wait:
             Broadcaster(wallet).resend_all([payment_id])
         return True
 
-    def _advise_on_frozen_coin(self, refusal: Refused) -> None:
+    def _advise_on(self, refusal: Refused) -> None:
         state, payment = self._indexed()
-        if payment.record.kind is PaymentKind.PAY and self.wallet.ledger.refused.bar_retry(state, payment):
+        kind, own = payment.record.kind, state.attempt(self._txid)
+        is_frozen = own is not None and FROZEN in refusal_codes(own)
+        if is_frozen and self.plan.role is Role.CANCEL:
+            advice = "the payment can still be mined; a freeze allows only `assent rescue`, which outbids it"
+        elif is_frozen and kind is PaymentKind.RESCUE:
+            advice = (
+                "a freeze allows a rescue only to the address under `rescue` in those policies, so check that"
+            )
+        elif kind is PaymentKind.PAY and self.wallet.ledger.refused.bar_retry(state, payment):
             advice = frozen_coin_advice(is_link=bool(linked_hashes(self.wallet.book, payment.id)))
-            refusal.args = (f"{refusal}; {advice}",)
+        else:
+            return
+        refusal.args = (f"{refusal}; {advice}",)
 
     def _report_broadcast(self, state: PaymentState, payment: Payment) -> None:
         """Report a broadcast that another process, such as the wallet service, has made for this command."""

@@ -8,6 +8,7 @@ from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChanne
 from assent._client.payment_state.model import SWEEPING, InvoiceStage, Payment
 from cluster.errors import one_line
 from cluster.records.payments import PaymentKind, StopReason, StopRecord
+from policy.explaining.prose_words import counted
 from policy.profile.wording import sats
 from taproot import Network, script_to_address
 
@@ -68,6 +69,8 @@ def describe(payment: Payment, network: Network) -> str:
     address = script_to_address(first.script, network) or "a script"
     payee = f"{one_line(first.name)} ({address})" if first.name else address
     total = "all funds" if record.kind in SWEEPING else sats(sum(output.sats for output in record.outputs))
+    if record.kind is PaymentKind.RESCUE and payment.paying:  # a rescue can have several transactions
+        total = counted(len(payment.paying[-1].inputs), "coin")
     others = f" and {len(record.outputs) - 1:,} more" if len(record.outputs) > 1 else ""
     return f"{total} to {payee}{others}"
 

@@ -99,7 +99,21 @@ def test_an_approvers_freeze_covers_it(home, monkeypatch):
 )
 def test_a_rescue_says_what_it_leaves_out(home, capsys, name, said):
     run(["rescue", "--wallet", name, "--fee-rate", "5sat/vB", *AT_NODE])
-    assert f"this rescue leaves out {said}; close each channel" in " ".join(capsys.readouterr().err.split())
+    advice = " ".join(capsys.readouterr().err.split())
+    assert f"this rescue leaves out {said}; close each channel" in advice
+    assert "once the coins are back, run `assent rescue --wallet channels`" in advice
+
+
+def test_a_thaw_names_the_nodes_that_stay_frozen(home, capsys):
+    assert run(["freeze", "--everywhere", *AT_NODE]) == 0
+    home.world.run(ms=1_000)
+    assert run(["thaw", *AT_NODE, *PASS]) == 0
+    assert "vault stays frozen at node1, node2" in capsys.readouterr().err
+
+
+def test_the_tag_of_a_frozen_channel_payment_is_explained_with_advice(capsys):
+    assert run(["policy", "explain", "policy-frozen", "--json"]) == 0
+    assert "assent thaw" in json.loads(capsys.readouterr().out)["advice"]
 
 
 def test_after_a_theft_it_is_frozen_everywhere_and_not_to_be_moved(home):
