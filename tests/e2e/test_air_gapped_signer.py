@@ -118,7 +118,8 @@ def cancels(safe):
     at = safe.reads("sign")
     at.answer("Its fee: ", f"{payment['attempts'][-1]['fee_sats']} sat")
     assert at.end() == 0, at.screen
-    assert '"outcome": "not_paid"' in at_home(safe, "offline", "import", safe.back, "--json")
+    imported = at_home(safe, "offline", "import", safe.back, "--json")
+    assert '"status": "cancelling"' in imported and '"outcome": "pending"' in imported
     safe.devices.typed["chain"].see(payment["attempts"][-1]["txid"])
 
 

@@ -20,9 +20,8 @@ pytestmark = pytest.mark.slow
 
 @pytest.fixture
 def purse(tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr(channel_client, "Hosted", Hosts)
     monkeypatch.setattr(channel_client._Link, "connected", lambda link: True)
-    return Purse(lay_down(tmp_path, monkeypatch), tmp_path, monkeypatch, capsys)
+    return Purse(lay_down(tmp_path, monkeypatch, Hosts), tmp_path, monkeypatch, capsys)
 
 
 def channel(purse, *words, fails=None):

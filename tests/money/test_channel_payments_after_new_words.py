@@ -33,8 +33,7 @@ def change_over(purse, cluster, member):
 
 
 def test_waiting_sent_and_undecided_payments_all_end(tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr("worlds.channel_client.Hosted", Renewing)
-    cluster = lay_down(tmp_path, monkeypatch)
+    cluster = lay_down(tmp_path, monkeypatch, Renewing)
     purse = Purse(cluster, tmp_path, monkeypatch, capsys)
     member = cluster.newcomer("new-client", "client", name="client", replaces="client")
     amounts = {"sent": 1_000_000, "undecided": 60_000_000, "waiting": 2_000_000}

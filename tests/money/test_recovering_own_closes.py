@@ -48,9 +48,8 @@ def swept_sats(cluster, view):
 
 @pytest.fixture
 def purse(tmp_path, monkeypatch, capsys):
-    monkeypatch.setattr(channel_client, "Hosted", Hosts)
     monkeypatch.setattr(channel_client._Link, "connected", lambda link: True)
-    return Purse(lay_down(tmp_path, monkeypatch), tmp_path, monkeypatch, capsys)
+    return Purse(lay_down(tmp_path, monkeypatch, Hosts), tmp_path, monkeypatch, capsys)
 
 
 def test_the_command_fails_without_the_book_and_sweeps_with_the_clients_copy(purse):
