@@ -65,6 +65,9 @@ class RescueCoins:
         self._sent = {payment: sent for payment in state.driven if (sent := self._sent_attempts(payment))}
         self._rescues = [p for p in state.holders() if _is_rescue(p) and p.stop is None and state.wanted(p)]
         self._outbid = self._evicted_by(_inputs(state.wanted(rescue)[-1] for rescue in self._rescues))
+        # Outbidding a stopped payment or its cancellation also evicts the payments that spend their change.
+        stopped = (a for p, sent in self._sent.items() if p.stop and not p.is_funding for a in sent)
+        self._falling = self._outbid | state.graph.with_descendants(attempt.txid for attempt in stopped)
         standing = set(filter(self._stands, state.holders()))
         self._coins = classify(wallet, state, set(state.holders()) - standing)
         self._contested = {*taken_coins(wallet)} | _inputs(
@@ -148,7 +151,7 @@ class RescueCoins:
         if payment.is_funding:  # the members let nothing else spend the coins of a signed one
             return self._state.best(payment) is not None
         exposed = self._state.exposed(payment)
-        return bool(exposed) and not self._gives_way(payment) and exposed[-1].txid not in self._outbid
+        return bool(exposed) and not self._gives_way(payment) and exposed[-1].txid not in self._falling
 
     def _gives_way(self, payment: Payment) -> bool:
         return payment.stop is not None or _is_rescue(payment) or self._replaces_payments
