@@ -7,11 +7,12 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 
 from assent._client.payment_state.machine import PaymentState
-from assent._client.payment_state.model import FINAL_DEPTH, HOLDING, Attempt
+from assent._client.payment_state.model import FINAL_DEPTH, HOLDING, Attempt, Payment
 from assent._client.payment_state.refused_coins import Objection, may_be_about_coins
 from assent._client.payments.coins import MAX_ANCESTORS, CoinSet, Use
 from assent._client.payments.wording import shown_txid
 from cluster.errors import ChainError
+from cluster.records.payments import StopReason
 from cluster.walletdb.database import Utxo
 from policy.profile.wording import sats
 from taproot import MAX_INPUTS, Coin, OutPoint
@@ -183,9 +184,18 @@ def _abandoned(state: PaymentState) -> Iterator[Attempt]:
             and not state.confirmations(payment)
             and state.status(payment) not in HOLDING
             and not any(map(may_be_about_coins, payment.attempts))
+            and not _expired_unheard(payment)
         ):
             exposed = state.exposed(payment)
             yield from (a for a in payment.paying if a not in exposed and not state.graph.rivals(a.txid))
+
+
+def _expired_unheard(payment: Payment) -> bool:
+    """Return True if a payment expired while the client was away, so that it may have missed a refusal."""
+    if payment.stop is None or payment.stop.reason is not StopReason.EXPIRED:
+        return False
+    decisions = (verdict.decision for attempt in payment.attempts for verdict in attempt.verdicts)
+    return not any(attempt.raw for attempt in payment.attempts) and set(decisions) <= {None, "refuse"}
 
 
 def ancestors_of(state: PaymentState, inputs: Collection[OutPoint]) -> set[bytes]:

@@ -335,4 +335,6 @@ class WalletsHistory:
         self.reached |= {f"status: {payment['status']}" for payment in payments}
         self.reached |= {"batch" for payment in payments if payment["members"] > 1}
         for bill in self.oracle.bills:
-            self.oracle.hear_status(bill, [payment for payment in payments if payment["note"] == bill.name])
+            self.oracle.hear_status(
+                bill, [p for p in payments if p["note"] == bill.name and not p["members"]]
+            )

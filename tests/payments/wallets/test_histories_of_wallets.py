@@ -69,6 +69,12 @@ def test_the_promises_hold(start, capsys):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("seed", [235, 385, 1121, 1600, 1617])
+def test_the_histories_that_once_failed(start, capsys, seed):
+    start.run(capsys, seed)
+
+
+@pytest.mark.slow
 @pytest.mark.patient
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_search_finds_a_planted_fault(start, capsys, monkeypatch, fault):
