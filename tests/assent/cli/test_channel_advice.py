@@ -15,9 +15,9 @@ def test_a_member_without_a_backend_is_told_to_set_the_node_s():
 
 
 def test_an_approver_is_told_where_a_payment_through_channels_is_listed():
-    said = after_approval("shop", by_channel=True)
+    said = after_approval("shop", "", by_channel=True)
     assert "`assent payments --wallet shop`" in said and "broadcast" not in said
-    assert "`assent payments`" in after_approval("savings", by_channel=False)
+    assert "`assent payments`" in after_approval("savings", "", by_channel=False)
 
 
 def test_the_page_that_funds_the_wallet_names_the_coins_for_being_paid():

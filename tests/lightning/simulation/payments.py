@@ -130,9 +130,9 @@ def make_history(run):
     """Pay some invoices and be paid one, all in good order."""
     host, paid, adds = run.host, [], []
     for _ in range(3 if run.outside.we_fund else 1):
-        paid.append(approve(run, 48_000_000))
+        paid.append(approve(run, 42_000_000))  # all that are open must fit one day's budget
         adds += our_adds(run, paid[-1].payment, nth=len(adds))
-        run.members.advance(DAY_MS + 3_600_000)  # the policy has a budget for each day
+        run.members.advance(DAY_MS + 3_600_000)
     host.advance(ours=adds, extra=[each.step for each in paid])
     host.advance()
     host.advance(settles(run, adds))
