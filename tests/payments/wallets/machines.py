@@ -70,8 +70,10 @@ class Signers(Hosted, Changing):
         super().perform(name, step)
 
     def deliver(self, envelope):
-        if self.oracle is not None and envelope.sender == "client":
-            self.oracle.see_request(envelope)
+        if self.oracle is not None:
+            self.oracle.delivered = envelope
+            if envelope.sender == "client":
+                self.oracle.see_request(envelope)
         super().deliver(envelope)
 
     def step(self):

@@ -58,7 +58,7 @@ class Oracle:
         self.bills, self.frozen, self.received = [], set(), Counter()
         self.requests, self.notes, self.signed = {}, {}, {}
         self.refusals = {}  # the codes, by txid
-        self._booked = set()
+        self._booked, self._sent_unfrozen, self.delivered = set(), set(), None
         self._receipts = cluster.peer.network.received = _Receipts()
         self._first_msat = cluster.peer.balances.theirs_msat
 
@@ -89,14 +89,16 @@ class Oracle:
                 self._booked.add((name, entry.request_id))
                 self._check_may_approve(name, record.wallet_id, entry.request_id)
         for outgoing in step.send if name in self.cluster.node_names else ():
+            if all(frozen != name for frozen, _ in self.frozen):
+                self._sent_unfrozen.add(outgoing.signature)
             if header_of(outgoing.letter).kind is Kind.VERDICT:
                 self._see_verdict(
                     name, open_message(outgoing.letter, outgoing.signature, self.cluster.key(name))
                 )
 
     def see_reply(self, member, order, reply):
-        """Check a member's reply to the host, and pass it on."""
-        if isinstance(reply, PaymentJudged):
+        """Check a member's reply to the host, and pass it on. A freeze cannot stop one that is on its way."""
+        if isinstance(reply, PaymentJudged) and self.delivered.signature not in self._sent_unfrozen:
             name, header = self.cluster.node_names[member], header_of(order.request.letter)
             if header.request_id not in self._approved_in_log(name):
                 self._check_may_approve(name, header.wallet_id, header.request_id)

@@ -69,7 +69,7 @@ def test_the_promises_hold(start, capsys):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("seed", [235, 385, 1121, 1600, 1617])
+@pytest.mark.parametrize("seed", [235, 385, 1121, 1268, 1600, 1617])
 def test_the_histories_that_once_failed(start, capsys, seed):
     start.run(capsys, seed)
 
