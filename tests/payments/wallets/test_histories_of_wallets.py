@@ -26,6 +26,7 @@ FAULTS = {
         317,
         {
             "rescue_coins.RescueCoins._gives_way": lambda coins, payment: payment.record.kind == "rescue",
+            "rescue_coins.RescueCoins._falling": property(lambda coins: coins._outbid, lambda *_: None),
             "payment_state.machine.PaymentState._outlives_stop": lambda *_: False,
         },
     ),
@@ -80,6 +81,6 @@ def test_the_histories_that_once_failed(start, capsys, seed):
 def test_the_search_finds_a_planted_fault(start, capsys, monkeypatch, fault):
     promise, first, patches = FAULTS[fault]
     for target, value in patches.items():
-        monkeypatch.setattr(f"assent._client.{target}", value)
+        monkeypatch.setattr(f"assent._client.{target}", value, raising=not isinstance(value, property))
     with pytest.raises(AssertionError, match=f"^{promise}: "):
         [start.run(capsys, seed) for seed in range(first, first + 500)]
