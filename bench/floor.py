@@ -40,8 +40,8 @@ Socket = zmq.Socket[bytes]
 
 
 def message(request: bytes, size: int) -> list[bytes]:
-    """Return the two frames of a dummy message of `size` bytes for `request`."""
-    return [request + bytes(size - ID_BYTES), TAIL]
+    """Return the one frame of a dummy message of `size` bytes for `request`."""
+    return [request + bytes(size - ID_BYTES) + TAIL]
 
 
 def bind(context: zmq.Context[Socket], secret: bytes) -> Socket:
@@ -79,7 +79,8 @@ def relay(secret: bytes, sizes: Sizes, t: int, n: int) -> None:
     ready: dict[bytes, list[bytes]] = {}
     signed: dict[bytes, int] = {}
     while True:
-        sender, body, _ = socket.recv_multipart()
+        sender, frame = socket.recv_multipart()
+        body = frame[: -len(TAIL)]
         request = body[:ID_BYTES]
         if sender == b"client":
             ready[request], signed[request] = [], 0
@@ -100,9 +101,9 @@ def relay(secret: bytes, sizes: Sizes, t: int, n: int) -> None:
 def answer(name: str, endpoint: str, server: bytes, sizes: Sizes) -> None:
     """Act as a node: reply with two messages to a proposal, and one to an order."""
     socket = connect(zmq.Context(), name, endpoint, server)
-    socket.send_multipart([b"here", TAIL])
+    socket.send(b"here" + TAIL)
     while True:
-        body, _ = socket.recv_multipart()
+        body = socket.recv()[: -len(TAIL)]
         request = body[:ID_BYTES]
         if len(body) == sizes.propose:
             socket.send_multipart(message(request, sizes.verdict))
@@ -131,7 +132,7 @@ class Echo:
                 request = self._number.to_bytes(ID_BYTES)
                 began[request] = time.perf_counter()
                 self._socket.send_multipart(message(request, self._sizes.request))
-            body, _ = self._socket.recv_multipart()
+            body = self._socket.recv()
             taken.append((time.perf_counter() - began.pop(body[:ID_BYTES])) * 1000)
         return taken
 

@@ -12,9 +12,15 @@ import zmq
 from nacl.bindings import crypto_scalarmult_base
 
 from cluster.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
-from cluster.transport.frames import Frame, check_size, fits
+from cluster.transport.frames import Frame, check_size, join_frames, split_frames
 from cluster.transport.messages import send_message, take_message
-from cluster.transport.profile import check_endpoint, check_libzmq, is_onion, prepare_connecting
+from cluster.transport.profile import (
+    READS_ONE_FRAME,
+    check_endpoint,
+    check_libzmq,
+    is_onion,
+    prepare_connecting,
+)
 
 __all__ = ["LinkState", "NodeEndpoint"]
 
@@ -92,6 +98,7 @@ class NodeEndpoint:
         self._buckets = PeerBuckets(allowance, clock())
         self.dropped = self.handshakes = 0
         self._refusals = 0
+        self._as_one = False
         self._context: zmq.Context[zmq.Socket[bytes]] = zmq.Context()
         self._open()
 
@@ -119,11 +126,13 @@ class NodeEndpoint:
         self._watch()
         frames: list[Frame] = []
         for _ in range(RECEIVE_AT_ONCE):
-            parts = [part.bytes for part in take_message(self._socket)]
+            parts = take_message(self._socket)
             if not parts:
                 break
-            if self._admit(parts):
-                frames.append(Frame(self._server_key, parts[0], parts[1]))
+            is_allowed = self._buckets.admit(sum(map(len, parts)), self._clock())
+            if is_allowed and (frame := split_frames(self._server_key, parts)) is not None:
+                frames.append(frame)
+                self._as_one = self._as_one or _reads_one_frame(parts[0])
             else:
                 self.dropped += 1
         return frames
@@ -135,10 +144,9 @@ class NodeEndpoint:
             Oversize: the message exceeds the size limit.
         """
         check_size(letter, signature)
-        if self._state is not LinkState.CONNECTED:
-            self._watch()  # while connected, `receive` does this on every loop iteration
+        self._watch()
         try:
-            send_message(self._socket, letter, signature)
+            send_message(self._socket, *join_frames(letter, signature, as_one=self._as_one))
         except zmq.Again:
             return False
         return True
@@ -160,14 +168,6 @@ class NodeEndpoint:
         self._rebuild_at = self._clock() + self._stuck_after_s
         self._socket.connect(self._endpoint)
 
-    def _admit(self, parts: list[bytes]) -> bool:
-        """Return True if the frames are a message and its signature, and within the rate limit."""
-        return (
-            self._buckets.admit(sum(map(len, parts)), self._clock())
-            and len(parts) == 2
-            and fits(len(parts[0]), len(parts[1]))
-        )
-
     def _close_sockets(self) -> None:
         self._socket.disable_monitor()
         self._monitor.close(0)
@@ -187,6 +187,8 @@ class NodeEndpoint:
             self._open()
 
     def _handle_event(self, event: int) -> None:
+        # The listener may return as another release. With IMMEDIATE, libzmq discards what the previous one sent.
+        self._as_one = False
         if event == zmq.EVENT_HANDSHAKE_FAILED_AUTH:
             # A ZAP 400 is final for this socket: libzmq does not reconnect.
             self._state = LinkState.REFUSED
@@ -207,3 +209,11 @@ class NodeEndpoint:
         first, most = REFUSED_BACKOFF_S
         longest = min(most, first * float(1 << min(self._refusals, 10)))
         return longest * (0.5 + secrets.randbelow(1000) / 2000)
+
+
+def _reads_one_frame(part: zmq.Frame) -> bool:
+    """Return True if the listener that sent this frame stated in its handshake that it reads one frame."""
+    try:
+        return str(part.get("Identity")) == READS_ONE_FRAME
+    except (zmq.ZMQError, ValueError):  # the routing id is missing, or is not UTF-8
+        return False

@@ -6,6 +6,7 @@ import time
 from collections import deque
 from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import zmq
 from nacl.bindings import crypto_scalarmult_base
@@ -14,7 +15,7 @@ from cluster.errors import ConfigError
 from cluster.transport.admission import Admission, shut_down_connection
 from cluster.transport.bucket import DEFAULT_ALLOWANCE, Allowance, PeerBuckets
 from cluster.transport.connector import RECEIVE_AT_ONCE
-from cluster.transport.frames import Frame, check_size, fits
+from cluster.transport.frames import Frame, check_size, join_frames, split_frames
 from cluster.transport.messages import send_message, take_message
 from cluster.transport.profile import (
     ROUTER_OPTIONS,
@@ -48,6 +49,13 @@ class Counters:
     flooded: int = 0
     put_off: int = 0
     unsent: int = 0
+
+
+class _Route(NamedTuple):
+    """A connection's routing id, and whether its latest message came in one frame, as ours then do."""
+
+    routing_id: bytes
+    as_one: bool
 
 
 class CoordinatorEndpoint:
@@ -91,7 +99,7 @@ class CoordinatorEndpoint:
         self._shared = frozenset(shared)
         self._allowance = allowance
         self._clock = clock
-        self._routes: dict[bytes, list[bytes]] = {}
+        self._routes: dict[bytes, list[_Route]] = {}
         self._buckets: dict[bytes, PeerBuckets] = {}
         self._disconnected: set[int] = set()
         self._waiting: deque[Frame] = deque()
@@ -167,7 +175,9 @@ class CoordinatorEndpoint:
         is_sent = False
         for route in tuple(self._routes.get(peer, ())) if peer in self._allowed else ():
             try:
-                send_message(self._socket, route, letter, signature)
+                send_message(
+                    self._socket, route.routing_id, *join_frames(letter, signature, as_one=route.as_one)
+                )
                 is_sent = True
             except zmq.Again:
                 pass
@@ -205,12 +215,13 @@ class CoordinatorEndpoint:
             if buckets.floods:
                 self._bar_flooder(peer, int(parts[-1].get(zmq.SRCFD)))
             return None
-        if len(parts) != 3 or not fits(len(parts[1]), len(parts[2])):
+        frame = split_frames(peer, parts[1:])
+        if frame is None:
             self.counters.malformed += 1
             return None
-        self._store_route(peer, parts[0].bytes, parts[-1])
+        self._store_route(peer, _Route(parts[0].bytes, len(parts) == 2), parts[-1])
         self.counters.received += 1
-        return Frame(peer, parts[1].bytes, parts[2].bytes)
+        return frame
 
     def _bar_flooder(self, peer: bytes, descriptor: int) -> None:
         """Disconnect a flooding peer and bar it for a while, since even reading its messages slows other peers."""
@@ -222,14 +233,12 @@ class CoordinatorEndpoint:
             self._disconnected.add(descriptor)
             shut_down_connection(descriptor)
 
-    def _store_route(self, peer: bytes, route: bytes, part: zmq.Frame) -> None:
+    def _store_route(self, peer: bytes, route: _Route, part: zmq.Frame) -> None:
         routes = self._routes.setdefault(peer, [])
         if routes[:1] == [route]:
             return
         self._admission.know(int(part.get(zmq.SRCFD)))
-        if route in routes:
-            routes.remove(route)
-        routes.insert(0, route)
+        routes[:] = [route, *(other for other in routes if other.routing_id != route.routing_id)]
         del routes[ROUTES_PER_SHARED_KEY if peer in self._shared else ROUTES_PER_PEER :]
 
 

@@ -20,6 +20,7 @@ __all__ = [
     "DEALER_OPTIONS",
     "MAX_FRAME_BYTES",
     "NOT_READABLE",
+    "READS_ONE_FRAME",
     "ROUTER_OPTIONS",
     "ZAP_DOMAIN",
     "check_endpoint",
@@ -40,6 +41,9 @@ MAX_FRAME_BYTES = 1024 * 1024
 
 ZAP_DOMAIN = b"assent"
 """The ZAP domain. An empty domain would disable authentication."""
+
+READS_ONE_FRAME = "assent/one-frame"
+"""A listener's routing id, which tells peers in the handshake that it reads a message in one frame."""
 
 Options = Mapping[zmq.SocketOption, int | bytes]
 
@@ -62,6 +66,7 @@ ROUTER_OPTIONS: Options = {
     zmq.SocketOption.ZAP_ENFORCE_DOMAIN: 1,
     zmq.SocketOption.ROUTER_MANDATORY: 1,
     zmq.SocketOption.ROUTER_HANDOVER: 0,
+    zmq.SocketOption.ROUTING_ID: READS_ONE_FRAME.encode(),
     zmq.SocketOption.BACKLOG: 128,
 }
 """The coordinator's options: admit only known keys, and report an unroutable message instead of dropping it."""
