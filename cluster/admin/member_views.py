@@ -55,8 +55,7 @@ def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | N
     older = {*listed, *unable} - _participants(board)
     is_reached = sync is not None and any(map(sync.has_greeted, coordinators))
     own = OwnPart() if node is None else OwnPart(node.duties, node.book, node.suspended)
-    behind = {*older, *(() if sync is None else sync.without_nodes)} - _participants(board)
-    resharings = resharings_shown(board, own, behind)
+    resharings = resharings_shown(board, own, older)
     return MembersShown(
         me=roster.name_of(board.me),
         epoch=history.current.number,

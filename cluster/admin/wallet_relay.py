@@ -10,6 +10,7 @@ from cluster.errors import PeerError, StateError, UsageError
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
 from cluster.messages.codec import decode
+from cluster.messages.hello import too_old_text
 from cluster.messages.kinds import Kind
 from cluster.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelay
 from cluster.node.node import Node
@@ -51,13 +52,12 @@ def start_call(
 
 
 def _check_coordinator(node: Node) -> None:
-    """Raise PeerError unless the first coordinator reads `WalletRelay`. An older one would store a complaint."""
-    coordinator = node.roster.coordinators[0]
-    is_revised = node.is_revised.get(coordinator.identity)
-    if is_revised is None:
+    """Raise PeerError unless the first coordinator has greeted, and its release is not too old."""
+    coordinator, sync = node.roster.coordinators[0], node.members.sync
+    if coordinator.identity in sync.unable:
+        raise PeerError(too_old_text(coordinator.name), code="upgrade-needed")
+    if not sync.has_greeted(coordinator.identity):
         raise PeerError(f"{coordinator.name} has not answered yet", code="coordinator-unreachable")
-    if not is_revised:
-        raise PeerError(f"{coordinator.name} runs an older release; upgrade it", code="upgrade-needed")
 
 
 def poll_call(node: Node, request: GetWalletCall) -> WalletCall:

@@ -283,12 +283,7 @@ class Coordinator:
         )
 
     def _older_nodes(self) -> tuple[bytes, ...]:
-        older = (
-            self.members.without_nodes if self.board.highest_number or self.board.history.shares else set()
-        )
-        return tuple(
-            node.identity for node in self.roster.nodes if node.identity in self.members.unable | older
-        )
+        return tuple(node.identity for node in self.roster.nodes if node.identity in self.members.unable)
 
     def _wallet_proofs(self) -> Iterator[WalletProof]:
         for wallet_id in self.keygen.kept.listed(whole=True):
@@ -308,6 +303,7 @@ class Coordinator:
                 "letter-role", f"a {role} may not send {opened.header.kind.name} to a coordinator"
             )
         self._verifier.check(opened.header, turn.now.wall_ms)
+        self._admit(opened, turn)
         started = self._presence.heard(sender, opened.header.boot_id, turn.now.monotonic_ms)
         if started and role == "node":
             self._rest.disturb()
@@ -317,18 +313,26 @@ class Coordinator:
             self._freezes.greeted(sender, turn)
             self.policies.greeted(sender, turn)
         self._presence.receive_clock(opened, turn.now.wall_ms)
-        self.members.heard(opened.header, turn.now.monotonic_ms)
         self._closing.observe(opened)
         self._activity.observe(opened, turn)
         self._handle(opened, role, turn)
         if opened.header.kind is Kind.MEMBERS and self.roster.shares:
             self.signing.look_again()  # the sender may have caught up, and so complete a quorum
 
+    def _admit(self, message: Message, turn: Turn) -> None:
+        """Raise BadMessage if the sender's release is too old. Its `Hello` is answered all the same."""
+        header = message.header
+        self.members.heard(header, turn.now.monotonic_ms)
+        if header.kind is Kind.HELLO and header.sender in self.members.unable:
+            self._rest.disturb()
+            turn.send(Kind.HELLO, header.sender, self._own_hello(turn), session_id=REVISION)
+        self.members.refuse_too_old(header.sender, turn)
+
     def _receive_leaving(self, message: Message, turn: Turn) -> None:
         """Exchange links and statements with a removed node that a resharing still needs, and ignore all else."""
         header = message.header
         self._verifier.check(header, turn.now.wall_ms)
-        self.members.heard(header, turn.now.monotonic_ms)
+        self._admit(message, turn)
         self._rest.disturb()
         if header.kind is Kind.HELLO:
             turn.send(Kind.HELLO, header.sender, self._own_hello(turn), session_id=REVISION)

@@ -86,4 +86,4 @@ class Hosting:
 
     def _can_reach(self, node: bytes, now_ms: int) -> bool:
         is_member = self._roster.role_of(node) == "node"
-        return is_member and self._presence.serves(node, now_ms) and self._presence.reads_channels(node)
+        return is_member and self._presence.serves(node, now_ms) and self._presence.has_greeted(node)

@@ -136,5 +136,5 @@ class OracleRouter:
         return (
             self._roster.role_of(node) == "node"
             and self._presence.serves(node, turn.now.monotonic_ms)
-            and self._presence.reads_oracles(node)
+            and self._presence.has_greeted(node)
         )

@@ -13,7 +13,6 @@ from cluster.messages.hello import (
     reads_channel_payments,
     reads_channel_recovery,
     reads_channels,
-    reads_oracles,
     reads_revocations,
 )
 from cluster.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
@@ -101,9 +100,9 @@ class Presence:
         """Return True if the peer's latest `Hello` said that it reads `CloseRelay` and `Activity`."""
         return is_revised(self._revisions.get(who, b""))
 
-    def reads_oracles(self, who: bytes) -> bool:
-        """Return True if the peer's latest `Hello` said that it reads the messages for oracles."""
-        return reads_oracles(self._revisions.get(who, b""))
+    def has_greeted(self, who: bytes) -> bool:
+        """Return True if the peer has sent a `Hello` since this coordinator started, and is not too old."""
+        return who in self._revisions and who not in self._members.unable
 
     def reads_channels(self, who: bytes) -> bool:
         """Return True if the peer's latest `Hello` said that it knows channel wallets and their messages."""
@@ -160,9 +159,9 @@ class Presence:
         return not all(self._members.has_link(node, epoch) for epoch in epochs)
 
     def mismatched(self, who: bytes) -> bool:
-        """Return True if the peer's protocol or scheme versions differ from ours."""
+        """Return True if the peer's protocol or scheme versions differ from ours, or its release is too old."""
         seen = self._seen.get(who)
-        return seen is not None and bool(seen.mismatch)
+        return who in self._members.unable or (seen is not None and bool(seen.mismatch))
 
     def serves(self, who: bytes, now_ms: int) -> bool:
         """Return True if the peer is online and its versions match ours."""

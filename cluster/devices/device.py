@@ -105,6 +105,7 @@ class Device(ABC):
             if has_restarted:  # it no longer knows which messages this device reads
                 self._greet(turn, sender)
             self.members.heard(opened.header, now.monotonic_ms)
+            self.members.refuse_too_old(sender, turn)
             if opened.header.kind is Kind.MEMBERS:
                 self.members.carry(opened, turn)
             else:

@@ -77,14 +77,14 @@ def is_wrapper(message: Message) -> bool:
     return isinstance(message.body, PolicyRelay) and message.body.kind == Kind.MEMBERS
 
 
-def brief(board: Board, node: bytes, turn: Turn, *, with_statements: bool, wants_reply: bool) -> None:
+def brief(board: Board, node: bytes, turn: Turn, *, with_statements: bool) -> None:
     """Queue the messages that bring the air-gapped signer `node` up to date, or none if nothing was ever proposed."""
     items, needless = catalogue(board, with_statements=with_statements), set(_needless(board, node))
     omitted = tuple(held for held, item in items.items() if item in needless)
     for held in omitted:
         del items[held]
     for part in _in_messages(items.values()):
-        body, omitted = replace(part, inventory=omitted, wants_reply=wants_reply), ()
+        body, omitted = replace(part, inventory=omitted, wants_reply=True), ()
         inner = turn.write(Topic(), Kind.MEMBERS, node, body)
         turn.send(Kind.POLICY_RELAY, node, PolicyRelay(Kind.MEMBERS, inner))
 

@@ -1,6 +1,6 @@
 """Keeps a machine's board of roster changes level with those of its peers, by exchanging inventories.
 
-Nothing is sent while no change has ever been proposed, or to a peer whose release cannot read the message.
+Nothing is sent while no change has ever been proposed, or to a peer whose release is too old.
 """
 
 from __future__ import annotations
@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
+from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
 from cluster.members.board import Board
 from cluster.members.exchange import (
@@ -20,8 +21,8 @@ from cluster.members.exchange import (
     held_statement,
     lacking,
 )
-from cluster.messages.codec import Message
-from cluster.messages.hello import reads_members, reads_node_changes
+from cluster.messages.codec import BadMessage, Message
+from cluster.messages.hello import is_too_old, too_old_text
 from cluster.messages.kinds import Header, Kind
 from cluster.messages.members import Held, Members, WalletProof
 from cluster.records.members import LinkRecord
@@ -59,15 +60,15 @@ class MemberSync:
         self.older: dict[bytes, tuple[bytes, ...]] = {}
         """The nodes of an older release, as each coordinator lists them."""
         self.unable: set[bytes] = set()
-        """The peers whose `Hello` showed that they cannot read roster changes."""
-        self.without_nodes: set[bytes] = set()
-        """The peers whose `Hello` showed that they know no changes of nodes."""
+        """The peers whose latest `Hello` showed a release that is too old."""
         self.carried: frozenset[Held] | None = None
         """The inventory of a coordinator that is not in the roster yet, if the process exchanges items with one."""
         self._with_statements = with_statements
         self._peers_only_reply = peers_only_reply
         self._peers: dict[bytes, _Peer] = {}
-        self._catalogues: dict[tuple[bool, bool], tuple[int, dict[Held, Item], frozenset[Held]]] = {}
+        self._old_boots: dict[bytes, bytes] = {}
+        self._named: set[bytes] = set()
+        self._catalogues: dict[bool, tuple[int, dict[Held, Item], frozenset[Held]]] = {}
         self._assembled_version = -1
 
     def heard_ms(self) -> dict[bytes, int]:
@@ -76,19 +77,32 @@ class MemberSync:
 
     def heard(self, header: Header, now_ms: int) -> None:
         """Note the header of any verified message from a peer."""
-        peer = self._peers.get(header.sender)
-        if header.kind is Kind.HELLO:
-            self.without_nodes.discard(header.sender)
-            if not reads_node_changes(header.session_id):
-                self.without_nodes.add(header.sender)
-        if header.kind is Kind.HELLO and not reads_members(header.session_id):
-            self._peers.pop(header.sender, None)
-            self.unable.add(header.sender)
+        sender, peer = header.sender, self._peers.get(header.sender)
+        if header.kind is Kind.HELLO and is_too_old(header.session_id):
+            self.unable.add(sender)
+            self._old_boots[sender] = header.boot_id
+        elif sender in self.unable and (header.kind is Kind.HELLO or self._is_restarted_device(header)):
+            self.unable.remove(sender)
+        if sender in self.unable:
+            self._peers.pop(sender, None)
         elif header.kind in {Kind.HELLO, Kind.MEMBERS} and (peer is None or peer.boot_id != header.boot_id):
-            self._peers[header.sender] = _Peer(header.boot_id, now_ms)
-            self.unable.discard(header.sender)
+            self._peers[sender] = _Peer(header.boot_id, now_ms)
         elif peer is not None:
             peer.heard_at_ms = now_ms
+
+    def refuse_too_old(self, sender: bytes, turn: Turn) -> None:
+        """Raise BadMessage if a peer's release is too old, and notify the owner the first time. Call `heard` first."""
+        if sender in self.unable:
+            text = too_old_text(self.board.roster.name_of(sender))
+            if sender not in self._named:
+                self._named.add(sender)
+                turn.notify(Notice(sender, "", text, "version-mismatch"))
+            raise BadMessage("version-mismatch", text)
+
+    def _is_restarted_device(self, header: Header) -> bool:
+        # A device greets only the coordinator that it uses, so the others would never learn of its upgrade.
+        is_device = self.board.roster.role_of(header.sender) not in {"node", "coordinator", ""}
+        return is_device and header.boot_id != self._old_boots.get(header.sender)
 
     def carry(self, message: Message, turn: Turn) -> None:
         """Store what is new and valid in a peer's message. Call `heard` first."""
@@ -130,7 +144,7 @@ class MemberSync:
                 peer.wants_reply, peer.sent, peer.sent_at_ms, peer.sent_older = False, state, now_ms, listed
 
     def has_greeted(self, key: bytes) -> bool:
-        """Return True if a peer has been heard that reads roster changes."""
+        """Return True if a peer has been heard, and is not too old."""
         return key in self._peers
 
     def is_level(self, key: bytes) -> bool:
@@ -159,9 +173,9 @@ class MemberSync:
         return self.carried is not None and self.carried == self._catalogue(self.board.me)[1]
 
     def _catalogue(self, key: bytes) -> tuple[dict[Held, Item], frozenset[Held]]:
-        with_statements, with_nodes = kind = self._with_statements(key), key not in self.without_nodes
-        cached = self._catalogues.get(kind)
+        with_statements = self._with_statements(key)
+        cached = self._catalogues.get(with_statements)
         if cached is None or cached[0] != self.board.version:
-            items = catalogue(self.board, with_statements=with_statements, with_nodes=with_nodes)
-            cached = self._catalogues[kind] = (self.board.version, items, frozenset(items))
+            items = catalogue(self.board, with_statements=with_statements)
+            cached = self._catalogues[with_statements] = (self.board.version, items, frozenset(items))
         return cached[1], cached[2]

@@ -40,10 +40,22 @@ RESTART_EVERY_MS = 1_000
 """A peer's restarts are acted on at most once in this interval, because each one causes all state to be resent."""
 
 REVISION = (9).to_bytes(32, "big")
-"""The session id in a Hello's header, where releases 1 to 3 put zeros. A machine records a complaint about a kind
-that it does not know, so the kinds from 120 on need revision 1, and those from 200 on revision 2. Changes of nodes need
-revision 3, an approver's `WalletRelay` revision 4, the kinds from 210 on revision 5, channels revision 6, payments
-through them revision 7, their recovery revision 8, and proofs of revocations revision 9."""
+"""The session id in a Hello's header. Proofs of revocations need revision 9."""
+
+OLDEST_REVISION = 8
+"""The revision of release 12. A machine that greets with a lower one is refused."""
+
+UPGRADE_ADVICE = "upgrade Assent there and restart it; a cluster with an open channel must go through 0.13"
+
+
+def is_too_old(session_id: bytes) -> bool:
+    """Return True if the sender of a Hello with this session id runs a release before 12."""
+    return int.from_bytes(session_id, "big") < OLDEST_REVISION
+
+
+def too_old_text(name: str) -> str:
+    """Return the sentence that names a machine of a release before 12, with the way to upgrade it."""
+    return f"{name} runs a release older than 0.12 and is refused: {UPGRADE_ADVICE}"
 
 
 def is_revised(session_id: bytes) -> bool:
@@ -51,24 +63,9 @@ def is_revised(session_id: bytes) -> bool:
     return any(session_id)
 
 
-def reads_members(session_id: bytes) -> bool:
-    """Return True if the sender of a Hello with this session id reads the message kinds from 200 on."""
-    return int.from_bytes(session_id, "big") >= 2
-
-
-def reads_node_changes(session_id: bytes) -> bool:
-    """Return True if the sender of a Hello with this session id knows changes of nodes, and resharing."""
-    return int.from_bytes(session_id, "big") >= 3
-
-
 def serves_approvers(session_id: bytes) -> bool:
     """Return True if the coordinator that greeted with this session id takes an approver's `WalletRelay`."""
     return int.from_bytes(session_id, "big") >= 4
-
-
-def reads_oracles(session_id: bytes) -> bool:
-    """Return True if the sender of a Hello with this session id reads the message kinds from 210 on."""
-    return int.from_bytes(session_id, "big") >= 5
 
 
 def reads_channels(session_id: bytes) -> bool:

@@ -129,17 +129,13 @@ class Handlers:
         self.courier = Courier()
         self.wallet_calls: dict[bytes, WalletRelayReply | None] = {}
         """The latest reply to each of the owner's open requests to the wallet service, by session id."""
-        self.is_revised: dict[bytes, bool] = {}
-        """Whether each coordinator that has greeted this node reads `WalletRelay`."""
         self.routers: list[bytes] = []
-        """The coordinators that have greeted this node and carry messages for oracles."""
+        """The coordinators that have greeted this node and carry messages for oracles and channels."""
         self.listeners: dict[Kind, Callable[[Message, Turn], None]] = {}
         """Who takes the messages for oracles and channels, by kind. Those that nobody takes are ignored."""
         self.timers: list[Callable[[Turn], None]] = []
         """What optional features do periodically, at least at each greeting."""
         self.oracles: OracleHandler | None = None
-        self.channel_readers: dict[bytes, bytes] = {}
-        """The revision of each coordinator that has greeted this node and reads messages about channels."""
         self.channels: ChannelHandler | None = None
         self._handlers = self._by_kind()
         self.complaints = Complaints(roster)
@@ -219,7 +215,7 @@ class Handlers:
                 self.heads,
                 self.chain,
                 self.signing,
-                self.channel_readers,
+                self.routers,
                 self._log,
             )
             self.listeners[Kind.CHANNEL_ADDRESSES] = self.channels.addresses.receive

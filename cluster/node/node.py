@@ -20,7 +20,7 @@ from cluster.machine.step import ApprovalPrompt, Now, Step
 from cluster.machine.turn import Turn
 from cluster.members.exchange import accept
 from cluster.messages.codec import BadMessage, Message, open_message
-from cluster.messages.hello import REVISION, is_revised, reads_channels, reads_oracles
+from cluster.messages.hello import REVISION
 from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
 from cluster.messages.offline import BundleAsk, BundleReply, Reserve
 from cluster.messages.wallet_relay import WalletRelayReply
@@ -353,6 +353,9 @@ class Node(Handlers):
             self.beats.clocks.receive(sender, opened.body.clock_ms, turn.now)
         self._verifier.check(opened.header, turn.now.wall_ms)
         self.members.sync.heard(opened.header, turn.now.monotonic_ms)
+        if isinstance(opened.body, Hello) and sender in self.routers:
+            self.routers.remove(sender)  # `_greeted` adds it again, unless it is refused
+        self.members.sync.refuse_too_old(sender, turn)
         if self._is_rescue_only(sender):
             self._rescues.check(opened)
         else:
@@ -379,14 +382,9 @@ class Node(Handlers):
             raise BadMessage(
                 "version-mismatch", "the coordinator uses a different protocol version or signature schemes"
             )
-        coordinator, revision = message.header.sender, message.header.session_id
-        self.is_revised[coordinator] = is_revised(revision)
-        self.routers[:] = [other for other in self.routers if other != coordinator]
-        if reads_oracles(revision) and not self._is_rescue_only(coordinator):
+        coordinator = message.header.sender
+        if not self._is_rescue_only(coordinator):
             self.routers.append(coordinator)
-        self.channel_readers.pop(coordinator, None)
-        if reads_channels(revision) and not self._is_rescue_only(coordinator):
-            self.channel_readers[coordinator] = revision
         if self.channels is not None:
             self.channels.greeted(coordinator)
         self.policies.greeted(message, turn)

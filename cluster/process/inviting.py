@@ -19,5 +19,5 @@ def open_invitation(sync: MemberSync, links: Links, request: Mapping[str, object
     is_further = request.get("do") == OpenFurtherInvitation.verb()
     asked = (OpenFurtherInvitation if is_further else OpenInvitation).from_json(request)
     letter = encode((FurtherInvite if is_further else Invite)(asked.secret, asked.inviter_key))
-    is_able = sync.is_able(asked.coordinator) and not (is_further and asked.coordinator in sync.without_nodes)
+    is_able = sync.is_able(asked.coordinator)
     return {"sent": is_able and links.send(asked.coordinator, letter, UNSIGNED)}

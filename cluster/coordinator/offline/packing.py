@@ -123,15 +123,12 @@ class Packer:
         return tuple(dict.fromkeys(member for keygen in keygens for member in keygen.awaited))
 
     def _brief_members(self, bundle_job: BundleJob, turn: Turn) -> None:
-        # A carrying device of an older release would refuse an answer with votes.
-        is_read = bundle_job.letter.header.sender not in self.members.unable
-        with_statements = is_read and bundle_job.round_trip is None
+        with_statements = bundle_job.round_trip is None
         bundled_members.brief(
             self.members.board,
             bundle_job.nodes[0],
             turn,
             with_statements=with_statements,
-            wants_reply=is_read,
         )
 
     def _brief(self, node: bytes, round_trip: RoundTrip | None, turn: Turn) -> None:

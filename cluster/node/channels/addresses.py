@@ -5,7 +5,7 @@ It does nothing until the process has said whether this node listens.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from enum import StrEnum
 from typing import NamedTuple
 
@@ -14,7 +14,6 @@ from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import Message
-from cluster.messages.hello import reads_channel_recovery
 from cluster.messages.kinds import NO_ID, Kind
 from cluster.node.channels.directory import Directory
 from cluster.node.channels.fellows import Fellow, Fellows
@@ -63,9 +62,9 @@ class Link(NamedTuple):
 
 
 class AddressHandler:
-    """The addresses of all the node's channel wallets. `readers` has the revisions of its coordinators."""
+    """The addresses of all the node's channel wallets. `readers` has the coordinators that have greeted."""
 
-    def __init__(self, me: bytes, readers: Mapping[bytes, bytes], fellows: Fellows) -> None:
+    def __init__(self, me: bytes, readers: Collection[bytes], fellows: Fellows) -> None:
         self._me, self._readers, self._fellows = me, readers, fellows
         self.own: Listening | None = None
         self._directories: dict[bytes, Directory] = {}
@@ -177,7 +176,7 @@ class AddressHandler:
         for key in owed:
             if key in linked:
                 self._fellows.send(Fellow(wallet_id, key), turn, known)
-            elif reads_channel_recovery(self._readers.get(key, b"")):
+            elif key in self._readers:
                 turn.send(Kind.CHANNEL_ADDRESSES, key, ChannelPayload(encode(known)), wallet_id=wallet_id)
 
     def _warn(self, directory: Directory, turn: Turn) -> None:

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection
 from functools import partial
 
 from msgspec.structs import replace
@@ -14,7 +14,6 @@ from cluster.machine.turn import Turn
 from cluster.messages import codec
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import Identity, Message
-from cluster.messages.hello import reads_channel_payments, reads_channel_recovery
 from cluster.messages.kinds import Kind
 from cluster.node.chain import ChainHandler
 from cluster.node.channels.addresses import AddressHandler
@@ -25,7 +24,6 @@ from cluster.node.channels.exchange import Exchange
 from cluster.node.channels.fellows import Fellows
 from cluster.node.channels.member import Member
 from cluster.node.channels.membership import Membership
-from cluster.node.channels.older import obey_readably, obey_release_11, readable_report
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.node.keygen import KeygenHandler
 from cluster.node.signing import SigningHandler
@@ -47,7 +45,7 @@ REPORT_EVERY_MS = 5_000
 
 
 class ChannelHandler:
-    """Holds a member for each of the node's channel wallets. `readers` has the revisions of its coordinators."""
+    """Holds a member for each of the node's channel wallets. `readers` has the coordinators that have greeted."""
 
     def __init__(
         self,
@@ -59,7 +57,7 @@ class ChannelHandler:
         heads: HeadHandler,
         chain: ChainHandler,
         signing: SigningHandler,
-        readers: Mapping[bytes, bytes],
+        readers: Collection[bytes],
         records: RecordLog,
     ) -> None:
         self._roster, self._identity = roster, identity
@@ -150,10 +148,6 @@ class ChannelHandler:
         assert isinstance(message.body, ChannelPayload)
         member = self.members.get(message.header.wallet_id)
         obey = refuse_stranger if member is None else partial(member.obey, message.header.sender, turn)
-        if self._is_older(message.header.sender):
-            obey = partial(obey_readably, obey)
-        elif self._lacks_recovery(message.header.sender):
-            obey = partial(obey_release_11, obey)
         turn.reply(message, Kind.CHANNEL_REPLIES, ChannelPayload(answer_batch(message.body.payload, obey)))
 
     def greeted(self, coordinator: bytes) -> None:
@@ -189,25 +183,12 @@ class ChannelHandler:
         dues += [each.due_ms for each in self.exchanges.values() if each.due_ms is not None]
         return min(dues, default=None)
 
-    def _lacks_recovery(self, coordinator: bytes) -> bool:
-        return coordinator in self._readers and not reads_channel_recovery(self._readers[coordinator])
-
-    def _is_older(self, coordinator: bytes) -> bool:
-        return coordinator in self._readers and not reads_channel_payments(self._readers[coordinator])
-
     def _report(self, wallet_id: bytes, report: Report, turn: Turn) -> None:
         now_ms = turn.now.monotonic_ms
         for coordinator in self._readers:
             last, due_ms = self._reported.get((coordinator, wallet_id), (None, now_ms))
             # The host knows the height that it has certified, and a report for each entry would only cost time.
             if last is None or report != replace(last, height=report.height) or due_ms <= now_ms:
-                sent = readable_report(report) if self._is_older(coordinator) else report
-                sent = replace(sent, back=None, hosting=b"") if self._lacks_recovery(coordinator) else sent
-                # An older host reads no appointment, and stops calling peers only if no member seems ready.
-                if self._lacks_recovery(coordinator) and self.members[wallet_id].hosts.is_deposed(
-                    coordinator
-                ):
-                    sent = replace(sent, trouble="this coordinator is no longer the host")
-                body = ChannelPayload(encode(Replies(report=sent)))
+                body = ChannelPayload(encode(Replies(report=report)))
                 turn.send(Kind.CHANNEL_REPLIES, coordinator, body, wallet_id=wallet_id)
                 self._reported[coordinator, wallet_id] = report, now_ms + REPORT_EVERY_MS

@@ -22,12 +22,8 @@ from assent._client.session import ClientSession
 from assent.cli.channel.commands import channel
 from assent.cli.commands import run
 from cluster.channels.group import group_of
-from cluster.devices.host_call import HostCall
 from cluster.errors import UsageError
-from cluster.machine.turn import Topic
 from cluster.members.copies import open_backup
-from cluster.messages.codec import header_of
-from cluster.messages.kinds import NO_ID, Kind
 from cluster.node.recovering import recovery_records
 from cluster.storage.datadir import DataDir
 from lightning.dealing import Book
@@ -202,18 +198,6 @@ def test_a_channel_wallet_is_neither_moved_nor_a_successor(home):
         with pytest.raises(UsageError) as caught:
             plan_move(board, book, name, wishes)
         assert caught.value.code == code
-
-
-@pytest.mark.slow
-def test_a_coordinator_of_release_9_is_sent_no_request(home, monkeypatch):
-    world = home.world
-    monkeypatch.setattr("cluster.coordinator.coordinator.REVISION", (5).to_bytes(32))
-    world.restart("client")
-    call = HostCall(Topic(home.channels.wallet_id, NO_ID), b"s" * 32, (world.client.coordinator,), b"query")
-    world.perform("client", world.client.call_host(call, world.now, world.entropy()))
-    assert world.run(lambda: not call.awaited)
-    assert call.older == {world.client.coordinator}
-    assert Kind.CHANNEL_REQUEST not in {header_of(sent.letter).kind for sent in world.seats["client"].said}
 
 
 @pytest.mark.slow

@@ -16,9 +16,7 @@ from cluster.host import peers, ports
 from cluster.host.records import HostRecords, Note, Stored
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import open_message
-from cluster.messages.hello import REVISION
-from cluster.messages.kinds import PROTOCOL_VERSION, Hello, Kind, StatusQuery
-from cluster.wallets.scheme_table import SCHEMES
+from cluster.messages.kinds import Kind
 from lightning.values import encode
 from lightning.wire import messages as wire
 from lightning.wire.features import OUR_FEATURES, feature_vector
@@ -288,16 +286,6 @@ def test_a_malformed_payload_is_a_complaint():
     body = ChannelPayload(b"\xc1")
     step, replies = from_client(cluster, Kind.CHANNEL_REQUEST, body, wallet_id=cluster.wallet.wallet_id)
     assert step.store and not any(reply.header.kind is Kind.CHANNEL_STATUS for reply in replies)
-
-
-@pytest.mark.parametrize(("revision", "count"), [(REVISION, 1), ((5).to_bytes(32), 0)])
-def test_an_older_client_is_not_shown_a_channel_wallet(revision, count):
-    cluster = Cluster()
-    hello = Hello(PROTOCOL_VERSION, SCHEMES, cluster.roster_digest, 0, bytes(32), cluster.now.wall_ms, ())
-    from_client(cluster, Kind.HELLO, hello, session_id=revision)
-    _, replies = from_client(cluster, Kind.STATUS_QUERY, StatusQuery("wallets"))
-    [listed] = (reply.body for reply in replies if reply.header.kind is Kind.OPEN_LIST)
-    assert len(listed.wallets) == count
 
 
 def test_a_coordinator_loads_no_channel_code_by_itself():

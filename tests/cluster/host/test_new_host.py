@@ -244,15 +244,6 @@ def test_a_host_cannot_fill_a_members_disk_with_addresses():
     assert isinstance([cluster.order_of(HOST, "node0", order) for order in orders][-1], Refused)
 
 
-def test_an_old_host_of_release_11_is_told_in_a_way_that_it_reads():
-    cluster = noted(Hosts(books=0))
-    cluster.stop(HOST)
-    cluster.hand_to(OTHER)
-    cluster._senders.pop(HOST, None)
-    [(_, sent)] = cluster.replies("node0", cluster.greet("node0", HOST, (7).to_bytes(32)).send)
-    assert "no longer the host" in sent.report.trouble and not sent.report.hosting
-
-
 def test_a_host_that_is_named_again_gives_up_its_unsent_entry_for_the_one_that_a_member_holds():
     cluster = noted(Hosts().accept())
     records = cluster.hosted().parts.records

@@ -367,18 +367,6 @@ def test_an_oracle_limits_its_work_for_one_asker(world):
     assert 1 <= sum(message.header.kind is Kind.COINS_ANSWER for message in said) <= 4
 
 
-@pytest.mark.parametrize("older", ["cluster.coordinator.coordinator", "cluster.node.node"])
-def test_a_machine_of_release_8_gets_no_message_for_oracles(monkeypatch, older):
-    monkeypatch.setattr(f"{older}.REVISION", (4).to_bytes(32, "big"))
-    world, kinds = OracleWorld(), set()
-    receives = (lambda name: name == "coord") if "coordinator" in older else (lambda name: name != "coord")
-    world.hook = lambda envelope: (receives(envelope.addressee) and kinds.add(envelope.kind)) or [envelope]
-    psbt = world.pay()
-    world.tell(psbt)
-    assert outcome(world, world.ask(psbt)) == (Decision.WAIT, (QUORUM,))
-    assert max(kinds) < Kind.ORACLE_OFFER
-
-
 def test_a_node_whose_profile_names_no_oracles_has_no_handler_for_them(world):
     assert world.node("node0").oracles is None
     world.adopt(world.asker, FRIENDS)

@@ -12,9 +12,7 @@ from worlds.channels import Cluster
 
 from assent._client.channels.host_reliance import HostNeeded, warn_if_host_needed
 from cluster.channels.addresses import Address, Addresses, sign_address, standing_by
-from cluster.machine.step import Outgoing
 from cluster.messages.channels import ChannelPayload
-from cluster.messages.codec import header_of
 from cluster.messages.kinds import Kind
 from cluster.node.channels.addresses import NEEDS_HOST, WARN_AFTER_MS, LinkState, Listening
 from cluster.node.channels.directory import STORE_EVERY_MS, STORED_AT_ONCE
@@ -183,19 +181,6 @@ def test_a_successor_and_the_member_that_it_replaces_are_both_reached_until_the_
     assert world.run(lambda: world.key("node3") not in world.addresses("node1").endpoints())
     assert world.run(lambda: world.standing("node1").can_do_without_host)
     assert world.key("new") in world.standing("node1").known
-
-
-def test_release_11_is_sent_no_addresses():
-    world, names = settled(0, 1)
-    older = (7).to_bytes(32, "big")
-
-    def kinds(sent: list[Outgoing]):
-        return {header_of(each.letter).kind for each in sent}
-
-    assert Kind.CHANNEL_ADDRESSES in kinds(world.greet(names[0]).send)
-    assert Kind.CHANNEL_ADDRESSES not in kinds(world.greet(names[0], revision=older).send)
-    world.coordinator._presence._revisions[world.key("client")] = older
-    assert not world.hosted().addresses.shown_to(world.key("client"))
 
 
 def test_nothing_is_stated_before_the_process_has_its_settings():

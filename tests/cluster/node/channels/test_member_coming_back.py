@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_gate import GateWorld
 from worlds.channel_log import tag_of
-from worlds.channel_members import HOST, OTHER, World
+from worlds.channel_members import HOST, World
 from worlds.channel_returns import bring_back, lose, with_upgrades
 from worlds.paying_members import DAY_MS, Payers
 
@@ -15,7 +15,6 @@ from cluster.messages.kinds import Decision, Kind
 from cluster.node.channels.addresses import Listening
 from cluster.node.channels.coming_back import BACK
 from cluster.node.channels.continuity import RECORDS_LOST
-from cluster.node.channels.older import TOO_OLD
 from cluster.node.channels.payment_failures import FailureCheck
 from cluster.node.owner_commands import ClockConfirmed, QuarantineEnded
 from cluster.records.log import Anchored
@@ -28,8 +27,6 @@ from lightning.values import Refusal, encode
 from policy.judging import channel_tags as tags
 
 pytestmark = pytest.mark.slow
-
-RELEASE_11 = (7).to_bytes(32)
 
 
 def restored(t=3, n=4):
@@ -171,14 +168,6 @@ def test_the_step_of_a_restored_member_shows_that_its_release_is_new_enough():
     state_addresses(world, 0, 1, 2)
     bring_back(world, member)
     assert member.member.membership.is_ready
-
-
-def test_a_coordinator_of_release_11_is_sent_nothing_that_it_cannot_read():
-    world, member, _ = restored()
-    [(_, sent)] = world.nodes.replies(member.name, world.nodes.greet(member.name, OTHER, RELEASE_11).send)
-    assert sent.report.back is None and member.refusal(orders.AskLog(), OTHER) is None
-    bring_back(world, member)
-    assert member.refusal(orders.AskLog(), OTHER) == TOO_OLD
 
 
 def test_a_member_that_is_back_refuses_old_invoices_and_counts_its_budgets_as_used_up():

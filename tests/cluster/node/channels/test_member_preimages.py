@@ -9,7 +9,7 @@ from worlds.paying_log import EXPIRY, Payments
 from cluster.channels import orders
 from cluster.channels.orders import NOT_READY, AskPreimage
 from cluster.judge.chain_report import WalletOnChain
-from cluster.node.channels import following, older
+from cluster.node.channels import following
 from cluster.node.channels.claiming import FRESH_MS
 from cluster.records.channel_payloads import event_in, record_of
 from cluster.records.journal import read
@@ -17,12 +17,10 @@ from cluster.records.snapshots import unpacked
 from lightning.bolt3.commitment import funding_output
 from lightning.log import sessions
 from lightning.log.state import Settle
-from lightning.log.steps import FactKind, Pay, Rename
+from lightning.log.steps import Pay, Rename
 from lightning.log.tags import Tag
 from lightning.preimages import unlock_preimage
 from lightning.sightings import Closing, Funding, Sight, Trace, watch_of
-from lightning.values import encode
-from lightning.views import Claim, ClaimKind
 from policy.judging.channel_tags import EXIT_COIN
 from taproot import OutPoint
 
@@ -145,31 +143,3 @@ def test_payments_need_no_allowance_of_storage_but_empty_entries_do(monkeypatch)
         if world.members[0].refusal(orders.Propose(world.entry())) is None:
             world.commit()
     assert world.members[0].refusal(orders.Propose(world.entry())) == NOT_READY
-
-
-def test_a_coordinator_of_release_10_is_sent_nothing_that_it_cannot_read(monkeypatch):
-    world = World().open()
-    member, channel_id = world.members[0], world.channel.id
-    facts = [world.seen(FactKind.CLOSED), world.seen_htlc(FactKind.HTLC_GONE)]
-    facts = tuple((seen.fact, seen.verdicts[0]) for seen in facts)
-    claims = tuple(
-        Claim(channel_id, kind, bytes(32), 1) for kind in (ClaimKind.JUSTICE, ClaimKind.HTLC_JUSTICE)
-    )
-    readable = replace(member.report(), facts=facts[:1], claims=claims[:1], hosting=b"")
-    full = replace(
-        readable,
-        facts=facts,
-        claims=claims,
-        preimages=(bytes(32),),
-        unsettled=(bytes(32),),
-        channels_covered=1,
-        hosting=b"mark",
-    )
-    monkeypatch.setattr(member.member, "report", lambda _: full)
-    sent = world.nodes.greet(member.name, OTHER, (6).to_bytes(32)).send
-    other = world.nodes.seats[OTHER].identity.public
-    assert [
-        body.report for header, body in world.nodes.replies(member.name, sent) if header.addressee == other
-    ] == [readable]
-    assert member.report() == full and encode("unsettled") not in encode(readable)
-    assert member.refusal(orders.AskLog(), OTHER) == older.TOO_OLD and member.refusal(orders.AskLog()) is None
