@@ -3,7 +3,7 @@
 from assent._client.addresses import NewAddress
 from assent._client.channel_money.choosing import Via
 from assent._client.channel_money.invoices import InvoiceStatus, OwnInvoice
-from assent._client.channel_overview import Channel, ChannelEnding, ChannelMember, ChannelPhase, ChannelWallet
+from assent._client.channel_results import Channel, ChannelEnding, ChannelMember, ChannelPhase, ChannelWallet
 from assent._client.channel_warnings import ChannelWarning, ChannelWarningCode
 from assent._client.dry_run import Forecast, Preview
 from assent._client.events import BackendLost, Broadcast

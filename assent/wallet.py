@@ -16,7 +16,7 @@ from assent._client.channel_money.choosing import Via, paying_wallet
 from assent._client.channel_money.invoices import InvoiceWish, OwnInvoice
 from assent._client.channel_money.orders import channel_order
 from assent._client.channel_money.paying import pay_by_channel
-from assent._client.channel_overview import Channel, ChannelWallet
+from assent._client.channel_results import Channel, ChannelWallet
 from assent._client.client_device import reject_node
 from assent._client.dry_run import Preview
 from assent._client.export import csv_lines

@@ -21,7 +21,6 @@ from worlds.policed import PolicedWorld
 from worlds.shown_channels import ScriptedHost, add_channel_wallet
 
 import assent
-from assent._client.channels.listing import ChannelInfo
 from assent.cli.commands import run
 from assent.events import ignore
 from assent.phone.channels import channels_shown
@@ -72,8 +71,7 @@ def host(home, pocket, monkeypatch):
     return ScriptedHost(home, home.channel_wallet, monkeypatch)
 
 
-def test_the_public_types_have_all_that_the_command_shows():
-    assert assent.Channel.__struct_fields__ == ChannelInfo.__struct_fields__
+def test_the_offered_phases_and_endings_are_those_of_the_host():
     assert (list(assent.ChannelPhase), list(assent.ChannelEnding)) == (list(Phase), list(Ending))
 
 

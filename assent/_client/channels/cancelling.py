@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 
+from assent._client.channel_results import ChannelPhase
 from assent._client.channels.events import ChannelCancelled
 from assent._client.channels.funding import funding_of, withdraw
 from assent._client.channels.host_link import HostLink, host_link
@@ -12,19 +13,20 @@ from assent._client.closing import close_requests
 from assent._client.payment_state.upkeep import refresh
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from cluster.channels.requests import CancelChannel, Phase, Request, Status
+from cluster.channels.requests import CancelChannel, Request, Status
 from cluster.errors import ClusterError
 
 __all__ = ["UNFUNDED", "cancel_stopped", "close_stopped_requests", "tidy_up", "tidying"]
 
-UNFUNDED = frozenset({Phase.NEGOTIATING, Phase.NEEDS_FUNDING, Phase.PENDING})
+UNFUNDED = frozenset({ChannelPhase.NEGOTIATING, ChannelPhase.NEEDS_FUNDING, ChannelPhase.PENDING})
 """The phases in which a channel's funding transaction may not be signed yet."""
 
 
 def cancel_stopped(link: HostLink, wallet: SyncedWallet, status: Status) -> Status:
     """Cancel each channel whose funding by this client was refused, has expired or was withdrawn."""
     for hosted in status.channels:
-        found = funding_of(wallet, hosted.channel) if hosted.we_fund and hosted.phase in UNFUNDED else None
+        is_unfunded = hosted.we_fund and ChannelPhase(hosted.phase) in UNFUNDED
+        found = funding_of(wallet, hosted.channel) if is_unfunded else None
         if found is not None and found[1].stop is not None and withdraw(wallet, found[1].id):
             status = link.ask(Request(CancelChannel(hosted.channel)))
             if status.refused is None:

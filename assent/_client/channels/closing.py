@@ -8,13 +8,14 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
+from assent._client.channel_results import Channel, ChannelPhase, short_id
 from assent._client.channels.cancelling import UNFUNDED, cancel_stopped, close_stopped_requests
 from assent._client.channels.events import CancellingPlanned, ClosingPlanned, ClosingUncertified
 from assent._client.channels.following import Follower
 from assent._client.channels.funding import channel_of, funding_of, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
 from assent._client.channels.host_search import known_host
-from assent._client.channels.listing import ChannelInfo, find_channel
+from assent._client.channels.listing import find_channel
 from assent._client.fees import Fee, choose_rate
 from assent._client.payments.requesting import collect_signatures
 from assent._client.session import ClientSession
@@ -25,7 +26,6 @@ from cluster.channels.requests import (
     UNLESS_RESTORED,
     CancelChannel,
     CloseChannel,
-    Phase,
     Request,
     Status,
 )
@@ -58,7 +58,7 @@ class Closing:
     confirm: Callable[[], None] | None = None
 
 
-def close_channel(client: ClientSession, wallet: SyncedWallet, closing: Closing) -> ChannelInfo:
+def close_channel(client: ClientSession, wallet: SyncedWallet, closing: Closing) -> Channel:
     """Close a channel, or follow its close. Return it once the transaction confirms, or is published when time is up.
 
     Raises:
@@ -87,7 +87,7 @@ def close_channel(client: ClientSession, wallet: SyncedWallet, closing: Closing)
         close_stopped_requests(client, wallet)
 
 
-def _close_anywhere(link: HostLink, wallet: SyncedWallet, closing: Closing) -> ChannelInfo:
+def _close_anywhere(link: HostLink, wallet: SyncedWallet, closing: Closing) -> Channel:
     """Ask the host or, for a forced close while the host fails, the first other coordinator that answers."""
     try:
         status = link.ask()
@@ -108,11 +108,11 @@ def _other_coordinators(link: HostLink) -> list[CoordinatorEntry]:
     return [entry for entry in link.roster.coordinators if entry not in asked]
 
 
-def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closing) -> ChannelInfo:
+def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closing) -> Channel:
     info = find_channel(link.listing(status).channels, closing.prefix)
     channel_id, deadline = bytes.fromhex(info.id), time.monotonic() + closing.wait_s
-    if info.phase is Phase.CLOSED or (
-        info.phase is Phase.FAILED and not (closing.force and info.confirmations)
+    if info.phase is ChannelPhase.CLOSED or (
+        info.phase is ChannelPhase.FAILED and not (closing.force and info.confirmations)
     ):
         is_withdrawn = _free_coins(wallet, channel_id) and funding_of(wallet, channel_id) is not None
         if closing.force and not is_withdrawn and not _is_certified_over(status, info):
@@ -128,11 +128,13 @@ def _close(link: HostLink, status: Status, wallet: SyncedWallet, closing: Closin
         status = _force(link, wallet, info, closing)
     elif not closing.force and not _is_ending(info):
         status = _request(link, wallet, info, closing)
-    follower = Follower(link, channel_id, status, wallet.progress, frozenset({Phase.OPEN, Phase.PENDING}))
+    follower = Follower(
+        link, channel_id, status, wallet.progress, frozenset({ChannelPhase.OPEN, ChannelPhase.PENDING})
+    )
     return _follow(follower, closing, deadline)
 
 
-def _follow(follower: Follower, closing: Closing, deadline: float) -> ChannelInfo:
+def _follow(follower: Follower, closing: Closing, deadline: float) -> Channel:
     info = follower.until(
         lambda info: _is_published(info, closing) or _is_refused(info),
         max(deadline, time.monotonic() + FIRST_ANSWER_S),
@@ -144,7 +146,7 @@ def _follow(follower: Follower, closing: Closing, deadline: float) -> ChannelInf
     return info
 
 
-def _request(link: HostLink, wallet: SyncedWallet, info: ChannelInfo, closing: Closing) -> Status:
+def _request(link: HostLink, wallet: SyncedWallet, info: Channel, closing: Closing) -> Status:
     if closing.fee.rate_kvb is None:
         wallet.sync()
     fee_sats = -(-choose_rate(wallet, closing.fee) * CLOSE_VSIZE // 1000)
@@ -155,14 +157,14 @@ def _request(link: HostLink, wallet: SyncedWallet, info: ChannelInfo, closing: C
     return link.demand(request, _NOT_CLOSED, os.urandom(32), _REQUEST_LIFE_MS)
 
 
-def _force(link: HostLink, wallet: SyncedWallet, info: ChannelInfo, closing: Closing) -> Status:
+def _force(link: HostLink, wallet: SyncedWallet, info: Channel, closing: Closing) -> Status:
     """Ask every coordinator to close by force, since the host may only pretend to, or to have done so."""
     wallet.progress(ClosingPlanned(info, None))
     if closing.confirm is not None:
         closing.confirm()
     request, request_id = Request(CloseChannel(bytes.fromhex(info.id), True, 0)), os.urandom(32)
     try:
-        if _is_ending(info) or info.phase is Phase.FAILED:  # an honest host may then refuse
+        if _is_ending(info) or info.phase is ChannelPhase.FAILED:  # an honest host may then refuse
             return link.ask(request, request_id, _REQUEST_LIFE_MS)
         return link.demand(request, _NOT_CLOSED, request_id, _REQUEST_LIFE_MS)
     finally:
@@ -172,23 +174,25 @@ def _force(link: HostLink, wallet: SyncedWallet, info: ChannelInfo, closing: Clo
                 other = replace(link, stand_in=entry, answer_s=_OTHERS_ANSWER_S)
                 other.demand(request, _NOT_CLOSED, request_id, _REQUEST_LIFE_MS)
                 accepted.append(entry.name)
-        wallet.progress(ClosingUncertified(info.short_id, tuple(accepted), link.wallet.charter.t))
+        wallet.progress(ClosingUncertified(short_id(info), tuple(accepted), link.wallet.charter.t))
 
 
-def _is_certified_over(status: Status, info: ChannelInfo) -> bool:
+def _is_certified_over(status: Status, info: Channel) -> bool:
     """Return True if the members confirm the end. A missing channel proves nothing, since the state may be old."""
     channel = status.state.channel(bytes.fromhex(info.id))
     if channel is None:
         return False
-    is_given_up = channel.stage is Stage.ABANDONED and info.phase is Phase.FAILED and not info.confirmations
+    is_given_up = (
+        channel.stage is Stage.ABANDONED and info.phase is ChannelPhase.FAILED and not info.confirmations
+    )
     return channel.stage is Stage.CLOSED or is_given_up
 
 
-def _is_ending(info: ChannelInfo) -> bool:
-    return _is_mined(info) or info.phase is Phase.FORCE_CLOSING
+def _is_ending(info: Channel) -> bool:
+    return _is_mined(info) or info.phase is ChannelPhase.FORCE_CLOSING
 
 
-def _is_unfunded(wallet: SyncedWallet, info: ChannelInfo) -> bool:
+def _is_unfunded(wallet: SyncedWallet, info: Channel) -> bool:
     """Return True unless a funding transaction is known to be signed."""
     if info.phase not in UNFUNDED or info.confirmations:
         return False
@@ -199,7 +203,7 @@ def _is_unfunded(wallet: SyncedWallet, info: ChannelInfo) -> bool:
     return not (state.confirmations(payment) or state.standing(payment) or state.exposed(payment))
 
 
-def _cancel(link: HostLink, wallet: SyncedWallet, info: ChannelInfo, closing: Closing) -> ChannelInfo:
+def _cancel(link: HostLink, wallet: SyncedWallet, info: Channel, closing: Closing) -> Channel:
     channel_id = bytes.fromhex(info.id)
     wallet.progress(CancellingPlanned(info))
     if closing.confirm is not None:
@@ -207,12 +211,12 @@ def _cancel(link: HostLink, wallet: SyncedWallet, info: ChannelInfo, closing: Cl
     if not _free_coins(wallet, channel_id):
         raise _is_pending(info)
     status = link.demand(Request(CancelChannel(channel_id)), "the channel was not cancelled")
-    follower = Follower(link, channel_id, status, wallet.progress, frozenset(Phase))
+    follower = Follower(link, channel_id, status, wallet.progress, frozenset(ChannelPhase))
     info = follower.until(lambda info: info.phase not in UNFUNDED, time.monotonic() + FIRST_ANSWER_S)
     if info.phase in UNFUNDED:
         raise Waiting(
-            f"the members have not given up channel {info.short_id} yet ({info.trouble or 'no answer'}); "
-            f"`assent channel show {info.short_id}` shows it",
+            f"the members have not given up channel {short_id(info)} yet ({info.trouble or 'no answer'}); "
+            f"`assent channel show {short_id(info)}` shows it",
             code="channel-waiting",
         )
     return info
@@ -233,37 +237,37 @@ def _withdraw_held(wallet: SyncedWallet, prefix: str) -> str:
     return named[0].short_id if len(named) == 1 and withdraw(wallet, named[0].id) else ""
 
 
-def _is_mined(info: ChannelInfo) -> bool:
-    return bool(info.closing_confirmations) or info.phase is Phase.CLOSED
+def _is_mined(info: Channel) -> bool:
+    return bool(info.closing_confirmations) or info.phase is ChannelPhase.CLOSED
 
 
-def _is_published(info: ChannelInfo, closing: Closing) -> bool:
+def _is_published(info: Channel, closing: Closing) -> bool:
     # A mutual close may never be mined, so it does not answer a request to close by force.
     is_agreed = info.closing_txid is not None and not closing.force
     return is_agreed or _is_ending(info)
 
 
-def _is_refused(info: ChannelInfo) -> bool:
+def _is_refused(info: Channel) -> bool:
     return not _is_ending(info) and (
         info.trouble_code.startswith("policy-") or info.trouble_code == STATE_OLD
     )
 
 
-def _is_pending(info: ChannelInfo) -> UsageError:
+def _is_pending(info: Channel) -> UsageError:
     return UsageError(
-        f"channel {info.short_id} is being funded, so it can be neither cancelled nor closed by agreement yet; "
+        f"channel {short_id(info)} is being funded, so it can be neither cancelled nor closed by agreement yet; "
         f"wait until it is open, after 6 confirmations, or add --force, {UNLESS_RESTORED}",
         code="channel-pending",
     )
 
 
-def _unpublished(info: ChannelInfo, closing: Closing) -> ClusterError:
+def _unpublished(info: Channel, closing: Closing) -> ClusterError:
     if _is_refused(info):
         return refusal_error(HostRefusal(info.trouble_code, info.trouble), _NOT_CLOSED)
     may_force = not closing.force and info.trouble_code not in AGAINST_FORCE
     other = f"; if that lasts, add --force, {UNLESS_RESTORED}" if may_force else ""
     return Waiting(
-        f"the close of channel {info.short_id} is not signed yet ({info.trouble or 'no answer'}); the host keeps "
-        f"trying for a day, and `assent channel show {info.short_id}` shows it{other}",
+        f"the close of channel {short_id(info)} is not signed yet ({info.trouble or 'no answer'}); the host keeps "
+        f"trying for a day, and `assent channel show {short_id(info)}` shows it{other}",
         code="channel-waiting",
     )

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from assent._client.channels.listing import ChannelInfo
+from assent._client.channel_results import Channel, ChannelPhase, short_id
 from assent.events import Event, Level
-from cluster.channels.requests import AGAINST_FORCE, FORCE_RISK, Phase
+from cluster.channels.requests import AGAINST_FORCE, FORCE_RISK
 from policy.profile.wording import sats
 
 __all__ = [
@@ -26,14 +26,14 @@ __all__ = [
 _BLOCKS_PER_DAY, _BLOCKS_PER_HOUR = 144, 6
 
 _DOING = {
-    Phase.NEGOTIATING: "asking the members and the peer",
-    Phase.NEEDS_FUNDING: "the peer has accepted",
-    Phase.PENDING: "waiting until the funding transaction has 6 confirmations",
-    Phase.OPEN: "open",
-    Phase.CLOSING: "closing",
-    Phase.FORCE_CLOSING: "closing by force",
-    Phase.CLOSED: "closed",
-    Phase.FAILED: "never funded",
+    ChannelPhase.NEGOTIATING: "asking the members and the peer",
+    ChannelPhase.NEEDS_FUNDING: "the peer has accepted",
+    ChannelPhase.PENDING: "waiting until the funding transaction has 6 confirmations",
+    ChannelPhase.OPEN: "open",
+    ChannelPhase.CLOSING: "closing",
+    ChannelPhase.FORCE_CLOSING: "closing by force",
+    ChannelPhase.CLOSED: "closed",
+    ChannelPhase.FAILED: "never funded",
 }
 
 
@@ -103,7 +103,7 @@ class ChannelProgressed(Event, frozen=True):
     """The host reports another phase of a channel, or another obstacle."""
 
     short_id: str
-    phase: Phase
+    phase: ChannelPhase
     trouble: str
 
     def describe(self) -> str:
@@ -139,23 +139,23 @@ class ChannelCancelled(Event, frozen=True):
 class CancellingPlanned(Event, frozen=True):
     """The summary of giving up a channel that is not funded."""
 
-    channel: ChannelInfo
+    channel: Channel
 
     def describe(self) -> str:
         """Return that no coins move."""
-        return f"cancel channel {self.channel.short_id} with {self.channel.peer}, which is not funded; no coins move"
+        return f"cancel channel {short_id(self.channel)} with {self.channel.peer}, which is not funded; no coins move"
 
 
 class ClosingPlanned(Event, frozen=True):
     """The summary of a close. `fee_sats` is None for a forced close."""
 
-    channel: ChannelInfo
+    channel: Channel
     fee_sats: int | None
 
     def describe(self) -> str:
         """Return what comes back to the wallet, and when."""
         channel = self.channel
-        what = f"channel {channel.short_id} with {channel.peer}"
+        what = f"channel {short_id(channel)} with {channel.peer}"
         ours = sats(channel.ours_sats or 0)
         if self.fee_sats is not None:
             return (

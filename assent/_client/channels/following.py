@@ -6,11 +6,11 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
+from assent._client.channel_results import Channel, ChannelPhase, short_id
 from assent._client.channels.events import ChannelProgressed
 from assent._client.channels.host_link import HostLink
-from assent._client.channels.listing import ChannelInfo
 from assent.events import Progress
-from cluster.channels.requests import Phase, Status
+from cluster.channels.requests import Status
 from cluster.errors import PeerError
 
 __all__ = ["Follower"]
@@ -24,15 +24,15 @@ class Follower:
     channel_id: bytes
     status: Status
     progress: Progress
-    quiet: frozenset[Phase] = frozenset({Phase.FAILED})
+    quiet: frozenset[ChannelPhase] = frozenset({ChannelPhase.FAILED})
     reported: ChannelProgressed | None = None
 
-    def until(self, is_done: Callable[[ChannelInfo], bool], deadline: float) -> ChannelInfo:
+    def until(self, is_done: Callable[[Channel], bool], deadline: float) -> Channel:
         """Return the channel once `is_done` or at the monotonic `deadline`. Raise PeerError if the host forgets it."""
         started = time.monotonic()
         while True:
             info = self._info()
-            event = ChannelProgressed(info.short_id, info.phase, info.trouble)
+            event = ChannelProgressed(short_id(info), info.phase, info.trouble)
             if event != self.reported and info.phase not in self.quiet:
                 self.progress(event)
             self.reported, left_s = event, deadline - time.monotonic()
@@ -43,7 +43,7 @@ class Follower:
             )
             self.status = self.link.ask()
 
-    def _info(self) -> ChannelInfo:
+    def _info(self) -> Channel:
         info = self.link.channel(self.status, self.channel_id)
         if info is None:
             raise PeerError(

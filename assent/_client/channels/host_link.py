@@ -7,8 +7,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
+from assent._client.channel_results import Channel
 from assent._client.channels.host_search import HostSearch, host_of, note_appointment
-from assent._client.channels.listing import ChannelInfo, ChannelList, channel_list, knows_members, read_status
+from assent._client.channels.listing import ChannelList, channel_list, knows_members, read_status
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.wallets import require_complete
@@ -183,7 +184,7 @@ class HostLink:
         """Describe a status of this wallet."""
         return channel_list(self.newest, self.roster, status)
 
-    def channel(self, status: Status, channel_id: bytes) -> ChannelInfo | None:
+    def channel(self, status: Status, channel_id: bytes) -> Channel | None:
         """Describe one channel of a status, or return None if it has none with this id."""
         return next((info for info in self.listing(status).channels if info.id == channel_id.hex()), None)
 

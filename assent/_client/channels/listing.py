@@ -12,6 +12,7 @@ from typing import Protocol, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
+from assent._client.channel_results import Channel, ChannelEnding, ChannelMember, ChannelPhase
 from assent._client.channel_warnings import ChannelWarning
 from assent._client.channels.movable import ENDING, lacks_coins, movable
 from cluster.channels.group import group_of
@@ -21,15 +22,14 @@ from cluster.roster.roster import Roster
 from cluster.wallets.wallet import Wallet
 from lightning.book import BookHeader
 from lightning.log.certificates import check_certified
-from lightning.log.state import Channel, Stage
+from lightning.log.state import Channel as CertifiedChannel
+from lightning.log.state import Stage
 from lightning.values import Refusal, decode
-from lightning.views import ChannelView, Ending
+from lightning.views import ChannelView
 
 __all__ = [
     "BookInfo",
-    "ChannelInfo",
     "ChannelList",
-    "MemberInfo",
     "book_info",
     "channel_list",
     "dealing_key",
@@ -55,55 +55,6 @@ class _Identified(Protocol):
 _Found = TypeVar("_Found", bound=_Identified)
 
 
-class ChannelInfo(Struct, frozen=True, kw_only=True):
-    """One channel. `is_certified` is False if only the host tells of it, as before its start and after its end.
-
-    Attributes:
-        ours_sats: our balance, before a commitment's fee and anchors; None until the first commitment.
-        has_exit: the members hold a pre-signed commitment, so that they can close without the peer.
-        exit_delay_blocks: how long our coins wait after our forced close.
-        waiting_sats: what is ours in a closed channel, and can be swept from block `sweep_height`.
-        trouble: why the channel failed, or why its close does not proceed; or "".
-    """
-
-    id: str
-    peer: str
-    address: str
-    sats: int
-    we_fund: bool
-    phase: Phase
-    is_connected: bool
-    is_certified: bool
-    ours_sats: int | None = None
-    theirs_sats: int | None = None
-    has_exit: bool = False
-    exit_delay_blocks: int | None = None
-    funding_txid: str | None = None
-    funding_vout: int | None = None
-    confirmations: int = 0
-    ending: Ending | None = None
-    closing_txid: str | None = None
-    closing_confirmations: int = 0
-    waiting_sats: int = 0
-    sweep_height: int | None = None
-    returned_sats: int = 0
-    trouble: str = ""
-    trouble_code: str = ""
-
-    @property
-    def short_id(self) -> str:
-        """The first digits of the id, as messages show it and as commands accept it."""
-        return self.id[:12]
-
-
-class MemberInfo(Struct, frozen=True):
-    """A member of the channel wallet, as the host sees it."""
-
-    name: str
-    is_awake: bool
-    trouble: str
-
-
 class BookInfo(Struct, frozen=True):
     """An unused book, with 2**bits locks of each kind. `dealer` is a name in the roster, or else a key."""
 
@@ -127,9 +78,9 @@ class ChannelList(Struct, frozen=True, kw_only=True):
     may_be_hostile: int
     height: int
     log_height: int
-    members: tuple[MemberInfo, ...]
+    members: tuple[ChannelMember, ...]
     books: tuple[BookInfo, ...]
-    channels: tuple[ChannelInfo, ...]
+    channels: tuple[Channel, ...]
     sendable_msat: int = 0
     receivable_msat: int = 0
     warnings: tuple[ChannelWarning, ...] = ()
@@ -179,7 +130,7 @@ def channel_list(wallet: Wallet, roster: Roster, status: Status) -> ChannelList:
         height=status.tip,
         log_height=status.state.height,
         members=tuple(
-            MemberInfo(roster.name_of(identity), index in status.awake, one_line(troubles.get(index, "")))
+            ChannelMember(roster.name_of(identity), index in status.awake, one_line(troubles.get(index, "")))
             for index, identity in enumerate(group.members)
         ),
         books=tuple(book_info(header, roster) for header in status.books),
@@ -213,28 +164,32 @@ def find_channel(channels: Sequence[_Found], prefix: str, lister: str = "assent 
     return matches[0]
 
 
-def _unhosted(channel: Channel) -> HostedChannel:
+def _unhosted(channel: CertifiedChannel) -> HostedChannel:
     proposal = channel.proposal
     return HostedChannel(channel.id, proposal.peer, proposal.sats, proposal.we_fund, _PHASES[channel.stage])
 
 
-def _channel_info(hosted: HostedChannel, status: Status) -> ChannelInfo:
+def _channel_info(hosted: HostedChannel, status: Status) -> Channel:
     view, certified = hosted.view or ChannelView(hosted.channel), status.state.channel(hosted.channel)
     # A lack of coins is among the wallet's warnings. A channel that only pays is in no trouble for it.
     trouble = None if lacks_coins(hosted) else hosted.trouble
-    info = ChannelInfo(
+    info = Channel(
         id=hosted.channel.hex(),
         peer=hosted.peer.hex(),
         address=one_line(hosted.address),
         sats=hosted.sats,
         we_fund=hosted.we_fund,
-        phase=hosted.phase,
+        phase=ChannelPhase(hosted.phase),
         is_connected=hosted.is_connected,
         is_certified=certified is not None,
+        ours_sats=None,
+        theirs_sats=None,
+        has_exit=False,
+        exit_delay_blocks=None,
         funding_txid=hosted.funding and hosted.funding[0][::-1].hex(),
         funding_vout=hosted.funding and hosted.funding[1],
         confirmations=_depth(view.funding_height, status.tip),
-        ending=view.ending,
+        ending=None if view.ending is None else ChannelEnding(view.ending),
         closing_txid=None if view.closing_txid is None else view.closing_txid[::-1].hex(),
         closing_confirmations=_depth(view.closing_height, status.tip),
         waiting_sats=view.waiting_sats,
@@ -243,16 +198,16 @@ def _channel_info(hosted: HostedChannel, status: Status) -> ChannelInfo:
         trouble="" if trouble is None else one_line(trouble.reason),
         trouble_code="" if trouble is None else trouble.tag,
     )
-    return info if certified is None else _as_certified(info, certified)
+    return info if certified is None else _as_certified(info, hosted.phase, certified)
 
 
-def _as_certified(info: ChannelInfo, channel: Channel) -> ChannelInfo:
+def _as_certified(info: Channel, claimed: Phase, channel: CertifiedChannel) -> Channel:
     proposal, terms = channel.proposal, channel.terms
     info = replace(info, peer=proposal.peer.hex(), sats=proposal.sats, we_fund=proposal.we_fund)
     # The host alone must make a channel look neither funded nor unfunded.
-    is_denied = channel.stage is Stage.FUNDED and info.phase not in ENDING
-    if info.phase is Phase.OPEN or is_denied:
-        info = replace(info, phase=_PHASES[channel.stage])
+    is_denied = channel.stage is Stage.FUNDED and claimed not in ENDING
+    if claimed is Phase.OPEN or is_denied:
+        info = replace(info, phase=ChannelPhase(_PHASES[channel.stage]))
     if terms is not None:
         txid, delay = terms.txid[::-1].hex(), terms.theirs.limits.delay
         info = replace(info, funding_txid=txid, funding_vout=terms.vout, exit_delay_blocks=delay)

@@ -7,13 +7,13 @@ import time
 from contextlib import suppress
 from dataclasses import dataclass
 
+from assent._client.channel_results import Channel, ChannelPhase, short_id
 from assent._client.channels.cancelling import cancel_stopped, close_stopped_requests, tidy_up
 from assent._client.channels.events import ChannelProgressed, ChannelVerified, OpeningPlanned, OpeningResumed
 from assent._client.channels.following import Follower
 from assent._client.channels.funding import Funding, load, release, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
 from assent._client.channels.host_reliance import warn_if_host_needed
-from assent._client.channels.listing import ChannelInfo
 from assent._client.channels.mainnet import check_opening
 from assent._client.channels.peers import Peer
 from assent._client.channels.verifying import check_fundable
@@ -54,7 +54,7 @@ class Opening:
     again: bool = False
 
 
-def open_channel(command: PaymentCommand, opening: Opening) -> ChannelInfo:
+def open_channel(command: PaymentCommand, opening: Opening) -> Channel:
     """Open a channel or resume its opening. Return it once it is open, or at least funded when the wait ends.
 
     Raises:
@@ -77,11 +77,16 @@ def open_channel(command: PaymentCommand, opening: Opening) -> ChannelInfo:
     _pay(command, payment)
     with host_link(command.unlock(), wallet.known.wallet) as link:
         follower = Follower(link, funding.channel_id(payment.id), link.ask(), wallet.progress)
-        info = follower.until(lambda info: info.phase is not Phase.PENDING, deadline)
-    if info.phase in {Phase.CLOSING, Phase.FORCE_CLOSING, Phase.CLOSED, Phase.FAILED}:
+        info = follower.until(lambda info: info.phase is not ChannelPhase.PENDING, deadline)
+    if info.phase in {
+        ChannelPhase.CLOSING,
+        ChannelPhase.FORCE_CLOSING,
+        ChannelPhase.CLOSED,
+        ChannelPhase.FAILED,
+    }:
         raise Refused(
-            f"channel {info.short_id} was funded, and the host now reports it as {info.phase}; see `assent channel "
-            f"show {info.short_id}`, or open another with --again",
+            f"channel {short_id(info)} was funded, and the host now reports it as {info.phase}; see `assent channel "
+            f"show {short_id(info)}`, or open another with --again",
             code="channel-ended",
         )
     return info
@@ -159,7 +164,7 @@ class _Opener:
         for state, payment in self.funding.earlier():
             channel_id = self.funding.channel_id(payment.id)
             info = link.channel(status, channel_id)
-            has_failed = payment.is_held if info is None else info.phase is Phase.FAILED
+            has_failed = payment.is_held if info is None else info.phase is ChannelPhase.FAILED
             if has_failed and withdraw(self.command.wallet, payment.id):
                 continue
             if not (state.confirmations(payment) and _has_ended(status, channel_id)):
@@ -176,7 +181,7 @@ class _Opener:
                 node_id, address, self.opening.amount_sats, wallet.next_change(wallet.ledger.state())
             )
             status = link.demand(Request(asked), _NOT_OPENED, channel_id, _REQUEST_LIFE_MS)
-        status = self._await(link, channel_id, status, {Phase.NEGOTIATING})
+        status = self._await(link, channel_id, status, {ChannelPhase.NEGOTIATING})
         channel = status.state.channel(channel_id)
         keys = next((hosted.their_keys for hosted in status.channels if hosted.channel == channel_id), None)
         try:
@@ -222,7 +227,9 @@ class _Opener:
             status = link.ask()
             if (info := link.channel(status, channel_id)) is None or not info.has_exit:
                 status = link.demand(Request(FundChannel(channel_id, unsigned.to_bytes())), _NOT_OPENED)
-            status = self._await(link, channel_id, status, {Phase.NEGOTIATING, Phase.NEEDS_FUNDING})
+            status = self._await(
+                link, channel_id, status, {ChannelPhase.NEGOTIATING, ChannelPhase.NEEDS_FUNDING}
+            )
             channel = status.state.channel(channel_id)
             if channel is None:
                 raise Misbehaviour(
@@ -240,20 +247,20 @@ class _Opener:
         wallet.progress(ChannelVerified(payment_id.hex()[:12], channel.terms.theirs.limits.delay))
         release(wallet, Authority.of(self.command.unlock(), wallet.ledger.wallet_id), payment_id)
 
-    def _await(self, link: HostLink, channel_id: bytes, status: Status, phases: set[Phase]) -> Status:
+    def _await(self, link: HostLink, channel_id: bytes, status: Status, phases: set[ChannelPhase]) -> Status:
         """Return the first status in which the channel has left `phases`. Raise if it has failed, or has not."""
-        quiet = frozenset(Phase) - phases
+        quiet = frozenset(ChannelPhase) - phases
         follower = Follower(link, channel_id, status, self.command.wallet.progress, quiet, self._asking)
         info = follower.until(lambda info: info.phase not in phases, time.monotonic() + NEGOTIATION_S)
-        self._asking = ChannelProgressed(info.short_id, Phase.NEGOTIATING, "")
-        if info.phase is Phase.FAILED:
+        self._asking = ChannelProgressed(short_id(info), ChannelPhase.NEGOTIATING, "")
+        if info.phase is ChannelPhase.FAILED:
             if not info.trouble:
                 raise Refused(f"{_NOT_OPENED}: it was cancelled", code="channel-refused")
             raise refusal_error(HostRefusal(info.trouble_code, info.trouble), _NOT_OPENED)
         if info.phase in phases:
             raise Waiting(
-                f"channel {info.short_id} is not agreed yet ({info.trouble or 'no answer'}), and no coins moved; run "
-                f"this command again to continue, or cancel it with `assent channel close {info.short_id}`",
+                f"channel {short_id(info)} is not agreed yet ({info.trouble or 'no answer'}), and no coins moved; run "
+                f"this command again to continue, or cancel it with `assent channel close {short_id(info)}`",
                 code="channel-waiting",
             )
         return follower.status

@@ -4,25 +4,24 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from assent._client.channel_results import Channel, ChannelEnding, ChannelPhase, short_id
 from assent._client.channels.events import blocks_words
-from assent._client.channels.listing import ChannelInfo, ChannelList
+from assent._client.channels.listing import ChannelList
 from assent.cli.output import Output
 from cluster.channels.reports import LOST_RECORDS
-from cluster.channels.requests import Phase
-from lightning.views import Ending
 from policy.profile.wording import sats
 
 __all__ = ["print_channel", "print_list"]
 
 _ENDINGS = {
-    Ending.MUTUAL: "by agreement",
-    Ending.OURS: "by force, by us",
-    Ending.THEIRS: "by force, by the peer",
-    Ending.REVOKED: "by the peer with a REVOKED state",
+    ChannelEnding.MUTUAL: "by agreement",
+    ChannelEnding.OURS: "by force, by us",
+    ChannelEnding.THEIRS: "by force, by the peer",
+    ChannelEnding.REVOKED: "by the peer with a REVOKED state",
 }
 
 
-def print_channel(output: Output, channel: ChannelInfo) -> None:
+def print_channel(output: Output, channel: Channel) -> None:
     """Print one channel as a command's result."""
     output.give(channel, output.amounts("\n".join(_channel_lines(channel))))
 
@@ -63,41 +62,43 @@ def _wallet_lines(listing: ChannelList) -> Iterator[str]:
     yield from (f"  {member.name}: {member.trouble}" for member in listing.members if member.trouble)
 
 
-def _rows(channel: ChannelInfo) -> Iterator[str]:
-    yield f"{channel.short_id}  {_state(channel)}  {sats(channel.sats)}{_ours(channel)}  with {channel.peer[:16]}"
+def _rows(channel: Channel) -> Iterator[str]:
+    yield f"{short_id(channel)}  {_state(channel)}  {sats(channel.sats)}{_ours(channel)}  with {channel.peer[:16]}"
     if channel.trouble:
         yield f"  {channel.trouble}"
 
 
-def _ours(channel: ChannelInfo) -> str:
+def _ours(channel: Channel) -> str:
     if channel.waiting_sats:
         return f", {sats(channel.waiting_sats)} returns {_when_back(channel)}"
     if channel.returned_sats:
         return f", {sats(channel.returned_sats)} returned"
-    has_ended = channel.phase in {Phase.CLOSED, Phase.FAILED}
+    has_ended = channel.phase in {ChannelPhase.CLOSED, ChannelPhase.FAILED}
     return "" if channel.ours_sats is None or has_ended else f", ours {sats(channel.ours_sats)}"
 
 
-def _state(channel: ChannelInfo) -> str:
-    if channel.phase is Phase.PENDING:
+def _state(channel: Channel) -> str:
+    if channel.phase is ChannelPhase.PENDING:
         return f"pending ({channel.confirmations} of 6 confirmations)"
-    if channel.phase is Phase.FAILED:
+    if channel.phase is ChannelPhase.FAILED:
         return "never funded"
     is_away = (
-        channel.phase in {Phase.OPEN, Phase.CLOSING} and not channel.is_connected and not channel.closing_txid
+        channel.phase in {ChannelPhase.OPEN, ChannelPhase.CLOSING}
+        and not channel.is_connected
+        and not channel.closing_txid
     )
     return f"{channel.phase} (peer offline)" if is_away else channel.phase
 
 
-def _channel_lines(channel: ChannelInfo) -> Iterator[str]:
+def _channel_lines(channel: Channel) -> Iterator[str]:
     yield f"channel {channel.id}: {_state(channel)}"
     yield f"  peer: {channel.peer}{f'@{channel.address}' if channel.address else ''}"
     yield f"  capacity: {sats(channel.sats)}, funded by {'us' if channel.we_fund else 'the peer'}"
     if channel.ours_sats is not None and channel.theirs_sats is not None:
         yield f"  ours, before fees: {sats(channel.ours_sats)}; the peer's: {sats(channel.theirs_sats)}"
-    if channel.funding_txid is not None and channel.phase is not Phase.FAILED:
+    if channel.funding_txid is not None and channel.phase is not ChannelPhase.FAILED:
         yield f"  funding: {channel.funding_txid}:{channel.funding_vout}"
-    if channel.has_exit and channel.ending is None and channel.phase is not Phase.FAILED:
+    if channel.has_exit and channel.ending is None and channel.phase is not ChannelPhase.FAILED:
         yield f"  exit: pre-signed; after a forced close our coins wait {blocks_words(channel.exit_delay_blocks or 0)}"
     yield from _closing_lines(channel)
     if channel.trouble:
@@ -106,7 +107,7 @@ def _channel_lines(channel: ChannelInfo) -> Iterator[str]:
         yield "  only the host reports this channel; the members' certified state does not have it"
 
 
-def _closing_lines(channel: ChannelInfo) -> Iterator[str]:
+def _closing_lines(channel: Channel) -> Iterator[str]:
     if channel.closing_txid is not None:
         how = "" if channel.ending is None else f" {_ENDINGS[channel.ending]}"
         yield f"  closed{how}: {channel.closing_txid} (confirmations: {channel.closing_confirmations})"
@@ -117,9 +118,9 @@ def _closing_lines(channel: ChannelInfo) -> Iterator[str]:
         yield f"  {sats(channel.returned_sats)} is back in the wallet"
 
 
-def _when_back(channel: ChannelInfo) -> str:
+def _when_back(channel: Channel) -> str:
     if channel.sweep_height:
         return f"from block {channel.sweep_height:,} on"
-    if channel.ending is Ending.OURS and channel.exit_delay_blocks:
+    if channel.ending is ChannelEnding.OURS and channel.exit_delay_blocks:
         return f"{blocks_words(channel.exit_delay_blocks)} after the close has confirmed"
     return "once the close has confirmed"

@@ -2,33 +2,33 @@
 
 import pytest
 
-from assent._client.channels.listing import ChannelInfo
+from assent._client.channel_results import Channel, ChannelEnding, ChannelPhase
 from assent.cli.channel.views import _channel_lines, _rows
-from cluster.channels.requests import Phase
-from lightning.views import Ending
 
 
 def channel(phase, **more):
     known = {"id": "ab" * 32, "peer": "02" * 33, "address": "", "sats": 9_000, "ours_sats": 9_000}
-    flags = {"we_fund": True, "is_connected": True, "is_certified": True}
-    return ChannelInfo(phase=phase, exit_delay_blocks=144, **known, **flags, **more)
+    known |= {"we_fund": True, "is_connected": True, "is_certified": True, "exit_delay_blocks": 144}
+    return Channel(**dict.fromkeys(Channel.__struct_fields__) | known | more | {"phase": phase})
 
 
 @pytest.mark.parametrize(
     ("more", "when"),
     [
-        ({"ending": Ending.OURS}, "144 blocks (about 24 hours) after the close has confirmed"),
-        ({"ending": Ending.OURS, "sweep_height": 604}, "from block 604 on"),
-        ({"ending": Ending.THEIRS}, "once the close has confirmed"),
+        ({"ending": ChannelEnding.OURS}, "144 blocks (about 24 hours) after the close has confirmed"),
+        ({"ending": ChannelEnding.OURS, "sweep_height": 604}, "from block 604 on"),
+        ({"ending": ChannelEnding.THEIRS}, "once the close has confirmed"),
     ],
 )
 def test_waiting_coins_say_when_they_return(more, when):
-    closing = channel(Phase.FORCE_CLOSING, waiting_sats=8_000, **more)
+    closing = channel(ChannelPhase.FORCE_CLOSING, waiting_sats=8_000, **more)
     assert f"8_000sat returns to the wallet {when};" in "".join(_channel_lines(closing))
     assert f"8_000sat returns {when}" in "".join(_rows(closing))
 
 
 def test_an_ended_channel_is_listed_without_a_balance():
-    assert "9_000sat, ours 9_000sat" in "".join(_rows(channel(Phase.OPEN)))
-    assert "9_000sat, 8_000sat returned  with" in "".join(_rows(channel(Phase.CLOSED, returned_sats=8_000)))
-    assert "ours" not in "".join(_rows(channel(Phase.FAILED)))
+    assert "9_000sat, ours 9_000sat" in "".join(_rows(channel(ChannelPhase.OPEN)))
+    assert "9_000sat, 8_000sat returned  with" in "".join(
+        _rows(channel(ChannelPhase.CLOSED, returned_sats=8_000))
+    )
+    assert "ours" not in "".join(_rows(channel(ChannelPhase.FAILED)))

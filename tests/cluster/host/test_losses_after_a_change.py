@@ -7,7 +7,8 @@ from worlds.channel_changes import dealt
 from worlds.channel_hosts import Hosts
 from worlds.channel_members import HOST
 
-from assent._client.channels.listing import ChannelList, MemberInfo
+from assent._client.channel_results import ChannelMember
+from assent._client.channels.listing import ChannelList
 from assent._device.members.entering import Applicant
 from assent.cli.channel.views import print_list
 from assent.cli.joining import entering
@@ -54,7 +55,7 @@ def test_a_member_recovered_from_a_backup_says_that_it_lost_records():
 
 @pytest.mark.parametrize("lost", [1, 2])
 def test_an_empty_list_points_to_recovery_once_too_few_members_have_records(capsys, lost):
-    members = tuple(MemberInfo(f"node{i}", i >= lost, LOST_RECORDS if i < lost else "") for i in range(4))
+    members = tuple(ChannelMember(f"node{i}", i >= lost, LOST_RECORDS if i < lost else "") for i in range(4))
     shape = {"threshold": 3, "must_stay_on": 3, "may_be_hostile": 1, "height": 9, "log_height": 0}
     names = {"wallet": "channels", "node_id": "02", "listens": "", "dealing_key": "key"}
     print_list(Output(as_json=False), ChannelList(**names, **shape, members=members, books=(), channels=()))
