@@ -4,13 +4,18 @@ from __future__ import annotations
 
 from assent._client.channel_warnings import ChannelWarning, ChannelWarningCode, too_little_capacity
 from assent._client.lanes import stored_history
-from assent._client.payment_state.channel_history import read_capacity
 from assent._client.state import SyncedWallet
+from assent._client.stored_capacity import read_capacity
 from cluster.members.thefts import deposit_warning
 
-__all__ = ["has_recent_warnings", "theft_warning", "warnings_for"]
+__all__ = ["has_recent_warnings", "keep_warnings", "theft_warning", "warnings_for"]
 
 _RECENT_MS = 20_000
+
+
+def keep_warnings(wallet: SyncedWallet, warnings: tuple[ChannelWarning, ...]) -> None:
+    """Keep the warnings that follow from the host's latest status, for the invoices that this process makes next."""
+    wallet.channel_warnings = wallet.ledger.now_ms(), tuple((each.code, each.message) for each in warnings)
 
 
 def has_recent_warnings(wallet: SyncedWallet) -> bool:
@@ -31,7 +36,8 @@ def warnings_for(wallet: SyncedWallet, amount_msat: int) -> tuple[ChannelWarning
     """Return why paying an invoice of ours for this amount would fail or may, as the host last showed the channels."""
     if (capacity := read_capacity(wallet.ledger, wallet.known.wallet.charter.name)) is None:
         return ()
-    warnings = wallet.channel_warnings[1] if has_recent_warnings(wallet) else capacity.warnings
+    kept = (ChannelWarning(ChannelWarningCode(code), text) for code, text in wallet.channel_warnings[1])
+    warnings = tuple(kept) if has_recent_warnings(wallet) else capacity.warnings
     if amount_msat > capacity.receivable_msat:
         return too_little_capacity(capacity.receivable_msat), *warnings
     return tuple(each for each in warnings if each.code is not ChannelWarningCode.TOO_FEW_COINS)

@@ -8,7 +8,6 @@ from dataclasses import dataclass, field, replace
 from functools import partial
 
 from assent._client.backend_advice import explain_fault
-from assent._client.channel_warnings import ChannelWarning
 from assent._client.payment_state.labels import LabelsLost
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.locks import PaymentLocks
@@ -95,8 +94,8 @@ class SyncedWallet:
     others: tuple[ListedRequest, ...] = ()
     channel_wallets: Mapping[str, KnownWallet] = field(default_factory=dict)
     """The client's channel wallets, as `named_wallet` found them, so that no command loads the record log again."""
-    channel_warnings: tuple[int, tuple[ChannelWarning, ...]] = (0, ())
-    """When this process last asked the host of a channel wallet, in Unix milliseconds, and what it learned."""
+    channel_warnings: tuple[int, tuple[tuple[str, str], ...]] = (0, ())
+    """When this process last got warnings from the channel host, in Unix milliseconds, and the codes and messages."""
     _rate: tuple[str, float] | None = None
 
     def sync(self) -> None:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from assent._client.payment_state.channel_history import Capacity, read_capacity
 from assent._client.payment_state.ledger import Ledger
+from assent._client.stored_capacity import Capacity, read_capacity
 from cluster.errors import ClusterError
 from cluster.process.control_socket import process_at
 

@@ -11,8 +11,9 @@ from assent._client.channels.host_link import HostLink
 from assent._client.channels.listing import read_status
 from assent._client.channels.movable import movable
 from assent._client.channels.news_line import NewsLine
-from assent._client.payment_state.channel_history import store_capacity
+from assent._client.receivable import keep_warnings
 from assent._client.state import SyncedWallet
+from assent._client.stored_capacity import store_capacity
 from cluster.channels.group import group_of
 from cluster.channels.requests import Query, Request, Status
 from cluster.devices.host_call import HostCall
@@ -78,4 +79,4 @@ def _store(wallet: SyncedWallet, status: Status) -> None:
     if status.refused is None:
         figures = movable(status, group_of(wallet.known.wallet).w)
         store_capacity(wallet.ledger, figures.sendable_msat, figures.receivable_msat)
-        wallet.channel_warnings = wallet.ledger.now_ms(), figures.warnings
+        keep_warnings(wallet, figures.warnings)

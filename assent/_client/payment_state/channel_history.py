@@ -1,4 +1,4 @@
-"""Reads what the wallet databases hold about channels. This needs neither keys nor the network."""
+"""Reads the money that came or went through channels. This needs neither keys nor the network."""
 
 from __future__ import annotations
 
@@ -7,36 +7,22 @@ from typing import NamedTuple
 
 from msgspec import Struct
 
-from assent._client.channel_warnings import UNCOVERED_MSAT, ChannelWarning, too_few_coins
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
 from cluster.messages.codec import decode
 from cluster.records.payments import InvoicePaidRecord, InvoiceRecord
 
 __all__ = [
-    "Capacity",
     "LightningEntry",
     "Movement",
     "lightning_history",
     "movements",
-    "read_capacity",
-    "store_capacity",
 ]
 
 _MOVED = """
 SELECT moved_ms, payment, NULL, NULL FROM channel_payment WHERE moved_ms IS NOT NULL
 UNION ALL SELECT moved_ms, NULL, body, paid FROM own_invoice WHERE moved_ms IS NOT NULL ORDER BY 1
 """
-
-
-class Capacity(Struct, frozen=True):
-    """What the channels of a wallet could send, before fees, and receive, at the Unix time `as_of_ms`."""
-
-    wallet: str
-    sendable_msat: int
-    receivable_msat: int
-    as_of_ms: int
-    warnings: tuple[ChannelWarning, ...] = ()
 
 
 class LightningEntry(Struct, frozen=True):
@@ -63,28 +49,6 @@ class Movement(NamedTuple):
 
     entry: LightningEntry
     payment: Payment | None
-
-
-def store_capacity(ledger: Ledger, sendable_msat: int, receivable_msat: int) -> None:
-    """Store the figures of a certified state that the host has just shown."""
-    with ledger.book.writing() as db:
-        db.execute(
-            "REPLACE INTO channel_capacity VALUES (1, ?, ?, ?)",
-            (sendable_msat, receivable_msat, ledger.now_ms()),
-        )
-
-
-def read_capacity(ledger: Ledger, name: str) -> Capacity | None:
-    """Return the stored figures of the wallet `name`, or None if its host was never asked.
-
-    No warning is stored, but a wallet whose coins cover no channel shows in its figure.
-    """
-    rows = ledger.book.rows("SELECT sendable_msat, receivable_msat, at_ms FROM channel_capacity")
-    if not rows:
-        return None
-    sendable_msat, receivable_msat, at_ms = rows[0]
-    warnings = (too_few_coins(receivable_msat),) if receivable_msat == UNCOVERED_MSAT else ()
-    return Capacity(name, sendable_msat, receivable_msat, at_ms, warnings)
 
 
 def lightning_history(ledger: Ledger) -> tuple[LightningEntry, ...]:
