@@ -13,8 +13,9 @@ import pytest
 
 from assent.__main__ import run
 from assent._device.json_log import json_stderr
-from assent._device.processes import DeviceExit, ServiceEnded
+from assent._device.processes import ServiceEnded
 from assent._device.run_log import first_error
+from assent._device.supervisor import DeviceExit
 from assent.cli import device_run
 from assent.log import FORMAT_VARIABLE, Log
 
