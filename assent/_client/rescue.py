@@ -19,6 +19,7 @@ from assent._client.payments.given import GivenPlanner
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.plan import Plan
 from assent._client.payments.results import Outcome, PaymentInfo, payment_info
+from assent._client.remedies import gap_limit_advice
 from assent._client.rescue_coins import Group
 from assent._client.rescue_events import ApprovalsNeeded, RescueBroadcast, RescueListening, RescueNotBroadcast
 from assent._client.rescue_sweep import Part, RescuedWallet, RescueOrder, Sweep, sweep_of_wallet
@@ -27,7 +28,7 @@ from assent._client.signing_errors import outcome_error
 from assent._client.signing_events import RequestSent
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent._client.sync_progress import SyncProgress
-from assent._client.verdicts import NodeVerdict, Verdicts, gap_limit_advice, report_news
+from assent._client.verdicts import NodeVerdict, Verdicts, report_news
 from assent.events import Progress
 from chain.source import ChainFault, ChainTx, NoEvidence
 from cluster.devices.asked import ClientRequest

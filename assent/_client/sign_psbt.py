@@ -11,10 +11,10 @@ from msgspec.structs import replace
 from assent._client.derivations import with_derivations
 from assent._client.events import SpendPrepared
 from assent._client.records import wallet_of
+from assent._client.remedies import gap_limit_advice
 from assent._client.session import ClientSession
 from assent._client.signing import SigningResult, obtain_signature
 from assent._client.signing_events import NoteAttached, SwapCheckSkipped
-from assent._client.verdicts import gap_limit_advice
 from cluster.devices.asked import same_request
 from cluster.devices.replaced import signed_before
 from cluster.errors import StateError, UsageError

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from assent._client.verdicts import REMEDIES, Verdicts, short_request_id
+from assent._client.remedies import REMEDIES
+from assent._client.verdicts import Verdicts, short_request_id
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
 from cluster.messages.closing import WITHDRAWN

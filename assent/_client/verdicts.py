@@ -7,6 +7,7 @@ from typing import Protocol
 
 from msgspec import Struct, to_builtins
 
+from assent._client.remedies import CLOCK_REMEDY, REMEDIES, VIEW_REMEDIES
 from assent._client.signing_events import (
     ABSENCES,
     APPROVER_CODES,
@@ -37,26 +38,19 @@ from cluster.messages.states import UNPROVEN
 from cluster.process.device_connection import now
 from cluster.requests.age_reports import reason_codes, wait_in
 from cluster.requests.approvals import VERDICT_LIFE_MS
-from cluster.requests.offers import NONCES_USED
 from cluster.requests.votes import Votes
 from cluster.roster.roster import Roster
 from policy.judging.tags import (
     ASK,
     ASK_NUMBER,
-    CHAIN_BEHIND,
-    CHAIN_FRESH,
-    CHAIN_QUORUM,
-    CHAIN_SLOW,
     awaits_chain,
 )
 from policy.profile.wording import remaining
 
 __all__ = [
-    "REMEDIES",
     "NodeVerdict",
     "Verdicts",
     "decided",
-    "gap_limit_advice",
     "has_judged",
     "last_answers",
     "report_news",
@@ -71,38 +65,6 @@ _DECISIONS = {
 }
 
 _HOLDING = (Decision.ASK, Decision.WAIT)
-
-_GAP_COMMANDS = {
-    "foreign-input": "assent address --used N",
-    "input-beyond-gap": "assent address --used N",
-    "change-beyond-gap": "assent address --used-change N",
-}
-"""The command that extends the address search, by the code of an input or change output beyond the gap limit."""
-
-REMEDIES = {
-    UNPROVEN: "rollback-unproven: {nodes} restarted, and too few peers have confirmed that its records are current; "
-    "start the other nodes, or run `assent quarantine end` on {nodes}, which counts its budgets as used up "
-    "(an anchor avoids this wait)",
-    **{
-        code: f"{code}: if the address belongs to this wallet, it is beyond that machine's gap limit; run `{command}` "
-        "on the nodes, and the coordinators will follow (software of the first release searches only 1,000 addresses "
-        "ahead, and must be upgraded)"
-        for code, command in _GAP_COMMANDS.items()
-    },
-    NONCES_USED: "cosigner-nonces-used: the nodes already signed another request with these nonces of the co-signer, "
-    "and the client that made it has the result; to start over, run `assent psbt export` and have the co-signer "
-    "add new nonces",
-}
-"""Advice by verdict code, for problems that an owner's approval cannot solve. `{nodes}` is who gave the code."""
-
-_VIEW_REMEDIES = {
-    CHAIN_QUORUM: "too few oracles answer or agree; check that they run, and that the policy has their right keys",
-    CHAIN_FRESH: "what is known is too old; check the clocks, and the oracles' chain backends",
-    CHAIN_BEHIND: "other nodes know later blocks; check the chain backends, the oracles' too",
-    CHAIN_SLOW: "too few blocks have come lately; check that the oracles' chain backends have peers",
-}
-
-_CLOCK_REMEDY = "rollback-unproven: the wait of {nodes} ends by itself once the clocks are correct"
 
 
 class _HasNodes(Protocol):
@@ -254,16 +216,16 @@ class Verdicts:
         Without it, advice on oracles that `events` has already given is cut short.
         """
         given = [item for item in self._deciding(tuple(Decision)) if not (is_early and awaits_chain(item[1]))]
-        remedies = REMEDIES | ({UNPROVEN: _CLOCK_REMEDY} if self.wrong_clocks() else {})
+        remedies = REMEDIES | ({UNPROVEN: CLOCK_REMEDY} if self.wrong_clocks() else {})
         advice = []
-        for code in (*remedies, *_VIEW_REMEDIES):
+        for code in (*remedies, *VIEW_REMEDIES):
             if not (nodes := ", ".join(name for name, codes in given if code in codes)):
                 continue
             if code in remedies:
                 advice.append(remedies[code].format(nodes=nodes))
                 continue
             doctor = f"run `assent doctor` on {nodes}"
-            whole = f"no fresh view of the chain on {nodes} ({code}): {_VIEW_REMEDIES[code]}; {doctor}"
+            whole = f"no fresh view of the chain on {nodes} ({code}): {VIEW_REMEDIES[code]}; {doctor}"
             is_repeat = not is_early and RemedyKnown(whole) in self._reported
             advice.append(f"for {code}, {doctor}" if is_repeat else whole)
         return advice
@@ -380,13 +342,6 @@ def report_news(progress: Progress, verdicts: Verdicts, view: SigningView) -> No
 def short_request_id(view: SigningView) -> str:
     """Return the first digits of a request's id, as `assent approve` takes them."""
     return view.subject.request_id.hex()[:16]
-
-
-def gap_limit_advice(code: str) -> str:
-    """Return advice to append to an error whose code means an address beyond the gap limit; otherwise ""."""
-    if code not in _GAP_COMMANDS:
-        return ""
-    return f"; if the wallet has used that many addresses, run `{_GAP_COMMANDS[code]}`"
 
 
 def decided(decision: Decision, codes: Collection[str]) -> str:

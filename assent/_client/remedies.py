@@ -1,0 +1,48 @@
+"""What a user can do about a verdict or an error that no approval solves, by its code."""
+
+from __future__ import annotations
+
+from cluster.messages.states import UNPROVEN
+from cluster.requests.offers import NONCES_USED
+from policy.judging.tags import CHAIN_BEHIND, CHAIN_FRESH, CHAIN_QUORUM, CHAIN_SLOW
+
+__all__ = ["CLOCK_REMEDY", "REMEDIES", "VIEW_REMEDIES", "gap_limit_advice"]
+
+_GAP_COMMANDS = {
+    "foreign-input": "assent address --used N",
+    "input-beyond-gap": "assent address --used N",
+    "change-beyond-gap": "assent address --used-change N",
+}
+"""The command that extends the address search, by the code of an input or change output beyond the gap limit."""
+
+REMEDIES = {
+    UNPROVEN: "rollback-unproven: {nodes} restarted, and too few peers have confirmed that its records are current; "
+    "start the other nodes, or run `assent quarantine end` on {nodes}, which counts its budgets as used up "
+    "(an anchor avoids this wait)",
+    **{
+        code: f"{code}: if the address belongs to this wallet, it is beyond that machine's gap limit; run `{command}` "
+        "on the nodes, and the coordinators will follow (software of the first release searches only 1,000 addresses "
+        "ahead, and must be upgraded)"
+        for code, command in _GAP_COMMANDS.items()
+    },
+    NONCES_USED: "cosigner-nonces-used: the nodes already signed another request with these nonces of the co-signer, "
+    "and the client that made it has the result; to start over, run `assent psbt export` and have the co-signer "
+    "add new nonces",
+}
+"""Advice by verdict code, for problems that an owner's approval cannot solve. `{nodes}` is who gave the code."""
+
+VIEW_REMEDIES = {
+    CHAIN_QUORUM: "too few oracles answer or agree; check that they run, and that the policy has their right keys",
+    CHAIN_FRESH: "what is known is too old; check the clocks, and the oracles' chain backends",
+    CHAIN_BEHIND: "other nodes know later blocks; check the chain backends, the oracles' too",
+    CHAIN_SLOW: "too few blocks have come lately; check that the oracles' chain backends have peers",
+}
+
+CLOCK_REMEDY = "rollback-unproven: the wait of {nodes} ends by itself once the clocks are correct"
+
+
+def gap_limit_advice(code: str) -> str:
+    """Return advice to append to an error whose code means an address beyond the gap limit; otherwise ""."""
+    if code not in _GAP_COMMANDS:
+        return ""
+    return f"; if the wallet has used that many addresses, run `{_GAP_COMMANDS[code]}`"
