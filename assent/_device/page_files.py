@@ -7,6 +7,7 @@ import json
 import shutil
 from pathlib import Path
 
+from assent._device.shipped import HOME
 from cluster.errors import ConfigError, StateError
 
 __all__ = ["page_folder", "publish_page"]
@@ -16,9 +17,6 @@ LIST, WORKER = "files.json", "sw.js"
 
 These two are copied last, so that they never refer to a file that is still missing.
 """
-
-
-HOME = Path(__file__).resolve().parents[2]
 
 
 def page_folder(home: Path = HOME) -> Path:

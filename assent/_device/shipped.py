@@ -4,11 +4,13 @@ from __future__ import annotations
 
 from pathlib import Path
 
-__all__ = ["shipped"]
+__all__ = ["HOME", "shipped"]
+
+HOME = Path(__file__).resolve().parents[2]
+"""The directory that holds the package `assent`."""
 
 
 def shipped(folder: str) -> Path:
     """Return the `docs`, `configs` or `deploy` directory, which is inside the package when installed from a wheel."""
-    home = Path(__file__).resolve().parents[2]
-    inside = home / "assent" / "shipped" / folder
-    return inside if inside.is_dir() else home / folder
+    inside = HOME / "assent" / "shipped" / folder
+    return inside if inside.is_dir() else HOME / folder
