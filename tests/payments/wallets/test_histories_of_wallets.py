@@ -25,23 +25,35 @@ FAULTS = {
         "4",
         317,
         {
-            "rescue_coins.RescueCoins._gives_way": lambda coins, payment: payment.record.kind == "rescue",
-            "rescue_coins.RescueCoins._falling": property(lambda coins: coins._outbid, lambda *_: None),
-            "payment_state.machine.PaymentState._outlives_stop": lambda *_: False,
+            "assent._client.rescue_coins.RescueCoins._gives_way": lambda coins, payment: (
+                payment.record.kind == "rescue"
+            ),
+            "assent._client.rescue_coins.RescueCoins._falling": property(
+                lambda coins: coins._outbid, lambda *_: None
+            ),
+            "assent._client.payment_state.machine.PaymentState._outlives_stop": lambda *_: False,
         },
     ),
     "keys are looked up in one wallet": (
         "1",
         5,
-        {"payments.all_wallets.AllWallets.__iter__": lambda each: iter([(each.here, each[each.here])])},
+        {
+            "assent._client.payments.all_wallets.AllWallets.__iter__": lambda each: iter(
+                [(each.here, each[each.here])]
+            )
+        },
     ),
-    "equal payments are one bill": ("2", 134, {"payment_state.model.Payment.is_own_bill": False}),
+    "equal payments are one bill": (
+        "2",
+        134,
+        {"assent._client.payment_state.model.Payment.is_own_bill": False},
+    ),
     "a refused coin is used again": (
         "5",
         11,
         {
-            "payment_state.refused_coins.refusal_codes": lambda attempt: Counter(),
-            "payments.selection.may_be_about_coins": lambda attempt: False,
+            "assent._client.payment_state.refused_coins.refusal_codes": lambda attempt: Counter(),
+            "assent._client.payments.selection.may_be_about_coins": lambda attempt: False,
         },
     ),
 }
@@ -81,6 +93,6 @@ def test_the_histories_that_once_failed(start, capsys, seed):
 def test_the_search_finds_a_planted_fault(start, capsys, monkeypatch, fault):
     promise, first, patches = FAULTS[fault]
     for target, value in patches.items():
-        monkeypatch.setattr(f"assent._client.{target}", value, raising=not isinstance(value, property))
+        monkeypatch.setattr(target, value, raising=not isinstance(value, property))
     with pytest.raises(AssertionError, match=f"^{promise}: "):
         [start.run(capsys, seed) for seed in range(first, first + 500)]
