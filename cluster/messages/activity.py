@@ -7,6 +7,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.messages.signing import Final
+from cluster.messages.tails import Extensible
 from cluster.messages.types import MAX_NODES, Bytes32, SignedMessage
 
 MAX_ENTRIES = 64
@@ -16,7 +17,7 @@ MAX_VOTES = MAX_NODES
 """The most verdicts, and the most approvers' replies, in one entry."""
 
 
-class ActivityQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ActivityQuery(Extensible, frozen=True):
     """A client's query for the other clients' requests for a wallet, from the first whose id is above `after`."""
 
     after: Bytes32
@@ -35,7 +36,7 @@ class ActivityEntry(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     final: Final | None
 
 
-class Activity(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Activity(Extensible, frozen=True):
     """A coordinator's list of requests for a wallet. Only the signed messages and signatures in it are trustworthy.
 
     A reply to an ActivityQuery is ordered by request id, and `more` says that another page follows. Without a

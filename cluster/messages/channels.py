@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
+from cluster.messages.tails import Extensible
 
 
-class ChannelPayload(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ChannelPayload(Extensible, frozen=True):
     """An encoded value of `cluster.channels`, about the wallet in the header (docs/design/channels.md)."""
 
     payload: bytes

@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
+from cluster.messages.tails import Extensible
 from cluster.messages.types import Bytes16, Bytes32, Count, Millis, SignedMessage
 
 
-class ClockAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ClockAsk(Extensible, frozen=True):
     """A node's request for its peers' current time. Replies repeat `attempt`, so that old replies can be ignored.
 
     If the header has a request id, it names a change, and the request is for that change's age instead.
@@ -16,7 +15,7 @@ class ClockAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     attempt: Count
 
 
-class ClockReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ClockReply(Extensible, frozen=True):
     """A node's wall-clock time, or the age of the change in the header. The other fields identify the ClockAsk."""
 
     asker: Bytes32
@@ -25,7 +24,7 @@ class ClockReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     clock_ms: Millis
 
 
-class ClockRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ClockRelay(Extensible, frozen=True):
     """A coordinator's envelope for forwarding a ClockAsk or ClockReply unchanged. `kind` says which is inside."""
 
     kind: Count

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache
-from typing import Protocol, TypeVar
+from typing import Any, Protocol, TypeVar
 
 import msgspec
 from msgspec import Struct
@@ -26,6 +26,8 @@ from cluster.messages.kinds import (
     Kind,
     SignedMessage,
 )
+from cluster.messages.tails import FIELDS, Field, UnknownField, encode_checked, encode_known
+from cluster.messages.tails import encode as encode  # noqa: PLC0414
 
 SIGNATURE_DOMAIN = b"assent/letter/v1\x00"
 """The prefix of the signed bytes, which keeps a message's signature from being valid for any other purpose."""
@@ -78,7 +80,7 @@ class Message(Struct, frozen=True):
     signed: SignedMessage
 
 
-_encoder = msgspec.msgpack.Encoder()
+_PAIR, _encode_header = b"\x92", msgspec.msgpack.Encoder().encode  # 0x92 starts an array of two
 _frames = msgspec.msgpack.Decoder(_Frame)
 
 
@@ -88,25 +90,23 @@ def _body_decoder(kind: Kind) -> msgspec.msgpack.Decoder[Body]:
     return msgspec.msgpack.Decoder(KINDS[kind].body)
 
 
-def encode(value: msgspec.Struct) -> bytes:
-    """Return the canonical encoding of a struct: MessagePack with positional arrays."""
-    return _encoder.encode(value)
-
-
-def decode(data: bytes, kind: type[S]) -> S:
-    """Decode a struct, raising ValueError unless `data` is its canonical encoding."""
+def decode(data: bytes, kind: type[S], table: Sequence[Field[Any]] = FIELDS) -> S:
+    """Decode a struct, raising ValueError unless `data` is its canonical encoding and has no unknown even field."""
     try:
         value = msgspec.msgpack.decode(data, type=kind)
     except _MALFORMED as error:
         raise ValueError(f"not a valid {kind.__name__}: {type(error).__name__}") from None
-    if _encoder.encode(value) != data:
+    if encode_checked(value, table) != data:
         raise ValueError(f"not the canonical encoding of a {kind.__name__}")
     return value
 
 
 def seal_message(header: Header, body: Body, identity: Identity) -> SignedMessage:
-    """Encode and sign a message. Raises ValueError if it exceeds the size limit of its kind."""
-    message = _encoder.encode([header, body])
+    """Encode and sign a message. Raises ValueError if it exceeds the size limit of its kind.
+
+    A body that came from a peer loses its unknown odd fields, since the next reader may refuse any tail.
+    """
+    message = _PAIR + _encode_header(header) + encode_known(body)
     cap = KINDS[header.kind].cap
     if len(message) > cap:
         raise ValueError(f"a {header.kind.name} message of {len(message)} bytes exceeds its limit of {cap}")
@@ -212,9 +212,12 @@ def _decode(message: bytes, signature: bytes) -> Message:
     bodies = _body_decoder(header.kind)
     try:
         body = bodies.decode(frame.body)
+        canonical = _PAIR + _encode_header(header) + encode_checked(body)
+    except UnknownField as unknown:
+        raise BadMessage("letter-version", str(unknown)) from None
     except _MALFORMED:
         raise BadMessage("letter-form", f"malformed {header.kind.name} body") from None
-    if _encoder.encode([header, body]) != message:
+    if canonical != message:
         raise BadMessage("letter-form", "the message is not canonically encoded")
     return Message(header, body, SignedMessage(message, signature))
 

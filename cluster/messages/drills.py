@@ -6,6 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.messages.tails import Extensible
 from cluster.messages.types import MAX_NODES, Bytes32, Bytes64, Bytes66, Code, Count, Millis, SignedMessage
 
 MAX_ROUNDS = 32
@@ -14,7 +15,7 @@ every node.
 """
 
 
-class DrillRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class DrillRequest(Extensible, frozen=True):
     """A client's request that the nodes make a test signature (a drill) to prove that their shares work.
 
     `copy` hashes the client's wallet data for comparison. The header's id hashes the wallet, client and this
@@ -26,14 +27,14 @@ class DrillRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     copy: Bytes32
 
 
-class DrillPropose(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class DrillPropose(Extensible, frozen=True):
     """A client's DrillRequest, relayed by the coordinator to start one round of test signing."""
 
     request: SignedMessage
     round: Count
 
 
-class DrillNonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class DrillNonces(Extensible, frozen=True):
     """A node's public nonce for one round of test signing. A node that declines sends only the reason, in `code`."""
 
     round: Count
@@ -41,14 +42,14 @@ class DrillNonces(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     pubnonces: Annotated[tuple[Bytes66, ...], Meta(max_length=1)]
 
 
-class DrillOrder(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class DrillOrder(Extensible, frozen=True):
     """The coordinator's request for partial test signatures. `signers` holds the DrillNonces, in charter order."""
 
     round: Count
     signers: Annotated[tuple[SignedMessage, ...], Meta(min_length=1, max_length=MAX_NODES)]
 
 
-class DrillPsigs(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class DrillPsigs(Extensible, frozen=True):
     """A node's partial signature for one test round. `psigs` is empty if the node no longer has the nonce."""
 
     round: Count
@@ -63,7 +64,7 @@ class DrillRound(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     signature: Bytes64
 
 
-class DrillFinal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class DrillFinal(Extensible, frozen=True):
     """The coordinator's report on a drill (test signature). `answers` has each replying node's latest message."""
 
     rounds: Annotated[tuple[DrillRound, ...], Meta(max_length=MAX_ROUNDS)]

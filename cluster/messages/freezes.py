@@ -2,15 +2,14 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
+from cluster.messages.tails import Extensible
 from cluster.messages.types import Bytes32, Code, Count, Millis, SignedMessage
 
 FREEZE_LIFE_MS = 3_600_000
 """The lifetime of a freeze message, and thus the longest that a coordinator can delay its effect."""
 
 
-class FreezeRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class FreezeRequest(Extensible, frozen=True):
     """A request to freeze the wallet in the header for `wanted_ms`, counted from when a node receives it.
 
     `freeze_id` stays the same when the request is resent to nodes that were unreachable.
@@ -20,7 +19,7 @@ class FreezeRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     wanted_ms: Millis
 
 
-class FreezeReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class FreezeReceipt(Extensible, frozen=True):
     """A node's reply to a freeze request. `code` is `frozen` on success, and otherwise the reason for refusal.
 
     `left_ms` is the time until this freeze, requested by `issuer`, expires at the node.
@@ -32,7 +31,7 @@ class FreezeReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     left_ms: Millis
 
 
-class FreezeRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class FreezeRelay(Extensible, frozen=True):
     """A coordinator's envelope for forwarding a freeze request or reply unchanged. `kind` says which is inside."""
 
     kind: Count

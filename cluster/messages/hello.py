@@ -6,6 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.messages.tails import Extensible
 from cluster.messages.types import Bytes32, Code, Count, Millis, Note
 
 MAX_GREETED = 64
@@ -21,7 +22,7 @@ class WalletState(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     policy_version: Count
 
 
-class Hello(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Hello(Extensible, frozen=True):
     """The first message on a connection. It reports the sender's versions, roster hash, records, time and wallets.
 
     The header's session id is the sender's revision, which says which newer kinds of message it reads.

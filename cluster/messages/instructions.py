@@ -2,12 +2,11 @@
 
 from __future__ import annotations
 
-from msgspec import Struct
-
+from cluster.messages.tails import Extensible
 from cluster.messages.types import Bytes32
 
 
-class Instruction(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Instruction(Extensible, frozen=True):
     """A client's signature on the digest of one of its payment records. It is stored by the client and never sent.
 
     The header names the cluster, the wallet and the client. Its other ids, sequence number and expiry are zero.

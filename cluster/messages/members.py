@@ -9,6 +9,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.messages.tails import Extensible
 from cluster.messages.types import MAX_NODES, Ack, Bytes16, Bytes32, Bytes64, Count
 
 MAX_LINKS = 1_024
@@ -79,7 +80,7 @@ class Held(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     version: Bytes16
 
 
-class Members(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Members(Extensible, frozen=True):
     """The sender's inventory of links and statements, with those that the addressee lacks.
 
     `older` is a coordinator's unverified list of the nodes whose release cannot read this message.

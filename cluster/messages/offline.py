@@ -8,6 +8,7 @@ from typing import Annotated
 from msgspec import Meta, Struct
 
 from cluster.messages.signing import MAX_FINAL_BYTES, OrderEntry
+from cluster.messages.tails import Extensible
 from cluster.messages.types import MAX_NODES, Bytes32, Bytes66, Count, Millis, SignedMessage
 
 ROUND_TRIP_MS = 7 * 24 * 3_600_000
@@ -36,7 +37,7 @@ Participants = Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]
 Identities = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]
 
 
-class Reserve(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Reserve(Extensible, frozen=True):
     """A coordinator's request for an online node's data to put in a file for the air-gapped signer `node`.
 
     If the file concerns a signing request, the header has its id.
@@ -53,7 +54,7 @@ class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     consent: SignedMessage | None
 
 
-class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Reserved(Extensible, frozen=True):
     """The data that one online node adds to a bundle (file for an air-gapped signer).
 
     One signature covers it all, so the coordinator can omit nothing. `entry` is the node's approval and nonces,
@@ -67,7 +68,7 @@ class Reserved(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     changes: Annotated[tuple[ChangeSeen, ...], Meta(max_length=MAX_LISTED)]
 
 
-class Pool(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Pool(Extensible, frozen=True):
     """Public nonces that an air-gapped signer generated in advance for the wallet in the header.
 
     `place` orders a signer's pools, and the highest is the newest. It is the generation number and length of
@@ -89,7 +90,7 @@ class Quorum(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     drawn: Annotated[tuple[tuple[Count, Count], ...], Meta(max_length=MAX_NODES)] = ()
 
 
-class Bundle(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Bundle(Extensible, frozen=True):
     """The file carried to an air-gapped signer, with messages from the coordinator and the online nodes.
 
     `pools` holds the pre-generated nonces of air-gapped co-signers. `pool` is the hash of the recipient's own
@@ -121,7 +122,7 @@ class Drilled(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
     psig: Bytes32
 
 
-class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class BundleAnswer(Extensible, frozen=True):
     """The file carried back from an air-gapped signer, with its verdict and signatures for the header's request."""
 
     letters: Messages
@@ -130,7 +131,7 @@ class BundleAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     drilled: Annotated[tuple[Drilled, ...], Meta(max_length=1024)] = ()
 
 
-class BundleAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class BundleAsk(Extensible, frozen=True):
     """A request that a coordinator export a bundle (file for an air-gapped signer), or import the signer's
     `answer`.
 
@@ -161,7 +162,7 @@ class Outcome(StrEnum):
     SENSELESS = "senseless"
 
 
-class BundleReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class BundleReply(Extensible, frozen=True):
     """A coordinator's reply to an export or import for an air-gapped signer.
 
     `nodes` explains `outcome`, e.g. by listing the nodes yet to reply. `open` has the ids of open signing

@@ -6,6 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.messages.tails import Extensible
 from cluster.messages.types import Ack, Bytes32, Code, Count, Millis, SignedMessage
 
 MAX_LISTED_WALLETS = 64
@@ -15,7 +16,7 @@ MAX_ACKS = 128
 """The most acknowledgements of a wallet, one per member."""
 
 
-class ApproverReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ApproverReply(Extensible, frozen=True):
     """An approver's approval or rejection of a signing request. A later reply about the transaction overrides
     it.
 
@@ -27,13 +28,13 @@ class ApproverReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     said_at_ms: Millis
 
 
-class PersonRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class PersonRelay(Extensible, frozen=True):
     """An approver's signed reply, relayed by the coordinator."""
 
     word: SignedMessage
 
 
-class PersonReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class PersonReceipt(Extensible, frozen=True):
     """A node's acknowledgement to an approver, repeating the approver's latest stored decision on a transaction."""
 
     spend_id: Bytes32
@@ -50,7 +51,7 @@ class OpenRequest(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     state: Code
 
 
-class OpenList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class OpenList(Extensible, frozen=True):
     """The coordinator's index of wallets and of open or recently ended signing requests.
 
     Only approvers receive the requests. Clients receive just the wallet ids.
@@ -60,7 +61,7 @@ class OpenList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     requests: Annotated[tuple[OpenRequest, ...], Meta(max_length=512)]
 
 
-class WalletShown(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class WalletShown(Extensible, frozen=True):
     """A wallet's public data, sent by the coordinator to a client or approver.
 
     `acks` are receipts that members verified their backups, and an approver gets all of them. The next unused

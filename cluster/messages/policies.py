@@ -10,6 +10,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.messages.tails import Extensible
 from cluster.messages.types import MAX_NODES, Bytes32, Code, Count, Millis, SignedMessage
 
 MAX_TEXT_BYTES = 256 * 1024
@@ -24,7 +25,7 @@ MAX_ANNOUNCED = 8
 ProfileText = Annotated[str, Meta(max_length=MAX_TEXT_BYTES)]
 
 
-class PolicyChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class PolicyChange(Extensible, frozen=True):
     """A node's announcement that it wants to loosen its policy. Receivers compare the old and new texts
     themselves.
 
@@ -46,7 +47,7 @@ class PolicyChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=T
     in_doubt: bool
 
 
-class PolicyConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class PolicyConsent(Extensible, frozen=True):
     """The sender's consent to, or cancellation of, a policy change at `node` (an identity key)."""
 
     node: Bytes32
@@ -54,7 +55,7 @@ class PolicyConsent(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     yes: bool
 
 
-class PolicyEnded(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class PolicyEnded(Extensible, frozen=True):
     """A node's notice that its pending policy change has ended. `code` says how, and `by` who ended it."""
 
     change_id: Bytes32
@@ -62,14 +63,14 @@ class PolicyEnded(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     by: Bytes32
 
 
-class PolicyReceipt(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class PolicyReceipt(Extensible, frozen=True):
     """A node's confirmation that it has stored an approver's consent to a change of its policy."""
 
     change_id: Bytes32
     person: Bytes32
 
 
-class PolicyRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class PolicyRelay(Extensible, frozen=True):
     """A message about a policy change, relayed unchanged by a coordinator. `kind` is the kind of the inner message."""
 
     kind: Count
@@ -84,7 +85,7 @@ class OpenChange(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     wallet_id: Bytes32
 
 
-class ChangeList(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ChangeList(Extensible, frozen=True):
     """The recently announced policy changes. The announcements themselves are fetched separately."""
 
     changes: Annotated[tuple[OpenChange, ...], Meta(max_length=MAX_NODES * MAX_ANNOUNCED)]

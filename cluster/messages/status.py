@@ -6,10 +6,11 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.messages.tails import Extensible
 from cluster.messages.types import MAX_NODES, Bytes32, Code, SignedMessage
 
 
-class StatusQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class StatusQuery(Extensible, frozen=True):
     """A query to the coordinator. `want` selects what is returned.
 
     A client asks for the state of its request or key generation (by the header's request id) or of the cluster
@@ -38,7 +39,7 @@ class NodeStatus(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     beat: SignedMessage | None = None
 
 
-class Status(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Status(Extensible, frozen=True):
     """The coordinator's reply to a query. Only the signed messages inside it are trustworthy."""
 
     state: Code

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated
 
-from msgspec import Meta, Struct
+from msgspec import Meta
 
+from cluster.messages.tails import Extensible
 from cluster.messages.types import Bytes32, Count, SignedMessage
 
 Terms = Annotated[bytes, Meta(max_length=7_200)]
@@ -14,20 +15,20 @@ PAGE = 32
 """The number of swaps per reply. A shorter page is the last."""
 
 
-class SwapsAsk(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class SwapsAsk(Extensible, frozen=True):
     """A client's request to one node for a wallet's swaps, skipping the newest `skip`."""
 
     node: Bytes32
     skip: Count
 
 
-class SwapsRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class SwapsRelay(Extensible, frozen=True):
     """A client's request for swaps or a node's reply, relayed unchanged by a coordinator."""
 
     letter: SignedMessage
 
 
-class SwapsReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class SwapsReply(Extensible, frozen=True):
     """One page of a node's swap terms, newest first, after skipping `skip`."""
 
     client: Bytes32

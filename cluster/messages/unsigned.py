@@ -12,6 +12,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from cluster.messages.members import Members
+from cluster.messages.tails import encode_checked
 from cluster.messages.types import Bytes16, Bytes32
 
 UNSIGNED = b"assent/unsigned/v1".ljust(64, b"\0")
@@ -48,6 +49,7 @@ _decoder: msgspec.msgpack.Decoder[Unsigned] = msgspec.msgpack.Decoder(Unsigned)
 def read_unsigned(letter: bytes, signature: bytes) -> Unsigned | None:
     """Decode an unsigned request or reply. Return None for anything else."""
     try:
-        return _decoder.decode(letter) if signature == UNSIGNED else None
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, OverflowError):
+        value = _decoder.decode(letter) if signature == UNSIGNED else None
+        return value if value is not None and encode_checked(value) == letter else None
+    except (ValueError, RecursionError, OverflowError):
         return None

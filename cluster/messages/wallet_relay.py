@@ -4,7 +4,9 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from msgspec import Meta, Struct
+from msgspec import Meta
+
+from cluster.messages.tails import Extensible
 
 MAX_RELAYED_BYTES = 960 * 1024
 """The size limit of a request to the wallet service, and of its answer."""
@@ -14,13 +16,13 @@ _Payload = Annotated[bytes, Meta(max_length=MAX_RELAYED_BYTES)]
 RelayState = Literal["forwarded", "answered", "busy", "no-service", "timeout", "unreadable"]
 
 
-class WalletRelay(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class WalletRelay(Extensible, frozen=True):
     """A member's signed request to the wallet service, in the format that phones use."""
 
     request: _Payload
 
 
-class WalletRelayReply(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class WalletRelayReply(Extensible, frozen=True):
     """The progress of a relayed request: `forwarded` at once, then the service's signed `answer` or a failure."""
 
     state: RelayState

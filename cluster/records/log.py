@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from msgspec import Struct
 
 from cluster.messages.kinds import Millis
+from cluster.messages.tails import Extensible
 from curve import tagged_hash
 
 GENESIS = bytes(32)
@@ -53,7 +54,7 @@ class Head(Struct, frozen=True):
         return head
 
 
-class Body(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Body(Extensible, frozen=True):
     """The base class of record bodies. `at_ms` is the wall time at which the record was written."""
 
     at_ms: Millis

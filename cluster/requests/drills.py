@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.drills import DrillRequest, DrillRound
 from cluster.messages.offline import Drilled
+from cluster.messages.tails import bound_id
 from cluster.requests.approvals import CLOCK_SKEW_MS
 from cluster.wallets.routes import Route
 from cluster.wallets.scheme import Blame, Signer
@@ -30,9 +31,8 @@ DRILL_DUE_MS = 90 * 86_400_000
 
 def drill_id(wallet_id: bytes, client: bytes, body: DrillRequest) -> bytes:
     """Return the id of a drill (test signature), which commits to everything that determines what is signed."""
-    return tagged_hash(
-        "assent/drill/id/v1", wallet_id, client, body.nonce, body.said_at_ms.to_bytes(8, "big"), body.copy
-    )
+    parts = wallet_id, client, body.nonce, body.said_at_ms.to_bytes(8, "big"), body.copy
+    return bound_id(tagged_hash("assent/drill/id/v1", *parts), body.ext)
 
 
 def round_id(drill: bytes, number: int) -> bytes:

@@ -10,6 +10,7 @@ from dataclasses import dataclass
 
 from cluster.messages.codec import BadMessage, Message, WrongParty
 from cluster.messages.policies import PolicyChange, PolicyConsent
+from cluster.messages.tails import Tail, bound_id
 from cluster.roster.roster import Roster
 from curve import tagged_hash
 from policy.comparing.diff import Diff, compare
@@ -28,11 +29,12 @@ class Terms:
     version: int
     since_ms: int
     nonce: bytes
+    tail: Tail = ()
 
     @property
     def id(self) -> bytes:
         """The change id (32 bytes), which consents refer to."""
-        return tagged_hash(
+        plain_id = tagged_hash(
             "assent/policy/change",
             self.wallet_id,
             self.node,
@@ -42,6 +44,7 @@ class Terms:
             self.since_ms.to_bytes(8, "big"),
             self.nonce,
         )
+        return bound_id(plain_id, self.tail)
 
 
 def terms_of(message: Message) -> Terms:
@@ -56,6 +59,7 @@ def terms_of(message: Message) -> Terms:
         body.version,
         body.since_ms,
         body.nonce,
+        body.ext,
     )
 
 

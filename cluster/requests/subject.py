@@ -19,6 +19,7 @@ from cluster.messages.kinds import (
     SignedMessage,
     SignerPart,
 )
+from cluster.messages.tails import Tail, bound_id
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import SignedIntent, read_intent
 from cluster.requests.offers import Offers, read_offers
@@ -72,12 +73,13 @@ class Subject:
     psbt: bytes = field(repr=False)
     intent: SignedIntent | None = field(default=None, repr=False)
     offers: Offers = field(default_factory=Offers, repr=False)
+    tail: Tail = field(default=(), repr=False)
     _tasks: dict[str, tuple[SigningTask, ...]] = field(default_factory=dict, repr=False, compare=False)
 
     @property
     def psbt_id(self) -> bytes:
         """The hash of the PSBT. An owner's or approver's approval applies only to the PSBT with this hash."""
-        return psbt_id(self.wallet, self.route.name, self.psbt)
+        return psbt_id(self.wallet, self.route.name, self.psbt, self.tail)
 
     @property
     def is_channel_payment(self) -> bool:
@@ -315,7 +317,9 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
             "request-leaf", f"leaf {body.leaf} has no node among its keys; sign it with a PSBT file instead"
         )
     spend, spend_key = read_ordered(body.psbt, wallet) if is_order(body.psbt) else _read(body, wallet, route)
-    subject = Subject(wallet, NO_ID, spend_key, spend, route, client, body.note, body.psbt, intent)
+    subject = Subject(
+        wallet, NO_ID, spend_key, spend, route, client, body.note, body.psbt, intent, tail=body.ext
+    )
     if route.outsiders:
         tasks = subject.tasks(frozenset())
         with _as_bad_request():
@@ -331,7 +335,7 @@ def read_once(wallet: Wallet, body: Request, client: bytes) -> Subject:
 
 def _request_id(subject: Subject, client_nonce: bytes) -> bytes:
     note = _note_bytes(subject.note)
-    return tagged_hash(
+    plain_id = tagged_hash(
         "assent/request",
         subject.spend_id,
         subject.client,
@@ -341,6 +345,7 @@ def _request_id(subject: Subject, client_nonce: bytes) -> bytes:
         note,
         subject.psbt,  # in full, with external signers' fields, so that one id means one PSBT
     )
+    return bound_id(plain_id, subject.tail)
 
 
 def _intent(signed: SignedMessage, wallet: Wallet) -> SignedIntent:

@@ -12,7 +12,7 @@ from pathlib import Path
 from msgspec import Struct, inspect
 
 from assent._client.verdicts import NodeVerdict
-from cluster.messages import kinds
+from cluster.messages import kinds, tails
 from cluster.records import journal
 
 PACKAGES = ("assent", "chain", "cluster", "lightning", "policy", "taproot")
@@ -22,7 +22,7 @@ SCHEMA = re.compile(
 
 
 def formats():
-    """List the fields of every message, record and strictly decoded struct, and every SQLite schema."""
+    """List the fields of every message, record, tail and strictly decoded struct, and every SQLite schema."""
     bodies = {f"letter {int(kind)} {kind.name}": rule.body for kind, rule in kinds.KINDS.items()}
     bodies |= {f"record {kind}": body for kind, body in journal.all_kinds().items()}
     bodies["column payment_attempt.verdicts"] = NodeVerdict
@@ -35,8 +35,26 @@ def formats():
     return [
         f"protocol: {kinds.PROTOCOL_VERSION}",
         *lines,
+        *field_lines(tails.FIELDS, set(_strict_structs(sources))),
         *(f"struct: {shape}" for shape in sorted(outermost)),
         *(f"sqlite: {statement}" for statement in sorted(schemas)),
+    ]
+
+
+def field_lines(table, structs):
+    """Describe each field of a tail. Its number must be new, and its struct must be exactly one of `structs`."""
+    numbers = [field.number for field in table]
+    assert numbers == sorted(set(numbers)), "the numbers of fields must ascend"
+    for field in table:
+        named = [s for s in structs if s.__name__ == field.struct and issubclass(s, tails.Extensible)]
+        assert len(named) == 1, f"{len(named)} extensible structs are named {field.struct}"
+        yield f"field {field.number} {field.name} {shape_of(field.type)} in {shape_of(named[0])}"
+
+
+def lost_lines(earlier, today):
+    """Return the messages, records and fields of tails that an earlier release had, and that have changed."""
+    return [
+        line for line in earlier if line.startswith(("letter ", "record ", "field ")) and line not in today
     ]
 
 
@@ -85,7 +103,8 @@ def _shape(kind, within=()):
             return f"recursive {len(within) - within.index(kind.cls)}"
         case inspect.StructType():
             tag = [] if kind.tag is None else [f"tag {kind.tag}"]
-            fields = (f"{f.encode_name}{'' if f.required else '?'} {shape(f.type)}" for f in kind.fields)
+            fixed = kind.fields[:-1] if issubclass(kind.cls, tails.Extensible) else kind.fields
+            fields = (f"{f.encode_name}{'' if f.required else '?'} {shape(f.type)}" for f in fixed)
             return ("[{}]" if kind.array_like else "{{{}}}").format(", ".join([*tag, *fields]))
         case inspect.VarTupleType() | inspect.ListType():
             return f"({shape(kind.item_type)}, ...)"

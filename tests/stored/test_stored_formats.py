@@ -6,8 +6,11 @@ from importlib.metadata import version
 import pytest
 from msgspec import Struct
 from stored.archives import FILES, RELEASE, ROOT, STORED, VERSION, releases
-from stored.formats import formats, schemas_in, shape_of
+from stored.formats import field_lines, formats, lost_lines, schemas_in, shape_of
 from stored.old_payments import OldClient
+
+from cluster.messages.kinds import Busy, Gone, Header
+from cluster.messages.tails import Field
 
 RULE = (
     f"a format differs from that of release {RELEASE}: raise the version in pyproject.toml to 0.{RELEASE + 1}.0, "
@@ -30,7 +33,20 @@ def test_the_formats_are_those_recorded_for_this_version(today):
 def test_no_message_or_record_of_any_release_has_changed(file, today):
     earlier = [line for line in file.read_text().splitlines() if line.startswith(("letter ", "record "))]
     assert len(earlier) >= 64 + 51, "release 1 had so many"
-    assert [line for line in earlier if line not in today] == []
+    assert lost_lines(file.read_text().splitlines(), today) == []
+
+
+def test_the_table_of_fields_may_only_grow():
+    def lines(*table):
+        return list(field_lines(table, {Busy, Gone, Header}))
+
+    first, second = Field(1, "Gone", "hint", int), Field(2, "Busy", "until", int)
+    assert lost_lines(lines(first), lines(first, second)) == []
+    for changed in ((3, "Gone", "hint", int), (1, "Busy", "hint", int), (1, "Gone", "hint", str)):
+        assert lost_lines(lines(first), lines(Field(*changed))) == lines(first)
+    for table in ((second, first), (first, first), (Field(1, "Header", "hint", int),)):
+        with pytest.raises(AssertionError):
+            lines(*table)
 
 
 def test_every_release_has_its_sample():

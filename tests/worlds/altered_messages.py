@@ -20,6 +20,7 @@ from worlds.world import World
 
 from cluster.messages.codec import BadMessage, decode, encode, header_of, open_message, seal_message
 from cluster.messages.kinds import KINDS, Body, Header, HeldParts, Kind, Request, SignedMessage
+from cluster.messages.tails import named_fields
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Subject, describe
 from cluster.wallets.scheme import Signer
@@ -56,7 +57,7 @@ class Alterer:
     def another(self, value: Any) -> Any:
         """Return a mutated value of the same type. In a compound value, only one element changes."""
         if isinstance(value, msgspec.Struct):
-            name = self.random.choice(value.__struct_fields__)
+            name = self.random.choice(list(named_fields(value)))
             return replace(value, **{name: self.another(getattr(value, name))})
         if isinstance(value, tuple):
             return self._tuple(value)

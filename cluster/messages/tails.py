@@ -1,0 +1,157 @@
+"""The tail of numbered fields by which a released struct grows, and the table of those fields.
+
+An unknown even number is refused, and an unknown odd one is ignored and kept (docs/design/the-wire.md).
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from functools import cache
+from typing import Annotated, Any, Generic, TypeVar, get_args
+
+from msgspec import Meta, Struct, msgpack
+from msgspec.structs import asdict, astuple, fields, replace
+
+from curve import tagged_hash
+
+TAIL_REVISION = 9
+"""The first revision that reads a tail."""
+
+MAX_TAIL_BYTES = 256
+"""The size limit of an encoded tail. It is small, so that 128 signed messages with tails fit into one relay."""
+
+Tail = tuple[tuple[Annotated[int, Meta(ge=0, le=65_535)], bytes], ...]
+T = TypeVar("T")
+E = TypeVar("E", bound="Extensible")
+
+_encode = msgpack.Encoder().encode
+
+
+class Extensible(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, kw_only=True):
+    """The base class of structs that can gain fields. `ext` comes last, and is not encoded if it is empty."""
+
+    ext: Annotated[Tail, Meta(max_length=16)] = ()
+
+
+class UnknownField(ValueError):
+    """A struct has an even field that this release does not know."""
+
+
+@dataclass(frozen=True)
+class Field(Generic[T]):
+    """A field in the tail of the class named `struct`, and of its subclasses."""
+
+    number: int
+    struct: str
+    name: str
+    type: type[T]
+
+    def belongs_to(self, value: Extensible) -> bool:
+        """Return True if `value` can have this field."""
+        return any(base.__name__ == self.struct for base in type(value).__mro__)
+
+    def get(self, value: Extensible) -> T | None:
+        """Return the field, or None if it is absent or malformed: an older release stores any odd field unread."""
+        data = dict(value.ext).get(self.number)
+        if data is not None and self.belongs_to(value):
+            with suppress(ValueError, OverflowError, RecursionError):
+                content = msgpack.decode(data, type=self.type)
+                return content if encode(content) == data else None
+        return None
+
+    def put(self, value: E, content: T, readers: Collection[int]) -> E:
+        """Return `value` with this field. `readers` has the revision of everyone who will read it, or 0 if unknown.
+
+        Unless all of them read tails, an odd field is left out, and an even one raises ValueError.
+        """
+        if min(readers, default=0) < TAIL_REVISION:
+            if self.number % 2:
+                return value
+            raise ValueError(f"{self.name} needs release 14 or later on every machine; upgrade the others")
+        grown = replace(value, ext=tuple(sorted((dict(value.ext) | {self.number: encode(content)}).items())))
+        if self.get(grown) is None or len(_encode(grown.ext)) > MAX_TAIL_BYTES:
+            raise ValueError(f"this {self.name} does not fit into a {type(value).__name__}")
+        return grown
+
+
+FIELDS: tuple[Field[Any], ...] = ()
+"""Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
+
+
+def encode(value: object) -> bytes:
+    """Return the canonical encoding of a value: MessagePack with positional arrays, and no empty tail."""
+    return _encode(_rewritten(value, lambda struct: struct.ext))
+
+
+def encode_checked(value: object, table: Sequence[Field[Any]] = FIELDS) -> bytes:
+    """Encode a value that was just decoded. Raise UnknownField, or ValueError if one of its tails is invalid."""
+    return _encode(_rewritten(value, lambda struct: _checked(struct, table)))
+
+
+def encode_known(value: object, table: Sequence[Field[Any]] = FIELDS) -> bytes:
+    """Encode a value without the odd fields that `table` lacks, for a machine that will sign it as its own."""
+    return _encode(_rewritten(value, lambda struct: _known(struct, table)))
+
+
+def bound_id(plain_id: bytes, tail: Tail) -> bytes:
+    """Return an id that also commits to the even fields of `tail`. Without any, it is `plain_id`."""
+    even = [field for field in tail if field[0] % 2 == 0]
+    return tagged_hash("assent/tail", plain_id, _encode(even)) if even else plain_id
+
+
+def named_fields(value: Struct) -> dict[str, Any]:
+    """Return a struct's fields by name, without its tail."""
+    return {name: content for name, content in asdict(value).items() if name != "ext"}
+
+
+def _known(value: Extensible, table: Sequence[Field[Any]]) -> Tail:
+    known = {field.number for field in table if field.get(value) is not None}
+    return tuple(field for field in value.ext if field[0] in known or field[0] % 2 == 0)
+
+
+def _checked(value: Extensible, table: Sequence[Field[Any]]) -> Tail:
+    name, numbers = type(value).__name__, [number for number, _ in value.ext]
+    if numbers != sorted(set(numbers)) or len(_encode(value.ext)) > MAX_TAIL_BYTES:
+        raise ValueError(f"the tail of {name} is out of order or exceeds {MAX_TAIL_BYTES} bytes")
+    own = {field.number: field for field in table if field.belongs_to(value)}
+    for number in (number for number in numbers if number % 2 == 0):
+        if number not in own:
+            raise UnknownField(f"field {number} of {name} is from a newer release; upgrade Assent")
+        if own[number].get(value) is None:
+            raise ValueError(f"field {number} of {name} is malformed")
+    return value.ext
+
+
+def _rewritten(value: Any, tail_of: Callable[[Extensible], Tail]) -> object:
+    """Return what to encode for `value`: each tail is replaced by `tail_of` its struct, and left out if empty."""
+    if not isinstance(value, Struct):
+        if isinstance(value, dict):
+            return {key: _rewritten(item, tail_of) for key, item in value.items()}
+        return [_rewritten(item, tail_of) for item in value] if isinstance(value, (tuple, list)) else value
+    tag, nested = _layout(type(value))
+    plain: Any = value
+    if nested:
+        plain = replace(value, **{name: _rewritten(getattr(value, name), tail_of) for name in nested})
+    if not isinstance(value, Extensible):
+        return plain
+    tail = value.ext and tail_of(value)
+    return tag + astuple(plain)[:-1] + ((tail,) if tail else ())
+
+
+@cache
+def _layout(struct: type[Struct]) -> tuple[tuple[object, ...], tuple[str, ...]]:
+    """Return a struct's tag, if it has one, and the names of the fields that can contain a tail."""
+    tag = struct.__struct_config__.tag
+    return () if tag is None else (tag,), tuple(
+        f.name for f in fields(struct) if _can_grow(f.type, (struct,))
+    )
+
+
+def _can_grow(kind: object, within: tuple[object, ...]) -> bool:
+    if isinstance(kind, type) and issubclass(kind, Struct):
+        if kind in within or issubclass(kind, Extensible):
+            return True
+        return any(_can_grow(field.type, (*within, kind)) for field in fields(kind))
+    return kind in (Any, object) or any(_can_grow(part, within) for part in get_args(kind))
