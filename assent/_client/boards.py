@@ -28,7 +28,6 @@ from cluster.storage.datadir import DataDir
 __all__ = [
     "RESTARTING",
     "barred_parties",
-    "members_at_node",
     "rescuer_of",
     "catch_up",
     "known_board",
@@ -66,10 +65,7 @@ def known_board(datadir: DataDir) -> Board:
 
 def present_roster(node: Node) -> Roster:
     """Return the roster that a running node obeys now. `Node.roster` is the first, without later members."""
-    try:
-        return board_of(node.export_members()).roster
-    except ClusterError:  # a process of an older release; any other fault recurs in the next call
-        return node.roster()
+    return board_of(node.export_members()).roster
 
 
 def barred_parties(client: DataDir) -> frozenset[bytes]:
@@ -77,20 +73,11 @@ def barred_parties(client: DataDir) -> frozenset[bytes]:
 
     Raises ClusterError if there is such a node and it cannot say.
     """
-    if (node := node_beside(client)) is None or (shown := members_at_node(node)) is None:
+    if (node := node_beside(client)) is None:
         return frozenset()
+    shown = known_members(node)
     barred = (*shown.former, *(member for member in shown.members if member.suspended))
     return frozenset(bytes.fromhex(member.identity) for member in barred)
-
-
-def members_at_node(node: DataDir) -> MembersShown | None:
-    """Return a node's members, or None if it runs a release that can neither suspend nor remove anybody."""
-    try:
-        return known_members(node)
-    except StateError as error:
-        if error.code == "process-too-old":
-            return None
-        raise
 
 
 def rescuer_of(client: DataDir) -> DataDir:

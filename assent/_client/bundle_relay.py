@@ -16,10 +16,9 @@ from assent._client.session import ClientSession
 from assent._client.wallets import shown_wallet
 from assent.node import Node
 from cluster.admin.member_files import board_copy, board_of
-from cluster.errors import ClusterError, PeerError
+from cluster.errors import PeerError
 from cluster.members.board import Board
 from cluster.messages.codec import decode
-from cluster.messages.kinds import NO_ID
 from cluster.messages.offline import BundleAsk, BundleReply
 from cluster.messages.states import Stage
 from cluster.process.device_connection import now
@@ -61,7 +60,10 @@ class Relay:
         """
         node = Node(datadir)
         return cls(
-            datadir, _board_of_node(node), partial(_ask_through_node, node), partial(_wallets_of_node, node)
+            datadir,
+            board_of(node.export_members()),
+            partial(_ask_through_node, node),
+            partial(_wallets_of_node, node),
         )
 
     @classmethod
@@ -76,13 +78,6 @@ class Relay:
             partial(_ask_as_client, client),
             lambda: list(client.book.by_id.values()),
         )
-
-
-def _board_of_node(node: Node) -> Board:
-    try:
-        return board_of(node.export_members())
-    except ClusterError:  # a process of an older release; any other fault recurs in the next call
-        return Board(node.roster(), NO_ID)
 
 
 def _ask_through_node(node: Node, request: BundleAsk) -> BundleReply:

@@ -8,6 +8,7 @@ from typing import NamedTuple
 from assent._client.boards import known_members
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import ClusterError
+from cluster.messages.hello import UPGRADE_ADVICE
 from cluster.storage.datadir import DataDir
 
 __all__ = ["News", "member_news", "members_if_known", "older_releases", "unacknowledged_names"]
@@ -69,8 +70,7 @@ def member_news(shown: MembersShown | None) -> Iterator[News]:
             "or take it a file from `assent member export`"
         )
         yield News("epoch-unacknowledged", text, advice)
-    if shown.changes or shown.epoch > 1:
-        yield from older_releases(shown)
+    yield from older_releases(shown)
 
 
 def _resharing_news(shown: MembersShown) -> Iterator[News]:
@@ -86,14 +86,13 @@ def _resharing_news(shown: MembersShown) -> Iterator[News]:
 
 def older_releases(shown: MembersShown) -> Iterator[News]:
     """Yield a warning about the nodes, and one about the coordinators, that run an older release."""
-    upgrade = "upgrade Assent there and restart it"
     if shown.older_nodes:
         text = (
-            f"node {', '.join(shown.older_nodes)} runs an older release: it ignores changes of members, "
-            "and keeps obeying a removed party"
+            f"node {', '.join(shown.older_nodes)} runs an older release (before 0.12) and is refused: "
+            "it ignores changes of members, and keeps obeying a removed party"
         )
-        yield News("older-release", text, upgrade)
+        yield News("older-release", text, UPGRADE_ADVICE)
     if shown.older_coordinators:
-        effect = "it passes no change of members on" if shown.can_change else "members cannot be changed"
-        text = f"coordinator {', '.join(shown.older_coordinators)} runs an older release, so {effect}"
-        yield News("older-release", text, upgrade)
+        effect = "it is not used" if shown.can_change else "nothing is signed and members cannot be changed"
+        text = f"coordinator {', '.join(shown.older_coordinators)} runs an older release (before 0.12), so {effect}"
+        yield News("older-release", text, UPGRADE_ADVICE)

@@ -204,7 +204,7 @@ def _texts_at_running_node(node: Node, wallet: str) -> Texts | None:
     if policy is None:
         return None
     base = policy.base or ""
-    # An older node does not know `policy-payees`, so ask only if the profile can name a payee file.
+    # Ask only if the profile can name a payee file.
     return (
         Texts(policy.text, base, node.payee_lists())
         if "file:" in policy.text + base

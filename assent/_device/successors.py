@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from assent._client.boards import known_board, members_at_node, node_beside
+from assent._client.boards import known_board, known_members, node_beside
 from assent._device.losses import WalletView, wallet_views
 from assent.events import Event, Level, Progress
 from assent.node import Node
@@ -38,9 +38,9 @@ def check_holders(client: DataDir, new: Charter, progress: Progress) -> None:
     An open change that calls a holder stolen gives only a warning, since the thief could propose one too.
     """
     try:
-        if (node := node_beside(client)) is None or (shown := members_at_node(node)) is None:
+        if (node := node_beside(client)) is None:
             return
-        board = known_board(node)
+        shown, board = known_members(node), known_board(node)
     except ClusterError as error:  # a broken node must not keep the coins from moving
         progress(
             SuccessorDoubted(f"cannot ask this device's node whether it has suspended a holder ({error})")

@@ -16,11 +16,6 @@ from cluster.storage.datadir import DataDir
 
 __all__ = ["as_client", "client_datadir", "terminal_keys"]
 
-_OLDER_NODE = (
-    "this terminal is unlocked, but the running node is older than this command, so the passphrase is needed; "
-    "restart the node with `assent stop` and `assent run`"
-)
-
 
 def client_datadir(call: Call) -> DataDir:
     """Return the data directory of this device's client.
@@ -32,9 +27,9 @@ def client_datadir(call: Call) -> DataDir:
     return datadir
 
 
-def terminal_keys(call: Call, party: Party) -> ConnectionKeys | None:
+def terminal_keys(party: Party) -> ConnectionKeys | None:
     """Return the client's keys as the running node lends them to an unlocked terminal, or None if it does not."""
-    return lent_keys(party.datadir, party.part.identity, lambda: call.output.talk(_OLDER_NODE))
+    return lent_keys(party.datadir, party.part.identity)
 
 
 @contextmanager
@@ -63,7 +58,7 @@ def as_client(
         keys: ConnectionKeys | None = None
         if call.passphrase.asks:
             party.leave()
-            keys = terminal_keys(call, party) if pays else None
+            keys = terminal_keys(party) if pays else None
         keys = keys or party.keys(call.unlock(party.datadir))
         party.enter()
         yield ClientSession(call.output.report, party, keys, wallets_of_client(party))

@@ -24,6 +24,7 @@ from cluster.admin.facts import is_drill_due
 from cluster.admin.replies import CoordinatorStatus, NodeStatus, StoreShown
 from cluster.errors import ClusterError, one_line
 from cluster.machine.clock_skew import format_skew
+from cluster.messages.hello import UPGRADE_ADVICE
 from cluster.messages.states import ChangeState, Stage, StoreState
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
@@ -147,6 +148,8 @@ def _client_lines(cluster: ClusterStatus, clock_warning: str) -> list[str]:
 
 def _node_line(node: NodeReport) -> str:
     parts, off_ms = [node.reach], node.clock_off_ms
+    if node.reach == "version-mismatch":
+        parts.append(f"if it runs an older release (before 0.12), {UPGRADE_ADVICE}")
     if off_ms:
         # A coordinator that withholds newer heartbeats would look the same as a slow clock.
         parts.append(
@@ -235,6 +238,11 @@ def _message_lines(facts: NodeStatus | CoordinatorStatus) -> list[str]:
     rows += [
         f"  complaint about {complaint.about}: {complaint.code} ({complaint.count} times)"
         for complaint in facts.complaints
+    ]
+    rows += [
+        f"  if {complaint.about} still runs an older release (before 0.12), it is refused: {UPGRADE_ADVICE}"
+        for complaint in facts.complaints
+        if complaint.code == "version-mismatch"
     ]
     return rows + [
         f"  dropped of {complaint.about}, as may happen: {complaint.code} ({complaint.count} times)"

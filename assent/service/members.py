@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from msgspec import json
 
-from assent._client.boards import catch_up, members_at_node, node_beside, store_members_file
+from assent._client.boards import catch_up, known_members, node_beside, store_members_file
 from assent._client.records import wallets_of_client
 from assent._client.service_config import NotifyConfig, ServiceConfig
 from assent._client.session import ClientSession
@@ -110,9 +110,9 @@ class MemberFollower:
         node = node_beside(self._datadir)
         if node is not None and process_at(node.control_socket):
             self._notify_alarms(Node(node))  # first, since the rest raises if the node hangs
-            if (shown := members_at_node(node)) is not None:
-                self._copy_links(Node(node), shown)
-                self._notify(shown)
+            shown = known_members(node)
+            self._copy_links(Node(node), shown)
+            self._notify(shown)
             return
         self._notify_alarms(None)
         if time.monotonic() >= self._ask_coordinator_at:

@@ -16,7 +16,7 @@ from cluster.members.board import Board, Change
 from cluster.members.describing import lines
 from cluster.members.holders import LIMIT
 from cluster.members.quorum import majority, quorum_with
-from cluster.members.statements import NO_EDITS, Answer, Edits, Member, NodeEdits
+from cluster.members.statements import NO_EDITS, Answer, Edits, Member
 from cluster.roster.roster import NodeEntry
 from policy.profile.wording import duration, remaining_of
 
@@ -52,7 +52,7 @@ def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | N
     coordinators = [entry.identity for entry in roster.coordinators]
     unable = () if sync is None else sync.unable
     listed = () if sync is None else (key for peer in coordinators for key in sync.older.get(peer, ()))
-    older = {*listed, *unable} - _participants(board)
+    older = {*listed, *unable}
     is_reached = sync is not None and any(map(sync.has_greeted, coordinators))
     own = OwnPart() if node is None else OwnPart(node.duties, node.book, node.suspended)
     resharings = resharings_shown(board, own, older)
@@ -77,20 +77,6 @@ def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | N
         resharings=resharings,
         limit=LIMIT if resharings else "",
     )
-
-
-def _participants(board: Board) -> set[bytes]:
-    """Return the nodes whose signatures show that they were upgraded, whatever a coordinator said earlier.
-
-    Once nodes change, only signatures about such changes count, because release 6 makes the others too.
-    """
-    current, needs_nodes = board.history.current, bool(board.highest_number or board.history.shares)
-    link, changes = board.history.links.get(current.id), list(board.open.values())
-    if needs_nodes:
-        changes = [change for change in changes if isinstance(change.body.edits, NodeEdits)]
-        link = link if any(isinstance(epoch.edits, NodeEdits) for epoch in current.line()) else None
-    entered = () if link is None else (signed.node for signed in link.acknowledgements)
-    return {*entered, *(author for change in changes for author in board.votes(change.id))}
 
 
 def _names(board: Board, keys: Iterable[bytes]) -> tuple[str, ...]:

@@ -1,6 +1,6 @@
 """Shows who has answered a request, and lists for a client what the wallet's other clients are paying.
 
-Everything shown is signed by its author, and the receiver verifies it. Machines of older releases are sent nothing.
+Everything shown is signed by its author, and the receiver verifies it.
 """
 
 from __future__ import annotations
@@ -94,12 +94,7 @@ class ActivityHandler:
 
     def _listed(self, wallet_id: bytes, asker: bytes) -> list[bytes]:
         jobs = self._jobs
-        unsigned = [
-            job
-            for job in jobs.whole.values()
-            if job.state in {State.OPEN, State.COSIGNING}
-            and not self._presence.cannot_read(asker, job.subject)
-        ]
+        unsigned = [job for job in jobs.whole.values() if job.state in {State.OPEN, State.COSIGNING}]
         signed = [jobs.ended[i] for kept in self._signed.values() for i in kept if i in jobs.ended]
         return [
             item.request_id

@@ -1,7 +1,6 @@
 """Closes the requests that their clients withdraw, and proves to the nodes that a request has ended.
 
-A proof is stored, and resent until each node has sent a receipt, so that a node that was offline gets it too. Nodes
-of older releases get none, and keep the request until it expires.
+A proof is stored, and resent until each node has sent a receipt, so that a node that was offline gets it too.
 """
 
 from __future__ import annotations
@@ -86,7 +85,7 @@ class ClosingHandler:
             self._next_round_ms, self._is_pending = now_ms + ROUND_MS, False
             self._forget_old(turn.now.wall_ms)
             for node in self._nodes:
-                if self._presence.serves(node, now_ms) and self._presence.is_revised(node):
+                if self._presence.serves(node, now_ms) and self._presence.has_greeted(node):
                     for closings in self._by_client.values():
                         self._send(closings, node, turn)
         return self._next_round_ms if self._is_pending else None

@@ -28,7 +28,6 @@ from cluster.records.journal import (
 )
 from cluster.records.log import Body
 from cluster.roster.roster import Roster, RosterError, digest
-from cluster.wallets.channel_wallet import channel_spec
 from cluster.wallets.charter import Charter, check_charter
 from cluster.wallets.origin import as_in
 from cluster.wallets.scheme import KeygenCoordinator
@@ -192,11 +191,10 @@ class Keygens:
             keygen for keygen in self.all.values() if keygen.charter == charter and keygen.recovery_data
         )
 
-    def listed(self, *, whole: bool, hides_channels: bool = False) -> tuple[bytes, ...]:
+    def listed(self, *, whole: bool) -> tuple[bytes, ...]:
         """Return the ids of the newest wallets that can sign. `whole` requires every member's backup receipt too."""
         made = (item for item in self.all.values() if item.stage in {Stage.MADE, Stage.COMPLETE})
         wallets = [self.wallets[item.charter.wallet_id] for item in made]
-        wallets = [item for item in wallets if not hides_channels or channel_spec(item.charter) is None]
         usable = [item.wallet_id for item in wallets if item.may_receive or (item.may_sign and not whole)]
         return tuple(usable[-MAX_LISTED_WALLETS:])
 

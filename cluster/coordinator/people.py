@@ -35,7 +35,6 @@ from cluster.records.journal import ApproverReplyRecord
 from cluster.records.log import Body
 from cluster.requests.approvals import check_person_about, read_person
 from cluster.roster.roster import Roster
-from cluster.wallets.channel_wallet import channel_spec
 
 MAX_REPLIES = 16
 """The maximum number of replies per approver and request. Beyond it, only a change to a rejection is accepted."""
@@ -93,17 +92,14 @@ class PeopleHandler:
             if header.wallet_id in self._wallets.listed(whole=True):
                 turn.reply(message, Kind.WALLET_SHOWN, self._wallets.shown(header.wallet_id))
         else:
-            turn.send(Kind.OPEN_LIST, header.sender, self._list(header.sender))
+            turn.send(Kind.OPEN_LIST, header.sender, self._list())
 
-    def _list(self, approver: bytes) -> OpenList:
+    def _list(self) -> OpenList:
         # An approver would report a former client's request as a forgery.
         jobs = [job for job in self._jobs.whole.values() if not self._roster.has_left(job.client)]
         jobs.sort(key=lambda job: (job.state != State.OPEN, -job.made_at_ms))
-        is_older = self._presence.lacks_channels(approver)
-        jobs = [job for job in jobs if not is_older or channel_spec(job.subject.wallet.charter) is None]
-        jobs = [job for job in jobs if not self._presence.cannot_read(approver, job.subject)]
         return OpenList(
-            self._wallets.listed(whole=True, hides_channels=is_older),
+            self._wallets.listed(whole=True),
             tuple(
                 OpenRequest(job.subject.request_id, job.subject.wallet.wallet_id, job.state)
                 for job in jobs[:MAX_LISTED]
@@ -200,8 +196,8 @@ class PeopleHandler:
         return tuple(mail.letter.signed for mail in self._replies.get(request_id, {}).values())[:MAX_VOTES]
 
     def send_votes(self, job: Job, addressee: bytes, turn: Turn) -> None:
-        """Send a member the verdicts and replies on a request, unless its release cannot read them."""
-        if self._presence.is_revised(addressee):
+        """Send a member the verdicts and replies on a request, once it has greeted."""
+        if self._presence.has_greeted(addressee):
             turn.send_about(job, Kind.ACTIVITY, addressee, Activity((self.votes(job),), more=False))
 
     def send_replies(self, request_id: bytes, asker: bytes, turn: Turn) -> None:
@@ -211,7 +207,7 @@ class PeopleHandler:
         job, trace = self._jobs.whole.get(request_id), self._jobs.trace(request_id)
         if job is not None and (asker == job.client or self._roster.person(asker) is not None):
             self.send_votes(job, asker, turn)
-        elif trace is not None and asker == trace.client and self._presence.is_revised(asker):
+        elif trace is not None and asker == trace.client and self._presence.has_greeted(asker):
             entry = ActivityEntry(request_id, None, (), self._signed_replies(request_id), None)
             turn.send_about(trace, Kind.ACTIVITY, asker, Activity((entry,), more=False))
 
@@ -282,7 +278,6 @@ class PeopleHandler:
             node
             for node in (member.identity for member in job.subject.wallet.charter.members)
             if node not in reply.receipts
-            and not self._presence.cannot_read(node, job.subject)
             and spends.get(node, default_spend_id) == job.subject.spend_id
             and self._presence.online(node, now_ms)
             and now_ms - reply.told_at_ms.get(node, now_ms - REPEAT_MS) >= REPEAT_MS

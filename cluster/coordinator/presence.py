@@ -7,16 +7,8 @@ from dataclasses import dataclass
 from cluster.machine.member_sync import MemberSync
 from cluster.machine.turn import MESSAGE_LIFE_MS
 from cluster.messages.codec import Message
-from cluster.messages.hello import (
-    RESTART_EVERY_MS,
-    is_revised,
-    reads_channel_payments,
-    reads_channel_recovery,
-    reads_channels,
-    reads_revocations,
-)
+from cluster.messages.hello import RESTART_EVERY_MS, reads_revocations
 from cluster.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
-from cluster.requests.subject import Subject
 from cluster.roster.roster import Roster
 
 SILENT_AFTER_MS = 15_000
@@ -96,45 +88,13 @@ class Presence:
         """Note from the header of a peer's `Hello` which kinds of message that peer reads."""
         self._revisions[hello.sender] = hello.session_id
 
-    def is_revised(self, who: bytes) -> bool:
-        """Return True if the peer's latest `Hello` said that it reads `CloseRelay` and `Activity`."""
-        return is_revised(self._revisions.get(who, b""))
-
     def has_greeted(self, who: bytes) -> bool:
         """Return True if the peer has sent a `Hello` since this coordinator started, and is not too old."""
         return who in self._revisions and who not in self._members.unable
 
-    def reads_channels(self, who: bytes) -> bool:
-        """Return True if the peer's latest `Hello` said that it knows channel wallets and their messages."""
-        return reads_channels(self._revisions.get(who, b""))
-
-    def reads_channel_payments(self, who: bytes) -> bool:
-        """Return True if the peer's latest `Hello` said that it knows payments through channels."""
-        return reads_channel_payments(self._revisions.get(who, b""))
-
-    def lacks_channel_payments(self, who: bytes) -> bool:
-        """Return True if the peer has greeted as a release that would report a payment order as invalid."""
-        return who in self._revisions and not self.reads_channel_payments(who)
-
-    def reads_channel_recovery(self, who: bytes) -> bool:
-        """Return True if the peer's latest `Hello` said that it knows the recovery of channels."""
-        return reads_channel_recovery(self._revisions.get(who, b""))
-
-    def lacks_channel_recovery(self, who: bytes) -> bool:
-        """Return True if the peer has greeted as a release without the recovery of channels."""
-        return who in self._revisions and not self.reads_channel_recovery(who)
-
     def reads_revocations(self, who: bytes) -> bool:
         """Return True if the peer's latest `Hello` said that it takes proofs of revocations."""
         return reads_revocations(self._revisions.get(who, b""))
-
-    def cannot_read(self, who: bytes, subject: Subject) -> bool:
-        """Return True if a request pays through channels, and the peer's release is too old for that."""
-        return subject.is_channel_payment and self.lacks_channel_payments(who)
-
-    def lacks_channels(self, who: bytes) -> bool:
-        """Return True if the peer has greeted as a release that would report a channel wallet as invalid."""
-        return who in self._revisions and not self.reads_channels(who)
 
     def hello(self, who: bytes) -> Hello | None:
         """Return the peer's latest `Hello` since it started, or None."""

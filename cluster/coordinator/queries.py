@@ -48,7 +48,7 @@ class QueryHandler:
         """Show a viewer the finished wallets in which it counts, and which nodes are online, but no request."""
         assert isinstance(message.body, StatusQuery)
         header, wallets = message.header, self._keygen.kept
-        listed = wallets.listed(whole=True, hides_channels=self._presence.lacks_channels(header.sender))
+        listed = wallets.listed(whole=True)
         visible = tuple(w for w in listed if self._roster.counts_in(header.sender, w))
         if message.body.want == "wallets":
             turn.reply(message, Kind.OPEN_LIST, OpenList(visible, ()))
@@ -65,10 +65,7 @@ class QueryHandler:
         assert isinstance(message.body, StatusQuery)
         wallets = self._keygen.kept
         if message.body.want == "wallets":
-            is_older = self._presence.lacks_channels(message.header.sender)
-            turn.reply(
-                message, Kind.OPEN_LIST, OpenList(wallets.listed(whole=False, hides_channels=is_older), ())
-            )
+            turn.reply(message, Kind.OPEN_LIST, OpenList(wallets.listed(whole=False), ()))
             self._rebuilding.vouch(message, turn)
             return
         if message.body.want == "wallet":

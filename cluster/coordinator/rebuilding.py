@@ -119,8 +119,6 @@ class RebuildingHandler:
     def vouch(self, question: Message, turn: Turn) -> None:
         """Send a client each node's signed list of wallets and used addresses. If a node's list is stale, ask
         that node for a new one instead.
-
-        A node that runs release 1 of Assent ignores the request for a new list.
         """
         for node, (signed, heard_at_ms) in self._signed_lists.items():
             if turn.now.monotonic_ms - heard_at_ms > FRESH_MS:

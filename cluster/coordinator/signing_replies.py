@@ -78,7 +78,7 @@ class SigningReplies:
     def send_objections(self, job: Job, node: bytes, turn: Turn) -> None:
         """Show a signer the objections to a request ahead of its order, since it may have been offline for them."""
         objections = job.objections(turn.now)
-        if objections is not None and self._presence.is_revised(node):
+        if objections is not None and self._presence.has_greeted(node):
             turn.send_about(job, Kind.ACTIVITY, node, objections)
 
     def reject(self, header: Header, code: str, turn: Turn) -> None:
@@ -111,8 +111,6 @@ class SigningReplies:
         """Send `node` a message about a request, unless the same kind went to it for this session within REPEAT_MS."""
         last = job.said_at_ms.get((kind, node + session_id))
         if last is not None and turn.now.monotonic_ms - last < REPEAT_MS:
-            return
-        if self._presence.cannot_read(node, job.subject):
             return
         job.said_at_ms[(kind, node + session_id)] = turn.now.monotonic_ms
         turn.send_about(job, kind, node, body, session_id=session_id, life_ms=NONCE_LIFE_MS)

@@ -39,7 +39,7 @@ class ActivitySearch:
     """A download of a wallet's `Activity` from each coordinator, page by page.
 
     `entries` are unverified, and `read_activity` checks them. `complete` holds the coordinators that sent their
-    whole list, and `too_old` those whose release has none.
+    whole list, and `too_old` those whose release is too old.
     """
 
     def __init__(self, wallet_id: bytes, question: bytes, coordinators: Iterable[bytes]) -> None:
@@ -64,7 +64,7 @@ class ActivitySearch:
             turn.send_about(topic, Kind.ACTIVITY_QUERY, coordinator, ActivityQuery(after), session_id=after)
 
     def skip(self, coordinator: bytes) -> None:
-        """Stop waiting for a coordinator whose release has no such list."""
+        """Stop waiting for a coordinator whose release is too old."""
         del self._cursors[coordinator]
         self.too_old.add(coordinator)
 

@@ -1,4 +1,4 @@
-"""Delivers a client's `CloseRequest` messages to every coordinator that can read them."""
+"""Delivers a client's `CloseRequest` messages to every coordinator."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ class Closing:
                 )
 
     def skip(self, coordinator: bytes) -> None:
-        """Stop waiting for a coordinator whose release cannot close requests."""
+        """Stop waiting for a coordinator whose release is too old."""
         del self._unconfirmed[coordinator]
 
     def receive(self, message: Message) -> None:

@@ -102,7 +102,7 @@ class Device(ABC):
                 self._clocks.receive(sender, opened.body.clock_ms, now)
             self._verifier.check(opened.header, now.wall_ms)
             has_restarted = self._greetings.heard(opened.header)
-            if has_restarted:  # it no longer knows which messages this device reads
+            if has_restarted:  # it no longer knows this device's revision
                 self._greet(turn, sender)
             self.members.heard(opened.header, now.monotonic_ms)
             self.members.refuse_too_old(sender, turn)

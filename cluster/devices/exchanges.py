@@ -1,7 +1,6 @@
-"""Runs a client's exchanges that coordinators of older releases must not be sent.
+"""Runs a client's closings, activity queries and requests about channels.
 
-They are closings, activity queries and requests about channels. Each starts once a coordinator's `Hello` has shown
-that it reads these messages.
+Each is sent to a coordinator once that has greeted, and never to one whose release is too old.
 """
 
 from __future__ import annotations
@@ -50,13 +49,10 @@ class Exchanges:
         self._until_ms = {item: ms for item, ms in self._until_ms.items() if item.awaited and ms > now_ms}
         for exchange in self._until_ms:
             for coordinator in exchange.awaited:
-                revision = self._greetings.revision(coordinator)
-                if revision is None:
-                    silent[coordinator] = None
-                elif isinstance(exchange, HostCall):
-                    exchange.offer(coordinator, revision, turn, again=again)
-                elif self._greetings.is_revised(coordinator):
+                if self._greetings.has_greeted(coordinator):
                     exchange.send(coordinator, turn, again=again)
-                else:
+                elif self._greetings.is_too_old(coordinator):
                     exchange.skip(coordinator)
+                else:
+                    silent[coordinator] = None
         return list(silent)

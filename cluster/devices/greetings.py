@@ -1,8 +1,8 @@
-"""Tracks what each coordinator's `Hello` said about the messages that it can read."""
+"""Tracks which coordinators have greeted a device since they started."""
 
 from __future__ import annotations
 
-from cluster.messages.hello import is_revised, serves_approvers
+from cluster.messages.hello import is_too_old
 from cluster.messages.kinds import Header, Kind
 
 
@@ -27,17 +27,10 @@ class Greetings:
             return True
         return False
 
-    def revision(self, coordinator: bytes) -> bytes | None:
-        """Return the revision with which a coordinator greeted, or None until it has."""
-        header = self._headers.get(coordinator)
-        return None if header is None else header.session_id
+    def is_too_old(self, coordinator: bytes) -> bool:
+        """Return True if a coordinator has greeted as a release that is refused."""
+        return coordinator in self._headers and is_too_old(self._headers[coordinator].session_id)
 
-    def is_revised(self, coordinator: bytes) -> bool | None:
-        """Return whether a coordinator reads `CloseRequest` and `ActivityQuery`, or None until it has greeted."""
-        header = self._headers.get(coordinator)
-        return None if header is None else is_revised(header.session_id)
-
-    def serves_approvers(self, coordinator: bytes) -> bool | None:
-        """Return whether a coordinator relays an approver's wallet requests, or None until it has greeted."""
-        header = self._headers.get(coordinator)
-        return None if header is None else serves_approvers(header.session_id)
+    def has_greeted(self, coordinator: bytes) -> bool:
+        """Return True if a coordinator has greeted since it started, and is not too old."""
+        return coordinator in self._headers and not self.is_too_old(coordinator)

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from cluster.machine.turn import MESSAGE_LIFE_MS, Topic, Turn
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import Message
-from cluster.messages.hello import reads_channel_payments, reads_channel_recovery, reads_channels
 from cluster.messages.kinds import Kind
 
 
@@ -15,7 +14,7 @@ from cluster.messages.kinds import Kind
 class HostCall:
     """One request that is safe to repeat, and the unverified reply of each of the `coordinators`.
 
-    Without a `payload`, it only finds out which of them know channels. `older` has those that do not.
+    Without a `payload`, it only finds out which of them greet. `older` has those whose release is too old.
     """
 
     topic: Topic
@@ -24,8 +23,6 @@ class HostCall:
     payload: bytes = b""
     life_ms: int = MESSAGE_LIFE_MS
     kind: Kind = Kind.CHANNEL_REQUEST
-    is_recovery: bool = False
-    """True if only a release that knows the recovery of channels reads the payload."""
     replies: dict[bytes, bytes] = field(default_factory=dict)
     older: set[bytes] = field(default_factory=set)
     _sent: set[bytes] = field(default_factory=set)
@@ -35,12 +32,13 @@ class HostCall:
         """The coordinators that have not answered, and are not known to run an older release."""
         return [key for key in self.coordinators if key not in self.replies and key not in self.older]
 
-    def offer(self, coordinator: bytes, revision: bytes, turn: Turn, *, again: bool) -> None:
-        """Send the request to a coordinator that has greeted with this revision. With `again`, also a second time."""
-        reads = reads_channels if self.kind is Kind.CHANNEL_REQUEST else reads_channel_payments
-        if not (reads_channel_recovery if self.is_recovery else reads)(revision):
-            self.older.add(coordinator)
-        elif not self.payload:
+    def skip(self, coordinator: bytes) -> None:
+        """Stop waiting for a coordinator whose release is too old."""
+        self.older.add(coordinator)
+
+    def send(self, coordinator: bytes, turn: Turn, *, again: bool) -> None:
+        """Send the request to a coordinator that has greeted. With `again`, also a second time."""
+        if not self.payload:
             self.replies[coordinator] = b""
         elif again or coordinator not in self._sent:
             self._sent.add(coordinator)

@@ -179,9 +179,9 @@ class Person(Device):
         return self.freezes.freeze(wallet, wanted_ms, turn), self._end(turn)
 
     def look_at_nodes(self, now: Now, entropy: bytes) -> Step:
-        """Ask which nodes are online. The answer arrives in `nodes`, unless the coordinator's release is older."""
+        """Ask which nodes are online. The answer arrives in `nodes`."""
         turn = self._turn(now, entropy)
-        if self._greetings.serves_approvers(self.coordinator):
+        if self._greetings.has_greeted(self.coordinator):
             self._query("nodes", turn, self.coordinator)
         return self._end(turn)
 
@@ -195,13 +195,13 @@ class Person(Device):
 
     @property
     def relays(self) -> tuple[bytes, ...]:
-        """The coordinators that have greeted, and whose release relays an approver's wallet requests."""
-        return tuple(filter(self._greetings.serves_approvers, self._turning.all))
+        """The coordinators that have greeted, and so relay an approver's wallet requests."""
+        return tuple(filter(self._greetings.has_greeted, self._turning.all))
 
     @property
     def has_older_coordinator(self) -> bool:
-        """True if the current coordinator has greeted, and its release relays no wallet requests."""
-        return self._greetings.serves_approvers(self.coordinator) is False
+        """True if the current coordinator has greeted, and its release is too old."""
+        return self._greetings.is_too_old(self.coordinator)
 
     @property
     def name(self) -> str:
@@ -210,8 +210,8 @@ class Person(Device):
 
     @property
     def is_shown_replies(self) -> bool:
-        """True if the current coordinator's release shows the other approvers' replies to a request."""
-        return bool(self._greetings.is_revised(self.coordinator))
+        """True if the current coordinator has greeted, and so shows the other approvers' replies to a request."""
+        return self._greetings.has_greeted(self.coordinator)
 
     @property
     def is_loaded(self) -> bool:

@@ -22,9 +22,9 @@ class AddressRelay:
         self._known: dict[bytes, SignedAddress] = {}
         self._passed_on_ms: dict[bytes, int] = {}
 
-    def shown_to(self, reader: bytes) -> tuple[SignedAddress, ...]:
-        """Return all statements, unless the reader's release does not know them."""
-        return tuple(self._known.values()) if self._context.versions.reads_channel_recovery(reader) else ()
+    def shown(self) -> tuple[SignedAddress, ...]:
+        """Return all statements."""
+        return tuple(self._known.values())
 
     def take(self, message: Message, group: Group) -> None:
         """Keep what is new in a member's message, and send it to those who lack it. Raise BadMessage if malformed."""
@@ -47,6 +47,6 @@ class AddressRelay:
         return [key for key in keys if self._context.roster.role_of(key) == "node"][:MAX_FELLOWS]
 
     def _send(self, member: bytes) -> None:
-        if shown := self.shown_to(member):
+        if shown := self.shown():
             body = ChannelPayload(encode(Addresses(shown)))
             self._context.turn.send(Kind.CHANNEL_ADDRESSES, member, body, wallet_id=self._wallet_id)

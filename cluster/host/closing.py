@@ -61,11 +61,8 @@ def close_due(hosted: Hosted, talk: Talk) -> Action | None:
 
 
 def closes_by_itself(hosted: Hosted) -> bool:
-    """Return True if the channel must close, and t members are of a release that then signs without a request."""
-    if hosted.reason_to_close is None:
-        return False
-    group, versions = hosted.wallet.group, hosted.wallet.context.versions
-    return sum(map(versions.reads_channel_recovery, group.members)) >= group.t
+    """Return True if the channel must close, so that the members sign without a request."""
+    return hosted.reason_to_close is not None
 
 
 def is_retried(hosted: Hosted, talk: Talk) -> bool:

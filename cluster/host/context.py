@@ -22,20 +22,8 @@ SETTLE_MS = 15_000
 class Versions(Protocol):
     """What the other machines have said that they read."""
 
-    def reads_channels(self, who: bytes) -> bool:
-        """Return True if the machine has greeted as a release that knows channels."""
-
-    def lacks_channel_payments(self, who: bytes) -> bool:
-        """Return True if the machine has greeted as a release without payments through channels."""
-
-    def reads_channel_payments(self, who: bytes) -> bool:
-        """Return True if the machine has greeted as a release that knows payments through channels."""
-
-    def lacks_channel_recovery(self, who: bytes) -> bool:
-        """Return True if the machine has greeted as a release without the recovery of channels."""
-
-    def reads_channel_recovery(self, who: bytes) -> bool:
-        """Return True if the machine has greeted as a release that knows the recovery of channels."""
+    def has_greeted(self, who: bytes) -> bool:
+        """Return True if the machine has greeted, and its release is not too old."""
 
     def reads_revocations(self, who: bytes) -> bool:
         """Return True if the machine has greeted as a release that takes proofs of revocations."""

@@ -6,8 +6,6 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from statistics import median_low
 
-from msgspec.structs import replace
-
 from cluster.channels.reports import Report, Wishes
 from cluster.host.context import Context
 from cluster.host.records import HostRecords
@@ -15,14 +13,12 @@ from cluster.host.troubles import Trouble
 from cluster.machine.turn import Turn
 from lightning.group import Group
 from lightning.log.certificates import check_verdict
-from lightning.log.state import RECOVERY_RULES, Bounds
+from lightning.log.state import Bounds
 from lightning.log.steps import Back, Fact, Verdict
 from lightning.values import Refusal
 from lightning.views import ChannelView
 
 ASLEEP_AFTER_MS = 15_000
-
-_TOO_OLD = "its release of Assent does not know the rules of this wallet's channels; upgrade it"
 
 
 class Members:
@@ -42,12 +38,6 @@ class Members:
     def take_report(self, member: int, report: Report) -> None:
         """Keep a member's report, and those of its verdicts that are valid."""
         before = self._reports.get(member)
-        if self._is_too_old(self._group.members[member]):
-            report = replace(report, trouble=_TOO_OLD)
-        elif report.back is not None and (older := self._older_than_recovery()):
-            report = replace(
-                report, trouble=f"it may have lost records, and comes back once you upgrade {older}"
-            )
         self._reports[member], self._recent = (report, self._context.now_ms), None
         if before is None or before[0].views != report.views:
             self._views.clear()
@@ -75,21 +65,9 @@ class Members:
         context = self._context
         if self._reachable[0] is not context.turn:
             keys, now_ms = enumerate(self._group.members), context.now_ms
-            found = [i for i, key in keys if context.can_reach(key, now_ms) and not self._is_too_old(key)]
+            found = [i for i, key in keys if context.can_reach(key, now_ms)]
             self._reachable = context.turn, found
         return self._reachable[1]
-
-    def _older_than_recovery(self) -> str:
-        """Return the names of the members whose release keeps the log from the rules with `back`."""
-        lacks, keys = self._context.versions.lacks_channel_recovery, enumerate(self._group.members)
-        is_late = self._records.coming_rules >= RECOVERY_RULES
-        return "" if is_late else ", ".join(self.name(i) for i, key in keys if lacks(key))
-
-    def _is_too_old(self, identity: bytes) -> bool:
-        versions, records = self._context.versions, self._records
-        if versions.lacks_channel_payments(identity):
-            return records.is_upgrading
-        return versions.lacks_channel_recovery(identity) and records.coming_rules >= RECOVERY_RULES
 
     def reports(self) -> Mapping[int, Report]:
         """Return the recent reports, by member."""

@@ -83,7 +83,7 @@ class Notekeeper:
             if (hosted := wallet.channels.get(note.channel)) is not None and not hosted.note.address:
                 hosted.amend(address=note.address)
         accounts = self._succession.accounts
-        due = [i for i in self._succession.readers() if _lacks(accounts.get(i) or Hosting(), addresses)]
+        due = [i for i in self._wallet.members.reports() if _lacks(accounts.get(i) or Hosting(), addresses)]
         return partial(self._send, key, due, addresses) if due else None
 
     def _send(self, key: NodeKey, members: list[int], addresses: dict[bytes, str]) -> Job[None]:

@@ -122,12 +122,6 @@ class Succession:
         bodies = Counter(lock[:BODY_SIZE] for lock in locks)
         return sorted(locks, key=lambda lock: -bodies[lock[:BODY_SIZE]])
 
-    def readers(self) -> list[int]:
-        """Return the members that report, and whose release knows new hosts."""
-        wallet = self._wallet
-        reads = wallet.context.versions.reads_channel_recovery
-        return [member for member in wallet.members.reports() if reads(wallet.group.members[member])]
-
     def take_account(self, member: int, account: Hosting) -> bool:
         """Keep a member's account, and store an appointment that it completes. Return False if it is invalid."""
         group = self._wallet.group
@@ -153,7 +147,7 @@ class Succession:
         changed = [member for member in reports if self._is_due(member, reports[member].hosting)]
         due = [
             member
-            for member in (self.readers() if changed else ())
+            for member in (self._wallet.members.reports() if changed else ())
             if member in changed and now_ms - self._asked_ms.get(member, -ASK_EVERY_MS) >= ASK_EVERY_MS
         ]
         return partial(self._read, due) if due else None
@@ -202,7 +196,7 @@ class Succession:
 
     def _take_over(self, appointment: Appointment, own: NodeKey) -> Job[None]:
         """Get the node key. The members hear of the appointment first, so that the old host gets no further entry."""
-        wallet, members = self._wallet, self.readers()
+        wallet, members = self._wallet, list(self._wallet.members.reports())
         group = wallet.group
         answers = yield from wallet.rounds.ask(
             ShowHost(appointment), Hosting, need=len(members), members=members, is_valid=self.take_account

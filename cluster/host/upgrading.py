@@ -3,29 +3,16 @@
 from __future__ import annotations
 
 from cluster.host.hosted import WalletParts
-from cluster.host.troubles import Trouble
-from lightning.log.state import PAYMENT_RULES, RECOVERY_RULES, State
+from lightning.log.state import PAYMENT_RULES, State
 from lightning.log.steps import Upgrade
-from lightning.values import Refusal
-
-_NEEDED_BY = {
-    PAYMENT_RULES: "payments through channels need",
-    RECOVERY_RULES: "a restored or new member of a channel wallet needs",
-}
 
 
 def check_upgradable(wallet: WalletParts, rules: int = PAYMENT_RULES, need: int = 0) -> None:
-    """Raise Refusal unless the log has these rules, or `need` or w members know them and none is known to be older."""
+    """Raise Refusal unless the log has these rules, or `need` or w members have greeted."""
     if wallet.records.coming_rules >= rules:
         return
     versions, members, group = wallet.context.versions, wallet.members, wallet.group
-    knows_rules = (
-        versions.reads_channel_payments if rules == PAYMENT_RULES else versions.reads_channel_recovery
-    )
-    known = [i for i, key in enumerate(group.members) if versions.reads_channels(key)]
-    if older := [members.name(i) for i in known if not knows_rules(group.members[i])]:
-        reason = f"{_NEEDED_BY[rules]} a newer release of Assent; upgrade {', '.join(older)}"
-        raise Refusal(Trouble.OLD_MEMBER, reason)
+    known = [i for i, key in enumerate(group.members) if versions.has_greeted(key)]
     if len(known) < (need := need or group.w):
         raise members.too_few(need, known)
 

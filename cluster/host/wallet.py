@@ -53,21 +53,10 @@ from frost.keys import ThresholdKey
 from lightning.bolt3 import wire_channel_id
 from lightning.group import Group
 from lightning.log.queries import has_uncounted_revocation
-from lightning.log.returning import is_new_to_release_11
-from lightning.log.state import PAYMENT_RULES, State
 from lightning.values import Refusal
 from lightning.wire import messages as wire
 
 _MAX_PASSES = 16
-
-_OLD_CLIENT = Refusal(
-    Trouble.OLD_CLIENT,
-    "the wallet's channels carry payments, which this release cannot read; upgrade Assent here",
-)
-_CLIENT_OF_RELEASE_11 = Refusal(
-    Trouble.OLD_CLIENT,
-    "a member of the wallet was restored or replaced, which this release cannot read; upgrade Assent here",
-)
 
 
 class HostedWallet:
@@ -161,13 +150,7 @@ class HostedWallet:
 
     def answer(self, request: Request, message: Message) -> Status | HostAnswer | None:
         """Carry out a client's request, and return the status. Return None if the client should ask again."""
-        book_bytes, refused, context = 0, None, self.parts.context
-        has_payments = self.parts.records.state.rules >= PAYMENT_RULES
-        if has_payments and context.versions.lacks_channel_payments(message.header.sender):
-            return Status(context.node_id, State(), refused=shown(_OLD_CLIENT))
-        is_older = context.versions.lacks_channel_recovery(message.header.sender)
-        if is_older and is_new_to_release_11(self.parts.records.state):
-            return Status(context.node_id, State(), refused=shown(_CLIENT_OF_RELEASE_11))
+        book_bytes, refused = 0, None
         self._follow_records()
         if isinstance(request.asks, HostAsks):
             return self._recovery.answer(request.asks, message)
@@ -188,10 +171,7 @@ class HostedWallet:
                 return None
             refused = shown(refusal)
         self.run()
-        status, addresses = (
-            status_of(self.parts, self._channels),
-            self.addresses.shown_to(message.header.sender),
-        )
+        status, addresses = status_of(self.parts, self._channels), self.addresses.shown()
         return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses)
 
     def answer_payments(self, asks: PaymentAsks, message: Message) -> None:

@@ -1,6 +1,6 @@
 """Keeps a machine's board of roster changes level with those of its peers, by exchanging inventories.
 
-Nothing is sent while no change has ever been proposed, or to a peer whose release is too old.
+Nothing is sent while no change has ever been proposed and no node is too old, or to a peer whose release is too old.
 """
 
 from __future__ import annotations
@@ -87,6 +87,7 @@ class MemberSync:
             self._peers.pop(sender, None)
         elif header.kind in {Kind.HELLO, Kind.MEMBERS} and (peer is None or peer.boot_id != header.boot_id):
             self._peers[sender] = _Peer(header.boot_id, now_ms)
+            self.older.pop(sender, None)
         elif peer is not None:
             peer.heard_at_ms = now_ms
 
@@ -131,7 +132,7 @@ class MemberSync:
         now_ms, listed = turn.now.monotonic_ms, older()
         for key, peer in self._peers.items():
             is_gone = not self._peers_only_reply and now_ms - peer.heard_at_ms > SILENT_AFTER_MS
-            if is_gone or (peer.inventory is None and self.board.is_empty):
+            if is_gone or (peer.inventory is None and self.board.is_empty and listed == peer.sent_older):
                 continue
             items, inventory = self._catalogue(key)
             differs, state = peer.inventory != inventory, (self.board.version, peer.inventory)
@@ -162,10 +163,6 @@ class MemberSync:
         vote = self.board.votes(proposal_id).get(self.board.me)
         inventories = (self.carried, *(peer.inventory for peer in self._peers.values()))
         return vote is None or any(held_statement(vote) in (inventory or ()) for inventory in inventories)
-
-    def is_able(self, key: bytes) -> bool:
-        """Return True if a peer has shown that its release knows changes of the roster."""
-        return key in self._peers
 
     @property
     def is_carried(self) -> bool:

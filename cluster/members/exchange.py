@@ -9,16 +9,13 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
 from cluster.members.attempt import Said
-from cluster.members.board import Board, Change, Signed
-from cluster.members.epoch import Epoch
+from cluster.members.board import Board, Signed
 from cluster.members.history import id_of
 from cluster.members.quorum import counted_signatures, majority, suffices_with
 from cluster.members.statements import (
     LINK,
     MAX_SERIAL,
     Edits,
-    NodeEdits,
-    NodeProposal,
     Proposal,
     Vote,
     read_statement,
@@ -61,36 +58,26 @@ class Offer:
     statements: tuple[Statement, ...] = ()
 
 
-def catalogue(board: Board, *, with_statements: bool, with_nodes: bool = True) -> dict[Held, Item]:
+def catalogue(board: Board, *, with_statements: bool) -> dict[Held, Item]:
     """Return what a board can offer, in the order in which it must be sent.
 
-    Clients and viewers get only links. A peer of release 6 gets nothing about nodes, which it could not store.
+    Clients and viewers get only links.
     """
     history = board.history
     needed = history.needed_links()
     links = [(key, link) for key, link in history.losers_first() if key in needed]
-    if with_nodes:
-        links += (pair for chain in history.shares.values() for pair in chain.needed_links())
-    else:
-        links = [pair for pair in links if not _follows_node_change(history.epochs[pair[0]])]
+    links += (pair for chain in history.shares.values() for pair in chain.needed_links())
     items: dict[Held, Item] = {_held_link(key, link): link for key, link in links}
     if with_statements:
-        items |= {held_statement(s): s.statement for s in _proposals_and_votes(board, with_nodes=with_nodes)}
-    if with_statements and with_nodes:
+        items |= {held_statement(s): s.statement for s in _proposals_and_votes(board)}
         items |= {Held(said.id[:16], 0, said.id[16:]): said.statement for said in board.dealings.live()}
     return dict(list(items.items())[:MAX_INVENTORY])
 
 
-def _follows_node_change(epoch: Epoch) -> bool:
-    return any(isinstance(earlier.edits, NodeEdits) for earlier in epoch.line())
+def _proposals_and_votes(board: Board) -> Iterator[Signed[Proposal | Vote]]:
 
-
-def _proposals_and_votes(board: Board, *, with_nodes: bool) -> Iterator[Signed[Proposal | Vote]]:
-    def readable(changes: Iterable[Change]) -> Iterator[Change]:
-        return (change for change in changes if with_nodes or not isinstance(change.body, NodeProposal))
-
-    votes = (vote for change in readable(board.open.values()) for vote in board.votes(change.id).values())
-    statements: tuple[Signed[Proposal | Vote], ...] = (*readable(board.proposals.values()), *votes)
+    votes = (vote for change in board.open.values() for vote in board.votes(change.id).values())
+    statements: tuple[Signed[Proposal | Vote], ...] = (*board.proposals.values(), *votes)
     return (signed for signed in statements if board.hears(signed.author))
 
 

@@ -59,31 +59,6 @@ def too_old_text(name: str) -> str:
     return f"{name} runs a release older than 0.12 and is refused: {UPGRADE_ADVICE}"
 
 
-def is_revised(session_id: bytes) -> bool:
-    """Return True if the sender of a Hello with this session id reads the message kinds from 120 on."""
-    return any(session_id)
-
-
-def serves_approvers(session_id: bytes) -> bool:
-    """Return True if the coordinator that greeted with this session id takes an approver's `WalletRelay`."""
-    return int.from_bytes(session_id, "big") >= 4
-
-
-def reads_channels(session_id: bytes) -> bool:
-    """Return True if the sender of a Hello with this session id reads the message kinds from 230 on."""
-    return int.from_bytes(session_id, "big") >= 6
-
-
-def reads_channel_payments(session_id: bytes) -> bool:
-    """Return True if the sender of a Hello with this session id knows payments through channels."""
-    return int.from_bytes(session_id, "big") >= 7
-
-
-def reads_channel_recovery(session_id: bytes) -> bool:
-    """Return True if the sender of a Hello with this session id knows restored members, new members and new hosts."""
-    return int.from_bytes(session_id, "big") >= 8
-
-
 def reads_revocations(session_id: bytes) -> bool:
     """Return True if the sender of a Hello with this session id takes proofs that our commitments are revoked."""
     return int.from_bytes(session_id, "big") >= 9

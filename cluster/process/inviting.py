@@ -15,9 +15,8 @@ __all__ = ["open_invitation"]
 
 
 def open_invitation(sync: MemberSync, links: Links, request: Mapping[str, object]) -> Reply:
-    """Send the request to the coordinator, unless it has not shown that its release can read it."""
+    """Send the request to the coordinator, unless it has not greeted or is too old."""
     is_further = request.get("do") == OpenFurtherInvitation.verb()
     asked = (OpenFurtherInvitation if is_further else OpenInvitation).from_json(request)
     letter = encode((FurtherInvite if is_further else Invite)(asked.secret, asked.inviter_key))
-    is_able = sync.is_able(asked.coordinator)
-    return {"sent": is_able and links.send(asked.coordinator, letter, UNSIGNED)}
+    return {"sent": sync.has_greeted(asked.coordinator) and links.send(asked.coordinator, letter, UNSIGNED)}

@@ -105,14 +105,8 @@ def stored_token(node: DataDir) -> bytes:
     return read_private(path) if path is not None and path.exists() else b""
 
 
-def lent_keys(
-    client: DataDir, public: bytes, on_older_node: Callable[[], None] = lambda: None
-) -> LentKeys | None:
-    """Return an object that signs through the running node, or None if this terminal has not been unlocked.
-
-    A node that still runs release 3 or older cannot sign all that a command needs. Then `on_older_node` is called
-    and None is returned, so that the command asks for the passphrase before it starts.
-    """
+def lent_keys(client: DataDir, public: bytes) -> LentKeys | None:
+    """Return an object that signs through the running node, or None if this terminal has not been unlocked."""
     from cluster.requests.instructions import sign_instruction  # imported late: a node never needs it
 
     node = DataDir(client.root.parent, client.network)
@@ -125,18 +119,6 @@ def lent_keys(
     try:
         sign_instruction(keys, NO_ID, NO_ID, NO_ID)  # authorises nothing, since no cluster has this id
     except (AuthenticationError, StateError):
-        if _lends_transport_key(keys):
-            on_older_node()
-        else:
-            path.unlink(missing_ok=True)
+        path.unlink(missing_ok=True)
         return None
     return keys
-
-
-def _lends_transport_key(keys: LentKeys) -> bool:
-    """Return True if the node accepts the token. Older nodes' errors have no code that would tell."""
-    try:
-        keys.transport()
-    except (AuthenticationError, StateError):
-        return False
-    return True

@@ -50,11 +50,6 @@ def is_back(group: Group, certified: State, member: int, nonce: bytes) -> bool:
     return last is not None and last.nonce == nonce
 
 
-def is_new_to_release_11(state: State) -> bool:
-    """Return True if a state has a field that release 11 cannot read."""
-    return bool(state.returns or state.epoch)
-
-
 def _next_count(group: Group, state: State, member: int) -> int:
     last = last_return(group, state, member)
     return 1 if last is None else last.count + 1

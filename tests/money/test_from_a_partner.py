@@ -209,8 +209,8 @@ def test_an_address_is_new_and_derived_here(partner):
 
 
 def test_beside_an_older_coordinator_the_node_reads_the_chain_itself(partner, monkeypatch):
-    coordinator = partner.world.roster.coordinators[0].identity
-    monkeypatch.setitem(partner.world.node("node0").is_revised, coordinator, False)
+    monkeypatch.setattr("cluster.coordinator.coordinator.REVISION", (7).to_bytes(32))
+    partner.world.run(ms=6_000)
     assert partner(*RENT, fails=7)["error"]["code"] == "upgrade-needed"
     assert partner("balance")["ready_sats"] == 300_000
     assert "upgrade" in partner.said

@@ -30,7 +30,7 @@ def at_home(solo: MovingWorld, monkeypatch: pytest.MonkeyPatch) -> MovingWorld:
         backup=lambda name: call(solo, "home", GetBackup(name)),
     )
     monkeypatch.setattr(successors, "node_beside", lambda client: "home")
-    monkeypatch.setattr(successors, "members_at_node", lambda name: shown(solo, name))
+    monkeypatch.setattr(successors, "known_members", lambda name: shown(solo, name))
     monkeypatch.setattr(successors, "known_board", solo.board)
     monkeypatch.setattr(successors, "Node", lambda name: node)
     monkeypatch.setattr(
@@ -96,7 +96,7 @@ def test_a_broken_node_beside_the_client_is_named_and_stops_nothing(at_home, mon
     def broken(name):
         raise StateError("damaged")
 
-    monkeypatch.setattr(successors, "members_at_node", broken)
+    monkeypatch.setattr(successors, "known_members", broken)
     monkeypatch.setattr(successors, "Node", broken)
     assert at_home(*MOVE, "--exclude", "phone")["done"]
     assert "cannot ask this device's node" in at_home.said and "cannot check" in at_home.said

@@ -52,8 +52,8 @@ def test_a_rejection_that_leaves_no_quorum_says_so(handler, looked):
     at.phone.at("frozen")
 
 
-def test_an_older_coordinator_shows_verdicts_through_its_gateway(handler, monkeypatch):
-    monkeypatch.setattr(Presence, "is_revised", lambda *_: False)
+def test_a_coordinator_that_sends_no_votes_shows_verdicts_through_its_gateway(handler, monkeypatch):
+    monkeypatch.setattr(Presence, "has_greeted", lambda *_: False)
     at = handler()
     ask, others = at.worker.ask, {"others": {"home": "approve"}}
     at.worker.ask = lambda request, **how: others if request["do"] == "others" else ask(request, **how)

@@ -7,6 +7,7 @@ from worlds.world import TestIdentity
 
 from cluster.machine.step import Now
 from cluster.messages.codec import MessageSigner
+from cluster.messages.hello import REVISION
 from cluster.messages.kinds import NO_ID, Kind, PolicyConsent, PolicyRelay, SignedMessage
 from cluster.messages.kinds import Body as MessageBody
 from cluster.node.own_changes import Pending
@@ -138,6 +139,7 @@ class ChangingWorld(PolicedWorld):
             self.seats[to].identity.public,
             body,
             wallet_id=wallet_id,
+            session_id=REVISION if kind is Kind.HELLO else NO_ID,
             expires_at_ms=self.now.wall_ms + 60_000,
         )
 

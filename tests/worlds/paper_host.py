@@ -8,6 +8,7 @@ from worlds import channel_log
 from worlds.homely import PASS
 
 from assent._client.session import ClientSession
+from cluster.channels.host_requests import HostAsks
 from cluster.channels.orders import Refused
 from cluster.channels.requests import (
     BookPiece,
@@ -86,7 +87,7 @@ class PaperHost:
         raise PeerError("no coordinator", code="coordinator-unreachable")
 
     def _call(self, call, *_):
-        if call.is_recovery:  # no coordinator knows of another host
+        if isinstance(decode(call.payload, Request).asks, HostAsks):  # no coordinator knows of another host
             return
         [host] = call.coordinators
         self.addressee = host

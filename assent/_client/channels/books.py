@@ -100,7 +100,7 @@ def check_room(status: Status, count: int) -> None:
 def check_not_lost(link: HostLink, status: Status) -> None:
     """Raise Refused if the members have lost their records, so that no channel could use a new book."""
     charter = link.newest.charter
-    with suppress(PeerError):  # an older host cannot say
+    with suppress(PeerError):  # a silent host fails the next request
         if len(status.troubles) > charter.n - charter.t and (lost := link.ask_about_host(AskHost()).refused):
             raise refusal_error(lost, "no book was dealt")
 

@@ -20,6 +20,7 @@ from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.devices.host_call import HostCall
 from cluster.errors import ClusterError, ConfigError, Misbehaviour, NoQuorum, PeerError, Refused, one_line
 from cluster.machine.turn import MESSAGE_LIFE_MS, Topic
+from cluster.messages.hello import too_old_text
 from cluster.messages.kinds import NO_ID
 from cluster.process.device_connection import ClientConnection, now
 from cluster.roster.roster import CoordinatorEntry, Roster
@@ -71,12 +72,9 @@ def channel_wallet(book: ClientWallets, name: str) -> Proposed:
     return entry
 
 
-def older_coordinator(name: str, lacking: str = "channels") -> PeerError:
-    """Return the error for a coordinator whose release has no channels."""
-    return PeerError(
-        f"coordinator {name} runs a release without {lacking}; upgrade it, restart it, and try again",
-        code="coordinator-too-old",
-    )
+def older_coordinator(name: str) -> PeerError:
+    """Return the error for a coordinator whose release is too old."""
+    return PeerError(too_old_text(f"coordinator {name}"), code="coordinator-too-old")
 
 
 def refusal_error(refusal: HostRefusal, lead: str) -> ClusterError:
@@ -145,17 +143,15 @@ class HostLink:
 
     def _call(self, request: Request, request_id: bytes, life_ms: int) -> bytes:
         """Return the host's reply. If another host has taken over meanwhile, ask that one."""
-        topic, is_recovery = Topic(self.wallet.wallet_id, request_id), isinstance(request.asks, HostAsks)
+        topic = Topic(self.wallet.wallet_id, request_id)
         while True:
             host = self.host()
-            call = HostCall(
-                topic, os.urandom(32), (host.identity,), encode(request), life_ms, is_recovery=is_recovery
-            )
+            call = HostCall(topic, os.urandom(32), (host.identity,), encode(request), life_ms)
             run_call(self.connection, call, self.answer_s, self._has_moved)
             if not self._has_moved():
                 break
         if call.older:
-            raise older_coordinator(host.name, "new hosts for channels" if is_recovery else "channels")
+            raise older_coordinator(host.name)
         if not call.replies:
             raise PeerError(
                 f"coordinator {host.name} did not answer about the channels; check that it runs (`assent run`), and "

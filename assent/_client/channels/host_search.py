@@ -85,7 +85,7 @@ class HostSearch:
         if self._call is not None:
             self._call.end()
         topic, asks = Topic(wallet.wallet_id, NO_ID), encode(Request(AskHost()))
-        self._call = HostCall(topic, os.urandom(32), keys, asks, is_recovery=True)
+        self._call = HostCall(topic, os.urandom(32), keys, asks)
         self._ask_at, self._read = time.monotonic() + _ASK_EVERY_S, set()
         connection.send(connection.client.call_host(self._call, now(), os.urandom(32)))
 

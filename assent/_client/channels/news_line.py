@@ -7,10 +7,10 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from assent._client.channels.host_link import ANSWER_S, run_call
+from assent._client.channels.host_link import ANSWER_S, older_coordinator, run_call
 from assent._client.channels.host_search import HostSearch, known_host
 from assent._client.session import ClientSession
-from cluster.channels.payments import News, PaymentAsks, PaymentRequest, RestoreInvoices
+from cluster.channels.payments import News, PaymentAsks, PaymentRequest
 from cluster.devices.host_call import HostCall
 from cluster.devices.host_news import HostNews
 from cluster.errors import Misbehaviour, PeerError, one_line
@@ -80,11 +80,7 @@ class NewsLine:
     def answer(self, call: HostCall) -> News | None:
         """Return the answer to a call, or None if it has not come. Raise as `ask` does if none can be used."""
         if call.older:
-            raise PeerError(
-                f"coordinator {self.host.name} runs a release that cannot pay or be paid through channels; "
-                "upgrade it, restart it, and try again",
-                code="coordinator-too-old",
-            )
+            raise older_coordinator(self.host.name)
         return self._read(next(iter(call.replies.values()))) if call.replies else None
 
     def silence(self) -> PeerError:
@@ -126,10 +122,7 @@ class NewsLine:
 
     def _call(self, asks: PaymentAsks) -> HostCall:
         topic, payload = Topic(self.wallet.wallet_id, NO_ID), encode(PaymentRequest(asks))
-        hosts, is_recovery = (self.host.identity,), isinstance(asks, RestoreInvoices)
-        return HostCall(
-            topic, os.urandom(32), hosts, payload, kind=Kind.CHANNEL_PAYMENTS, is_recovery=is_recovery
-        )
+        return HostCall(topic, os.urandom(32), (self.host.identity,), payload, kind=Kind.CHANNEL_PAYMENTS)
 
     def _read(self, payload: bytes) -> News:
         try:

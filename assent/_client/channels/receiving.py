@@ -112,6 +112,6 @@ def _ask(wallet: SyncedWallet, line: NewsLine, hashes: tuple[bytes, ...]) -> Non
     if news.refused is not None:
         raise refusal_error(news.refused, "the host does not show the invoices")
     if (forgotten := forgotten_invoices(wallet.ledger, [news])) is not None:
-        with suppress(PeerError):  # a host of an older release cannot take them
+        with suppress(PeerError):  # what was paid is stored all the same
             line.ask(forgotten)
     store_paid(wallet.ledger, line.take())

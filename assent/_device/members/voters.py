@@ -290,7 +290,7 @@ class UnservedVoter(ApproverVoter):
         """Exchange changes and votes with the roster's coordinators, if the first answers promptly."""
         with suppress(PeerError):
             if self.connection.wait(
-                lambda: self._person.members.is_able(self._person.coordinator), _PROMPT_S
+                lambda: self._person.members.has_greeted(self._person.coordinator), _PROMPT_S
             ):
                 super().catch_up()
 

@@ -108,7 +108,7 @@ class _Owner:
         self._call, self._party = call, party
         self._keys: ConnectionKeys | None = None
         if call.passphrase.asks and not needs_passphrase:
-            self._keys = terminal_keys(call, party)
+            self._keys = terminal_keys(party)
         is_typed = call.passphrase.asks and sys.stdin.isatty()
         asks_if_unlocked = may_ask and not call.output.as_json and is_started_by_hand()
         self.is_present = is_typed and (self._keys is None or asks_if_unlocked)

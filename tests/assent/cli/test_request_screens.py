@@ -18,8 +18,6 @@ from assent.cli.request_rows import after_rejection, approval_rows
 from cluster.admin.node_queries import NodeQueries
 from cluster.admin.pending import Approvals
 from cluster.admin.request_details import approvals_at_approver, approvals_at_node
-from cluster.coordinator.presence import Presence
-from cluster.devices.greetings import Greetings
 from cluster.node.owner_commands import Answer
 from cluster.requests.notes import write_note
 from cluster.requests.subject import request_number
@@ -185,17 +183,6 @@ def test_nobody_is_missing_from_a_signed_request():
     assert company.signed()
     approvals = seen_by(company, "bob")
     assert {"ann", "bob"} <= set(approvals.approved) and not approvals.missing
-
-
-def test_what_an_older_coordinator_does_not_show_is_unknown_and_not_missing(monkeypatch):
-    monkeypatch.setattr(Presence, "is_revised", lambda *_: False)
-    monkeypatch.setattr(Greetings, "is_revised", lambda *_: False)
-    company = Company()
-    company.says("ann")
-    at_node, at_bob = seen_by_node(company), seen_by(company, "bob")
-    assert (at_node.approved, at_node.unknown) == (["ann"], ["node1", "node2"])
-    assert (at_bob.missing, at_bob.unknown) == (["node0", "node1", "node2", "bob"], ["ann", "eve", "tom"])
-    assert seen_by(company, "ann").approved == ["ann"]
 
 
 @pytest.mark.parametrize(("name", "ends_it"), [("bob", True), ("eve", False)])

@@ -189,7 +189,7 @@ def told_beside(monkeypatch, node_status, shown=lambda node: None):
     monkeypatch.setattr(members, "_ASK_ALARMS_EVERY_S", 0)
     monkeypatch.setattr(members, "node_beside", lambda _: SimpleNamespace(control_socket=None))
     monkeypatch.setattr(members, "process_at", lambda _: 1)
-    monkeypatch.setattr(members, "members_at_node", shown)
+    monkeypatch.setattr(members, "known_members", shown)
     monkeypatch.setattr(members, "Node", lambda _: SimpleNamespace(status=node_status))
     for _ in range(3):
         with suppress(PeerError):

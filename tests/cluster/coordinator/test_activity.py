@@ -24,13 +24,12 @@ class Office(World):
 
     clients = ("client", "other")
 
-    def __init__(self, *older: str) -> None:
+    def __init__(self) -> None:
         decisions = {None: Decision.ASK, True: Decision.APPROVE, False: Decision.REFUSE}
         super().__init__(
             judges=lambda name: ScriptedJudge(name, lambda _, said: decisions[said]),
             people={"ann": ("treasurer",), "ben": ("treasurer",)},
         )
-        run_older(self, *older)
         self.wallet = self.make_wallet()
 
     def ask(self, label: str = "rent", *approving: str) -> SigningView:
@@ -208,19 +207,11 @@ def test_forged_misplaced_and_outdated_votes_are_dropped() -> None:
 
 
 def test_an_older_coordinator_is_not_asked() -> None:
-    world = Office("coord")
-    world.ask()
+    world = Office()
+    run_older(world, "coord")
+    world.restart("other")
     search = world.search()
     assert (len(search.too_old), search.complete) == (1, set())
-
-
-def test_older_members_are_sent_no_votes() -> None:
-    world = Office("node2", "client", "ben")
-    view = world.ask()
-    for name in ("ann", "ben"):
-        world.says(name, view.subject.request_id, True)
-    world.run(ms=3_000)
-    assert (len(world.decisions_at("node0", view)), world.decisions_at("node2", view)) == (3, {})
 
 
 def test_a_clients_verdicts_include_the_approvers_replies() -> None:

@@ -18,7 +18,7 @@ from cluster.devices.client import REQUEST_LIFE_MS
 from cluster.devices.client_views import SigningView
 from cluster.machine.turn import Turn
 from cluster.messages.codec import MessageSigner, encode, header_of, open_message, seal_message
-from cluster.messages.hello import RESTART_EVERY_MS
+from cluster.messages.hello import RESTART_EVERY_MS, REVISION
 from cluster.messages.kinds import (
     NO_ID,
     Body,
@@ -282,7 +282,9 @@ def test_a_coordinator_that_always_starts_is_not_told_everything_each_time() -> 
 
     def told(life: int) -> bool:
         message_signer = MessageSigner(coordinator, world.roster.cluster_id, bytes([life]) * 16)
-        hello = message_signer.send(Kind.HELLO, node, greeting, expires_at_ms=world.now.wall_ms + 1_000)
+        hello = message_signer.send(
+            Kind.HELLO, node, greeting, session_id=REVISION, expires_at_ms=world.now.wall_ms + 1_000
+        )
         said = len(world.seats["node1"].said)
         world.deliver(Envelope("coord", "node1", hello.letter, hello.signature))
         return any(header_of(one.letter).kind is Kind.HELD_LIST for one in world.seats["node1"].said[said:])

@@ -6,7 +6,6 @@ import pytest
 from msgspec.structs import replace
 from worlds.company import Company
 from worlds.evil import EvilCoordinator, signed_by
-from worlds.older_release import run_older
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 from worlds.twins import unlike
@@ -34,9 +33,8 @@ class TwoClients(PolicedWorld):
 class Waiting:
     """A 2-of-3 cluster in which every node asks its owner about one request."""
 
-    def __init__(self, *, older: tuple[str, ...] = (), **options) -> None:
+    def __init__(self, **options) -> None:
         self.world = TwoClients(ASKS, **options)
-        run_older(self.world, *older)
         self.wallet = self.world.make_wallet()
         self.psbt = payment(self.wallet)
         self.view = self.world.request(self.wallet, self.psbt)
@@ -335,18 +333,6 @@ def test_a_partial_signature_stays_charged_and_a_late_one_completes_nothing() ->
     second = world.request(wallet, payment(wallet, script=STRANGER, amount_sats=30_000, label="second"))
     assert world.run(lambda: not second.open)
     assert second.state == "refused"
-
-
-@pytest.mark.parametrize(("older", "still_asking"), [("coord", 3), ("node2", 1)])
-def test_beside_an_older_machine_the_request_expires_without_a_complaint(
-    older: str, still_asking: int
-) -> None:
-    waiting = Waiting(older=(older,))
-    waiting.close()
-    waiting.world.run(ms=20_000)
-    assert (len(waiting.asking()), complaints(waiting.world)) == (still_asking, {})
-    waiting.world.advance(24 * 3_600_000)
-    assert waiting.asking() == []
 
 
 def test_a_flood_of_closes_reaches_a_node_slowly() -> None:

@@ -38,16 +38,17 @@ def test_a_person_reads_wallet_and_request_alone() -> None:
     assert company.world.person("ann").wallets.keys() == ann.wallets.keys()
 
 
-@pytest.mark.parametrize("revision", [3, 4])
+@pytest.mark.parametrize("revision", [7, 8])
 def test_a_person_sends_wallet_requests_only_to_a_coordinator_that_takes_them(revision, monkeypatch) -> None:
+    world = Company().world
     monkeypatch.setattr("cluster.coordinator.coordinator.REVISION", revision.to_bytes(32, "big"))
-    company = Company()
-    company.says("ann")
-    world, ann = company.world, company.world.person("ann")
+    world.restart("ann")
+    world.run(ms=1_000)
+    ann = world.person("ann")
     world.perform("ann", ann.call_service(b"a request", world.now, world.entropy())[1])
     world.perform("ann", ann.look_at_nodes(world.now, world.entropy()))
     world.run(ms=1_000)
-    expected = (1, 3) if revision == 4 else (0, 0)
+    expected = (1, 3) if revision == 8 else (0, 0)
     assert (len(world.coordinator.wallet_requests.take_new()), len(ann.nodes)) == expected
 
 

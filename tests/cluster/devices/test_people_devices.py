@@ -15,6 +15,7 @@ from cluster.coordinator.people import MAX_REPLIES
 from cluster.devices.client_views import SigningView
 from cluster.devices.person import MAX_INDEX, Person
 from cluster.messages.codec import MessageSigner, encode, open_message, seal_message
+from cluster.messages.hello import REVISION
 from cluster.messages.kinds import (
     NO_ID,
     PROTOCOL_VERSION,
@@ -66,6 +67,7 @@ class Stage:
             body,
             wallet_id=wallet_id,
             request_id=request_id,
+            session_id=REVISION if kind is Kind.HELLO else NO_ID,
             expires_at_ms=world.now.wall_ms + 60_000,
         )
         sender = world.seats["coord"].identity.public

@@ -2,37 +2,19 @@
 
 import pytest
 from msgspec.structs import replace
-from worlds.channel_members import HOST, made
+from worlds.channel_members import made
 from worlds.channel_returns import longer, roll_back
 from worlds.channels import Cluster
 
 from cluster.channels.handover import PastPage
-from cluster.channels.payments import AskInvoices
 from cluster.channels.requests import Phase
-from cluster.host.troubles import Trouble
-from cluster.messages.codec import seal_message
-from cluster.messages.kinds import PROTOCOL_VERSION, Hello, Kind
-from cluster.wallets.scheme_table import SCHEMES
 from lightning.log.steps import Back, Take
 from lightning.views import Ending
 
 pytestmark = pytest.mark.slow
 
-RELEASE_11 = (7).to_bytes(32)
-
 
 class Restoring(Cluster):
-    """The nodes in `older` greet the host as release 11."""
-
-    older = ()
-
-    def deliver(self, envelope):
-        if envelope.kind is Kind.HELLO and envelope.sender in self.older:
-            hello, identity = self._open(envelope), self.seats[envelope.sender].identity
-            signed = seal_message(replace(hello.header, session_id=RELEASE_11), hello.body, identity)
-            envelope.letter, envelope.signature = signed.letter, signed.signature
-        super().deliver(envelope)
-
     @property
     def records(self):
         return self.hosted().parts.records
@@ -110,33 +92,6 @@ def test_where_all_members_are_needed_the_channels_close_with_the_peer_and_new_o
     cluster.cut()
     cluster.accept().exchange()
     assert cluster.shown().trouble is None and not cluster.channel.must_close
-
-
-@longer
-def test_the_log_is_upgraded_only_for_a_return_and_only_when_no_member_is_older():
-    cluster = Restoring(3, 4).accept()
-    cluster.older = ("node0",)
-    cluster.restart("node0")
-    cluster.run(ms=8_000)
-    cluster.restore("node3")
-    cluster.run(ms=20_000)
-    assert cluster.records.state.rules == 1 and dict(cluster.status().troubles)[3].endswith("upgrade node0")
-    hello = Hello(PROTOCOL_VERSION, SCHEMES, cluster.roster_digest, 0, bytes(32), cluster.now.wall_ms, ())
-    signed, key = (
-        cluster.signed("client", Kind.HELLO, HOST, hello, session_id=RELEASE_11),
-        cluster.seats["client"],
-    )
-    cluster.coordinator.receive(
-        key.identity.public, signed.letter, signed.signature, cluster.now, cluster.entropy()
-    )
-    assert cluster.status().refused is None
-
-    cluster.older = ()
-    cluster.restart("node0")
-    cluster.wait_until_back("node3")
-    status = cluster.status()
-    assert status.refused.tag == Trouble.OLD_CLIENT and not status.state.returns
-    assert cluster.ask_news(AskInvoices((bytes(32),))).refused is None
 
 
 def test_a_restored_member_gets_the_old_htlc_outputs_but_not_those_that_one_member_makes_up():

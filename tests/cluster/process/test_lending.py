@@ -12,8 +12,6 @@ from worlds.homely import Home
 from worlds.policed import FRIENDS
 
 from assent.node import Node
-from cluster.admin import sessions
-from cluster.messages.kinds import Kind
 from cluster.process import lending, shells
 from cluster.process.shells import is_shell_running
 from cluster.storage.datadir import DataDir
@@ -55,22 +53,18 @@ def test_storing_a_token_deletes_only_expired_tokens(tmp_path: Path) -> None:
     assert set(tmp_path.iterdir()) == {recent, new, other}
 
 
-def test_an_older_node_means_the_passphrase_but_keeps_the_token(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_a_token_that_the_node_refuses_is_deleted(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(tmp_path)
-    home, token, older = Home.make(tmp_path, FRIENDS), tmp_path / "token", []
+    home, token = Home.make(tmp_path, FRIENDS), tmp_path / "token"
     monkeypatch.setattr(lending, "token_file", lambda _: token)
     client, keys = DataDir(home.datadir.root / "client", "regtest"), home.world.keys
 
     def lent() -> lending.LentKeys | None:
-        return lending.lent_keys(client, keys["client"].identity().public, lambda: older.append(True))
+        return lending.lent_keys(client, keys["client"].identity().public)
 
     with home.running():
         Node(home.datadir).unlock(b"t" * 32, 60_000, keys["node0"].identity().sign)
         lending.store_token(token, b"t" * 32)
         assert lent() is not None
-        monkeypatch.setattr(sessions, "SIGNABLE_KINDS", {Kind.HELLO, Kind.REQUEST})
-        assert (lent(), older, token.exists()) == (None, [True], True)
         Node(home.datadir).lock()
-        assert (lent(), older, token.exists()) == (None, [True], False)
+        assert (lent(), token.exists()) == (None, False)

@@ -13,6 +13,7 @@ from worlds.wire import Envelope
 
 from assent.cli.commands import run
 from cluster.messages.codec import MessageSigner, encode, open_message
+from cluster.messages.hello import REVISION
 from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, PolicyRelay, Status
 from cluster.process.party import active_policies, opened
 from cluster.records.journal import WalletRecord
@@ -74,7 +75,7 @@ def told(company: Company, kind: Kind, body: Status | Hello) -> None:
     coord, ann = world.seats["coord"].identity, world.seats["ann"].identity.public
     message_signer = MessageSigner(coord, world.roster.cluster_id, world.entropy()[:16])
     signed = message_signer.send(
-        kind, ann, body, request_id=request_id, expires_at_ms=world.now.wall_ms + 60_000
+        kind, ann, body, request_id=request_id, session_id=REVISION, expires_at_ms=world.now.wall_ms + 60_000
     )
     step = world.person("ann").receive(
         coord.public, signed.letter, signed.signature, world.now, world.entropy()

@@ -11,6 +11,7 @@ from worlds.spends import payment
 from worlds.world import ScriptedJudge, TestIdentity, World
 
 from cluster.messages.codec import BadMessage, encode
+from cluster.messages.hello import REVISION
 from cluster.messages.kinds import (
     NO_ID,
     Busy,
@@ -307,7 +308,9 @@ def test_messages_for_others_and_of_other_clusters_are_complaints() -> None:
         "letter-cluster": other.send(Kind.HELLO, me, hello, expires_at_ms=later),
         "letter-addressee": evil.message_signer.send(Kind.HELLO, NO_ID, hello, expires_at_ms=later),
         "letter-role": evil.message_signer.send(Kind.GONE, me, Gone("x"), expires_at_ms=later),
-        "version-mismatch": evil.message_signer.send(Kind.HELLO, me, hello, expires_at_ms=later),
+        "version-mismatch": evil.message_signer.send(
+            Kind.HELLO, me, hello, session_id=REVISION, expires_at_ms=later
+        ),
     }
     for code, signed in messages.items():
         assert evil.hand_over("node0", signed) == []

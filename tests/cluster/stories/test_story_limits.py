@@ -15,6 +15,7 @@ from assent.cli.output import foreign
 from cluster.coordinator import keygens
 from cluster.coordinator.quorum import Candidate, choose, choose_exact
 from cluster.messages.codec import MessageSigner, encode
+from cluster.messages.hello import REVISION
 from cluster.messages.kinds import Decision, Hello, Kind
 from cluster.node import tickets, wallet_proposals
 from cluster.node.owner_commands import Answer, NothingToAnswer
@@ -256,7 +257,7 @@ def test_a_node_that_restarts_all_the_time_does_not_make_the_coordinator_shout()
     for i in range(200):
         message_signer = MessageSigner(seat.identity, world.roster.cluster_id, i.to_bytes(16, "big"))
         signed = message_signer.send(
-            Kind.HELLO, coord.identity.public, hello, expires_at_ms=world.now.wall_ms + 1
+            Kind.HELLO, coord.identity.public, hello, session_id=REVISION, expires_at_ms=world.now.wall_ms + 1
         )
         world.deliver(Envelope("node0", "coord", signed.letter, signed.signature))
     assert len(coord.said) - before <= 200 + 40
