@@ -2,36 +2,9 @@
 import { button, card, details, el, facts, folded, notice } from "../dom.mjs";
 import { has, t } from "../text.mjs";
 import { day, length, names, short } from "../words.mjs";
-import { approvers, labelOf, quantity, tierTitle } from "./limit-words.mjs";
+import { consenters, differences } from "./differences.mjs";
 import { ownChanges } from "./proposal.mjs";
 import { bullets, technical } from "./technical.mjs";
-
-function limitChange({ tier, before, after }) {
-  const fromTo = (key) => ({ from: quantity(before, before[key]), to: quantity(after, after[key]) });
-  return el("li", {},
-    el("h2", {}, tierTitle(tier)), el("p", { class: "soft" }, labelOf(after)), el("p", { class: "from-to" }, t("rules.from-to", fromTo("limit"))),
-    after.part !== null && el("p", { class: "soft" }, t("rules.part", fromTo("part"))));
-}
-
-// The keys of the ready policies have names. The values, and any other difference, stay in the node's words.
-function difference({ path, text }) {
-  const [, tier, key = path] = path.match(/^tiers\.(.+)\.when\.(\w+)$/) ?? [];
-  const start = tier ? `tier \`${tier}\`: ${key} ` : `\`${key}\`: `;
-  if (!has(`rules.key.${key}`) || !text.startsWith(start)) return technical(text);
-  return [tier && el("p", { class: "soft" }, tierTitle(tier)), t(`rules.key.${key}`, { change: technical(text.slice(start.length)) })];
-}
-
-// Show a reply of `review-policy`. Loosening differences come first, so that tightening ones cannot hide them.
-export function differences({ limits, others }) {
-  const sorted = others.toSorted((one, other) => (other.direction === "looser") - (one.direction === "looser"));
-  return [
-    limits.length > 0 && card(el("ul", { class: "list" }, limits.map(limitChange))),
-    others.length > 0 && card(el("ul", { class: "changes" }, sorted.map((one) =>
-      el("li", { class: one.direction }, el("b", {}, t(`rules.way.${one.direction}`)), difference(one))))),
-  ];
-}
-
-export const consenters = ({ owners, people }) => [...owners.map((name) => t("rules.owner-of", { name })), ...approvers(people)];
 
 const waits = ({ direction }) => ["looser", "both"].includes(direction);
 

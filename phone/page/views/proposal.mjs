@@ -3,7 +3,7 @@ import { banner, button, card, details, el, facts, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { length, names } from "../words.mjs";
 import { keep } from "./backup.mjs";
-import { consenters, differences } from "./policy.mjs";
+import { consenters, differences } from "./differences.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
 
 // The home view's banner for a new wallet, a backup to save, or a change of rules.
