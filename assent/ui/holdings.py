@@ -21,9 +21,9 @@ from cluster.admin.overruled import reported
 from cluster.admin.refusals import OwnView
 from cluster.errors import ClusterError, PeerError
 from cluster.messages.codec import encode
-from cluster.phone.alarms import StoredAlarms
 from cluster.phone.first_device import OverviewRecord, overview_facts, payment_facts
 from cluster.phone.known_channels import KnownChannels
+from cluster.phone.stored_alarms import StoredAlarms
 from cluster.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.requests.phone_requests import MAX_HISTORY
 from cluster.requests.wallet_payloads import (

@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
 from cluster.errors import ClusterError, PeerError
 from cluster.messages.codec import decode, encode
 from cluster.phone.host import Journal, PhoneHost
-from cluster.phone.node import PhoneNode
-from cluster.phone.person import PhonePerson
 from cluster.requests.phone_requests import (
     MAX_HISTORY,
     GetBalance,
@@ -31,6 +30,10 @@ from cluster.requests.wallet_payloads import (
     TransactionShown,
 )
 from cluster.wallets.wallet import Wallet
+
+if TYPE_CHECKING:  # the dashboard imports this module, and runs neither
+    from cluster.phone.node import PhoneNode
+    from cluster.phone.person import PhonePerson
 
 __all__ = [
     "Facts",

@@ -117,7 +117,7 @@ def forms() -> Answers:
     from cluster.admin.payment_links import payment_link
     from cluster.admin.pending import Payment
     from cluster.admin.refusals import Overruled, Transfer
-    from cluster.phone.alarms import AlarmsRecord, msgpack
+    from cluster.phone.stored_alarms import AlarmsRecord, msgpack
     from policy.explaining.asking import asked_because
 
     yield "a link to pay", payment_link("bcrt1q", "٥٠٠\u202f000 sat", "café & co")
