@@ -7,7 +7,6 @@ from dataclasses import dataclass
 
 from assent._client.addresses import process_address
 from assent._client.boards import known_board
-from assent.ui import acts
 from assent.ui.node_seat import NodeSeat
 from assent.ui.notes import Notes
 from assent.ui.own_service import OwnService
@@ -21,6 +20,7 @@ from cluster.errors import ClusterError
 from cluster.members.thefts import deposit_warning
 from cluster.phone.own_payments import OwnPayments
 from cluster.phone.typed import Typed
+from cluster.phone.wallet_acts import PaymentLink, ReadPayee
 from cluster.requests.wallet_payloads import AddressTaken, GetToken, LabelAddress, TakeAddress, Token
 from cluster.storage.datadir import DataDir
 
@@ -63,7 +63,7 @@ class Addresses:
             "qr": rows,
         }
 
-    def link(self, act: acts.PaymentLink) -> Facts:
+    def link(self, act: PaymentLink) -> Facts:
         """Return a BIP 21 link, and store its label on the address so that the history shows it."""
         address = str(self.shown(GetAddress(act.wallet, act.index))["address"])
         link, is_stored = payment_link(address, act.amount, act.label), False
@@ -73,12 +73,10 @@ class Addresses:
                 is_stored = True
         return {**link, "is_label_stored": is_stored}
 
-    def read_payee(self, act: acts.ReadPayee) -> Facts:
+    def read_payee(self, act: ReadPayee) -> Facts:
         """Return what an address, link or invoice says. Its name and note are the payee's own words."""
         typed = Typed.payee(act.to, self.service.wallet(act.wallet).public.network)
-        facts = {"to": typed.to, "sats": typed.sats or None, "name": typed.name, "note": typed.note}
-        has_paid = self._known(act.wallet, typed.script).has_paid
-        return {**facts, "is_invoice": typed.is_invoice, "is_first": not has_paid}
+        return typed.payee_facts(has_paid=self._known(act.wallet, typed.script).has_paid)
 
     def payees(self, name: str) -> Facts:
         """Return the addresses that the owner paid from the dashboard, and those in this device's own policy."""
@@ -87,7 +85,7 @@ class Addresses:
         listed = [payee for payee in self._known(name, b"").listed if payee["to"] not in seen]
         return {"payees": [*paid, *listed][:MAX_PAYEES]}
 
-    def _label(self, act: acts.PaymentLink, address: str, label: str) -> None:
+    def _label(self, act: PaymentLink, address: str, label: str) -> None:
         if isinstance(self.service, OwnService):
             self.service.label_address(act.wallet, address, label)
         else:

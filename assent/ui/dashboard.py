@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import hashlib
 import time
 from contextlib import suppress
@@ -30,6 +31,7 @@ from assent.ui.treasurer import Treasurer
 from cluster.admin.requests import GetAddress
 from cluster.errors import ClusterError, ConfigError
 from cluster.inputs.forms import error_reply
+from cluster.phone import wallet_acts
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.storage.datadir import DataDir
@@ -38,8 +40,14 @@ from cluster.wallets.channel_wallet import meant
 __all__ = ["Dashboard"]
 
 _DAY_S = 86_400
-_Sending = acts.Draft | acts.GetFees | acts.DraftBump | acts.DraftCancel | acts.Pay
-_AboutAddresses = acts.Ask | acts.NewAddress | acts.PaymentLink | acts.ReadPayee | acts.GetPayees
+_Sending = wallet_acts.AboutDrafts | acts.Pay
+_AboutAddresses = (
+    acts.Ask
+    | wallet_acts.NewAddress
+    | wallet_acts.PaymentLink
+    | wallet_acts.ReadPayee
+    | wallet_acts.GetPayees
+)
 
 
 class ActFailed(Event, frozen=True):
@@ -92,7 +100,7 @@ class Dashboard:
         """Answer a call of the page with its `reply`, or with an `error` and its `code`."""
         name = "a request"
         try:
-            act = acts.read_act(body)
+            act = wallet_acts.read_act(body, acts.Act)
             name = str(body["act"])
             return {"reply": self._answer(act)}
         except ClusterError as error:
@@ -124,7 +132,7 @@ class Dashboard:
                 return self._seat.ask(request, self._passphrases.use(secret) if secret else None)
         if self._treasurer is not None:
             self._treasurer.require_unlocked()  # also for what is cached
-        if isinstance(act, acts.AboutInvoices):
+        if isinstance(act, wallet_acts.AboutInvoices):
             return self._use_invoice(act)
         if isinstance(act, _Sending):
             return self._send(act)
@@ -133,25 +141,17 @@ class Dashboard:
     def _send(self, act: _Sending) -> Facts:
         if not self._may_send:
             raise not_allowed()
-        match act:
-            case acts.Draft():
-                return self._paying.draft(act)
-            case acts.GetFees():
-                return self._paying.fees(act)
-            case acts.DraftBump():
-                return self._paying.draft_bump(act.wallet, act.payment)
-            case acts.DraftCancel():
-                return self._paying.draft_cancel(act.wallet, act.payment)
-            case acts.Pay():
-                self._confirming.append(act.spend)
-                try:
-                    paying = self._invoices if self._invoices.has_quote(act.spend) else self._paying
-                    return paying.pay(act.spend, self._passphrases.use(act.secret))
-                finally:
-                    self._confirming.remove(act.spend)
+        if not isinstance(act, acts.Pay):
+            return asyncio.run(self._paying.answer(act))
+        self._confirming.append(act.spend)
+        try:
+            paying = self._invoices if self._invoices.has_quote(act.spend) else self._paying
+            return paying.pay(act.spend, self._passphrases.use(act.secret))
+        finally:
+            self._confirming.remove(act.spend)
 
-    def _use_invoice(self, act: acts.AboutInvoices) -> Facts:
-        if isinstance(act, acts.QuoteInvoice | acts.MakeInvoice) and not self._may_send:
+    def _use_invoice(self, act: wallet_acts.AboutInvoices) -> Facts:
+        if isinstance(act, wallet_acts.QuoteInvoice | wallet_acts.MakeInvoice) and not self._may_send:
             raise not_allowed()
         return self._invoices.answer(act)
 
@@ -161,29 +161,29 @@ class Dashboard:
         match act:
             case acts.Ask():
                 return self._addresses.shown(GetAddress.from_json(act.request))
-            case acts.NewAddress():
+            case wallet_acts.NewAddress():
                 return self._addresses.new(act.wallet)
-            case acts.PaymentLink():
+            case wallet_acts.PaymentLink():
                 return self._addresses.link(act)
-            case acts.ReadPayee():
+            case wallet_acts.ReadPayee():
                 return self._addresses.read_payee(act)
-            case acts.GetPayees():
+            case wallet_acts.GetPayees():
                 return self._addresses.payees(act.wallet)
 
     def _read(self, act: acts.Act) -> Facts:
         holdings = self._holdings
         match act:
-            case acts.GetHoldings():
+            case wallet_acts.GetHoldings():
                 return holdings.overview(act.wallet, fresh=act.fresh)
-            case acts.GetPayment():
+            case wallet_acts.GetPayment():
                 return holdings.payment(act.wallet, act.payment)
-            case acts.GetPrice():
+            case wallet_acts.GetPrice():
                 return holdings.price(fresh=act.fresh)
-            case acts.ListChannels():
+            case wallet_acts.ListChannels():
                 return holdings.channels(act.wallet, fresh=act.fresh)
-            case acts.GetAlarms():
+            case wallet_acts.GetAlarms():
                 return holdings.alarms()
-            case acts.DismissAlarm():
+            case wallet_acts.DismissAlarm():
                 return holdings.dismiss(act.id)
             case acts.GetHistory(name):
                 return self._history.page(

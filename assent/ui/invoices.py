@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 from dataclasses import dataclass
 
-from assent.ui import acts
 from assent.ui.passphrase import Owner
 from assent.ui.seats import Facts
 from assent.ui.services import Service
 from cluster.phone.invoices import InvoiceActs
+from cluster.phone.wallet_acts import AboutInvoices
 from cluster.requests.phone_requests import Wanted, Wish, expect
 
 __all__ = ["Invoices"]
@@ -31,20 +31,9 @@ class Invoices:
         self._service = service
         self._acts = InvoiceActs(lambda name: service.wallet(name).public.network, _Asking(service))
 
-    def answer(self, act: acts.AboutInvoices) -> Facts:
+    def answer(self, act: AboutInvoices) -> Facts:
         """Answer an act that needs no passphrase."""
-        match act:
-            case acts.GetLightning():
-                answer = self._acts.overview(act.wallet, fresh=act.fresh)
-            case acts.QuoteInvoice():
-                answer = self._acts.quote(act.wallet, act.to, act.note)
-            case acts.GetChannelPayment():
-                answer = self._acts.payment(act.wallet, act.holder, act.payment)
-            case acts.MakeInvoice():
-                answer = self._acts.make(act.wallet, act.holder, act.amount, act.note)
-            case acts.GetInvoice():
-                answer = self._acts.invoice(act.wallet, act.holder, act.hash)
-        return asyncio.run(answer)
+        return asyncio.run(self._acts.answer(act))
 
     def known(self, holder: str) -> list[Facts]:
         """Return what was last fetched about a channel wallet. It changes with its payments and invoices."""

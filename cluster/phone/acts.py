@@ -3,11 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Mapping
-from typing import Any
+from functools import partial
+from typing import Any, get_args
 
+from cluster.phone import wallet_acts
 from cluster.phone.phone import Phone
 
 __all__ = ["ACTS", "Call"]
+
+_WALLET_ACTS = [kind.__struct_config__.tag for kind in get_args(wallet_acts.WalletAct)]
 
 
 class Call(dict[str, Any]):
@@ -20,6 +24,39 @@ class Call(dict[str, Any]):
 
 async def _state(phone: Phone, call: Call) -> dict[str, object]:
     return phone.state()
+
+
+async def _use_wallet(name: str, phone: Phone, call: Call) -> dict[str, object]:
+    paying = phone.paying
+    act: wallet_acts.WalletAct = wallet_acts.read_act({**call, "act": name}, wallet_acts.WalletAct)
+    match act:
+        case wallet_acts.GetHoldings():
+            answer = paying.holdings(act.wallet, fresh=act.fresh)
+        case wallet_acts.GetPayment():
+            answer = paying.payment(act.wallet, act.payment)
+        case wallet_acts.GetPrice():
+            answer = paying.price(fresh=act.fresh)
+        case wallet_acts.ListChannels():
+            answer = paying.channels(fresh=act.fresh)
+        case wallet_acts.GetAlarms():
+            answer = paying.alarms.shown()
+        case wallet_acts.DismissAlarm():
+            answer = paying.alarms.dismiss(act.id)
+        case wallet_acts.NewAddress():
+            answer = paying.new_address(act.wallet)
+        case wallet_acts.PaymentLink():
+            answer = paying.payment_link(act.wallet, act.index, act.amount, act.label)
+        case wallet_acts.ReadPayee():
+            answer = paying.read_payee(act.wallet, act.to)
+        case wallet_acts.GetPayees():
+            answer = paying.payees(act.wallet)
+        case _:
+            answer = (
+                paying.answer(act)
+                if isinstance(act, wallet_acts.AboutDrafts)
+                else paying.invoices.answer(act)
+            )
+    return await answer
 
 
 ACTS: dict[str, Callable[[Phone, Call], Awaitable[dict[str, object]]]] = {
@@ -40,48 +77,7 @@ ACTS: dict[str, Callable[[Phone, Call], Awaitable[dict[str, object]]]] = {
     "ready": lambda phone, call: phone.ready(),
     "upgrades": lambda phone, call: phone.upgrades(call["wallet"]),
     "subscribe": lambda phone, call: phone.subscribe(call["subscription"]),
-    "holdings": lambda phone, call: phone.paying.holdings(call["wallet"], fresh=call["fresh"]),
-    "draft": lambda phone, call: phone.paying.draft(
-        call["wallet"],
-        call["to"],
-        call.get("amount", ""),
-        call["within"],
-        note=call.get("note", ""),
-        again=call.get("again", False),
-        everything=call.get("everything") is True,
-        payee_name=call.get("name", ""),
-    ),
-    "read-payee": lambda phone, call: phone.paying.read_payee(call["wallet"], call["to"]),
-    "payees": lambda phone, call: phone.paying.payees(call["wallet"]),
-    "fees": lambda phone, call: phone.paying.fees(
-        call["wallet"], call["to"], call.get("amount", ""), everything=call.get("everything") is True
-    ),
-    "draft-bump": lambda phone, call: phone.paying.draft_bump(call["wallet"], call["payment"]),
-    "payment-link": lambda phone, call: phone.paying.payment_link(
-        call["wallet"], call["index"], call.get("amount", ""), call.get("label", "")
-    ),
-    "alarms": lambda phone, call: phone.paying.alarms.shown(),
-    "dismiss-alarm": lambda phone, call: phone.paying.alarms.dismiss(call["id"]),
-    "price": lambda phone, call: phone.paying.price(fresh=call.get("fresh") is True),
-    "channels": lambda phone, call: phone.paying.channels(fresh=call.get("fresh") is True),
-    "lightning": lambda phone, call: phone.paying.invoices.overview(
-        call["wallet"], fresh=call.get("fresh") is True
-    ),
-    "quote-invoice": lambda phone, call: phone.paying.invoices.quote(
-        call["wallet"], call["to"], call.get("note", "")
-    ),
-    "channel-payment": lambda phone, call: phone.paying.invoices.payment(
-        call["wallet"], call["holder"], call["payment"]
-    ),
-    "make-invoice": lambda phone, call: phone.paying.invoices.make(
-        call["wallet"], call["holder"], call["amount"], call.get("note", "")
-    ),
-    "invoice": lambda phone, call: phone.paying.invoices.invoice(
-        call["wallet"], call["holder"], call["hash"]
-    ),
-    "draft-cancel": lambda phone, call: phone.paying.draft_cancel(call["wallet"], call["payment"]),
-    "payment": lambda phone, call: phone.paying.payment(call["wallet"], call["payment"]),
-    "new-address": lambda phone, call: phone.paying.new_address(call["wallet"]),
+    **{name: partial(_use_wallet, name) for name in _WALLET_ACTS},
     "pay": lambda phone, call: phone.pay(call["spend"], call.proof),
     "sit": lambda phone, call: phone.sit(call.get("link", ""), call.proof, call.get("name", "")),
     "agree": lambda phone, call: phone.agree(call.get("typed", {}), call.proof),

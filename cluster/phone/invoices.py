@@ -15,6 +15,7 @@ from cluster.errors import Misbehaviour, PeerError, StateError, UsageError
 from cluster.inputs.destinations import parse_invoice, payee_name
 from cluster.inputs.forms import amount_error, form_sats, form_text
 from cluster.messages.types import MAX_NOTE_CHARS
+from cluster.phone import wallet_acts
 from cluster.phone.first_device import Facts, fields_of
 from cluster.phone.typed import Typed
 from cluster.requests import invoice_payloads as payloads
@@ -41,6 +42,20 @@ class InvoiceActs:
         self._network_of, self._ask = network_of, ask
         self.wallets: list[Facts] = []
         self._quoted: dict[str, tuple[str, payloads.PayQuoted]] = {}
+
+    async def answer(self, act: wallet_acts.AboutInvoices) -> Facts:
+        """Answer an act that needs no proof of the owner."""
+        match act:
+            case wallet_acts.GetLightning():
+                return await self.overview(act.wallet, fresh=act.fresh)
+            case wallet_acts.QuoteInvoice():
+                return await self.quote(act.wallet, act.to, act.note)
+            case wallet_acts.GetChannelPayment():
+                return await self.payment(act.wallet, act.holder, act.payment)
+            case wallet_acts.MakeInvoice():
+                return await self.make(act.wallet, act.holder, act.amount, act.note)
+            case wallet_acts.GetInvoice():
+                return await self.invoice(act.wallet, act.holder, act.hash)
 
     async def overview(self, name: str, *, fresh: bool) -> Facts:
         """Return the channel wallets that were last fetched. With `fresh`, fetch them first."""

@@ -1,4 +1,4 @@
-"""A phone's balance and addresses, and the confirmation of the drafts that `drafting` has verified."""
+"""A phone's balance and addresses, and the confirmation of the drafts that `drafts` has verified."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from cluster.keys.seed import Seed
 from cluster.messages.codec import stored_message
 from cluster.messages.kinds import Request
 from cluster.node.ticket import State
-from cluster.phone.drafting import Drafting, Shown
+from cluster.phone.drafting import Drafting
+from cluster.phone.drafts import Shown
 from cluster.phone.first_device import Facts, OlderRelease, payment_facts
 from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.invoices import InvoiceActs
 from cluster.phone.known_channels import KnownChannels
 from cluster.phone.node import PhoneNode
 from cluster.phone.own_approvals import OwnApprovals
-from cluster.phone.own_payments import OwnPayments
 from cluster.phone.own_requests import OwnRequests
 from cluster.phone.person import PhonePerson
 from cluster.records.journal import RequestRecord, read
@@ -152,8 +152,8 @@ class Paying(Drafting):
         if self.invoices.has_quote(draft_id):  # the passkey only proves that the owner asks
             seed.wipe()
             return await self.invoices.pay(draft_id, self._ask_first)
-        node, approvals, shown, self._shown = self.running, self._approvals, self._shown, None
-        if shown is None or shown.id != draft_id or not isinstance(node, PhoneNode) or approvals is None:
+        node, approvals, shown, self._offered = self.running, self._approvals, self._offered.get(draft_id), {}
+        if shown is None or not isinstance(node, PhoneNode) or approvals is None:
             seed.wipe()
             raise StateError(
                 "This draft is out of date. Go back and enter the payment again.", code="stale-draft"
@@ -191,11 +191,8 @@ class Paying(Drafting):
     async def _approve(
         self, node: PhoneNode, approvals: OwnApprovals, shown: Shown, subject: Subject
     ) -> Facts:
-        self._refuse_if_frozen(subject)
         since = len(self.journal.records)
-        sweep_txid = subject.spend.txid if shown.is_sweep else b""
-        own = OwnPayments(self.journal, shown.wallet.wallet_id)
-        await own.add(shown.to, shown.name, sweep_txid, self.world.now().wall_ms)
+        await self._prepare_confirmation(shown, self.world.now().wall_ms)
         await approvals.add(subject, shown.drafted.deadline_s)
         try:
             payment_id = await self._confirm(shown)

@@ -76,6 +76,11 @@ class Typed:
         address = script_to_address(place.script, network) or ""
         return cls(address, place.script, place.sats or 0, place.label, note, linked=place.invoice)
 
+    def payee_facts(self, *, has_paid: bool) -> dict[str, object]:
+        """Return the payee for the page. `has_paid` is True if this device has paid it before."""
+        facts = {"to": self.to, "sats": self.sats or None, "name": self.name, "note": self.note}
+        return {**facts, "is_invoice": self.is_invoice, "is_first": not has_paid}
+
     def check_dust(self) -> None:
         """Raise UsageError if the amount is too small for the network to relay."""
         if not self.is_invoice and 0 < self.sats < (limit := least_sats(self.script)):

@@ -25,6 +25,7 @@ from cluster.peers.heads import OBJECTION_MS
 from cluster.phone.host import Journal
 from cluster.phone.node import ANCHOR, AnchorRecord
 from cluster.phone.paying import Paying
+from cluster.phone.wallet_acts import Draft
 from cluster.records.log import Head
 from cluster.wallets.charter import LeafPlan
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
@@ -85,7 +86,7 @@ def test_an_invoice_that_it_has_paid_is_not_paid_again(tmp_path):
 
     paying, warned = phone_with_drafts(home, second), None
     with suppress(ClusterError):  # refusing is also correct
-        shown = asyncio.run(paying.draft("vault", text, "", 6))
+        shown = asyncio.run(paying.answer(Draft("vault", text, "")))
         warned = bool(shown["paid_s"] or shown["warnings"])
         asyncio.run(paying.pay(shown["spend"], seed_of(home)))
     judgement = paying.running.node.ticket(bare).judgement
@@ -122,7 +123,7 @@ def test_of_several_requests_for_one_transaction_the_shown_one_is_approved(home)
     shown, other = (locking(home.wallet.public, swap_for(text), coin=text, height=at) for at in (100, 101))
     others, wanted = [ask(home, without_proof(shown)), ask(home, other)], ask(home, shown)
     paying = phone_with_drafts(home, shown)
-    draft = asyncio.run(paying.draft("vault", text, "", 6))
+    draft = asyncio.run(paying.answer(Draft("vault", text, "")))
     assert not draft["paid_s"]
     assert asyncio.run(paying.pay(draft["spend"], seed_of(home)))["id"] == wanted.hex()
     assert decision(paying, wanted) is Decision.APPROVE
@@ -140,7 +141,7 @@ def test_the_same_psbt_by_a_recovery_leaf_is_not_approved(home):
     )
     by_leaf = ask(home, psbt, "blocks")
     paying = phone_with_drafts(home, psbt)
-    draft = asyncio.run(paying.draft("vault", MINER, "40_000sat", 6))
+    draft = asyncio.run(paying.answer(Draft("vault", MINER, "40_000sat")))
     assert asyncio.run(paying.pay(draft["spend"], seed_of(home)))["id"] == ""
     assert decision(paying, by_leaf) is Decision.ASK
 
@@ -149,7 +150,7 @@ def test_an_older_screen_does_not_approve_a_newer_draft_of_the_same_transaction(
     text = fresh("older screen")
     drafts = [locking(home.wallet.public, swap_for(text), coin=text, height=at) for at in (100, 101)]
     paying = phone_with_drafts(home, *drafts)
-    older, _ = (asyncio.run(paying.draft("vault", text, "", 6)) for _ in drafts)
+    older, _ = (asyncio.run(paying.answer(Draft("vault", text, ""))) for _ in drafts)
     with pytest.raises(StateError):
         asyncio.run(paying.pay(older["spend"], seed_of(home)))
 

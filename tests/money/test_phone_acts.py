@@ -284,6 +284,12 @@ def test_an_error_after_the_signing_request_does_not_say_that_nothing_was_sent(a
         app.does(paying)
 
 
+def test_a_malformed_act_is_refused_as_in_the_dashboard(app):
+    for changes in ({"within": 0}, {"to": None}, {"again": "no"}, {"note": "x" * 8_193}):
+        assert app.act("draft", **{**RENT, **changes})["code"] == "unknown-verb"
+    assert app.act("draft-cancel", wallet="vault")["code"] == "unknown-verb"
+
+
 def test_an_address_with_half_a_character_is_an_error_at_its_field(app):
     assert app.act("read-payee", wallet="vault", to=f"{MINER}\ud800")["field"] == "to"
 

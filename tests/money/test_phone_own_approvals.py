@@ -14,8 +14,10 @@ from worlds.spends import STRANGER, payment
 from cluster.errors import ClusterError
 from cluster.messages.kinds import Decision, Kind, Propose
 from cluster.phone.paying import Paying
+from cluster.phone.wallet_acts import Draft, DraftCancel
 from cluster.requests.draft_checks import check_cancel, read_draft
 from cluster.requests.wallet_payloads import ConfirmDraft
+from taproot import WalletPath
 
 
 @pytest.fixture(scope="module")
@@ -30,7 +32,7 @@ def _impatient_and_anchored(monkeypatch):
 
 
 def approve_draft(home, paying):
-    draft = asyncio.run(paying.draft("vault", MINER, "40_000sat", 6))
+    draft = asyncio.run(paying.answer(Draft("vault", MINER, "40_000sat")))
     return asyncio.run(paying.pay(draft["spend"], seed_of(home)))
 
 
@@ -110,23 +112,23 @@ def test_a_stored_approval_ends(home, end):
         asyncio.run(paying.running.ask({"do": "freeze", "wallet": "vault"}))
         asyncio.run(paying.running.ask({"do": "thaw", "wallet": "vault"}, seed_of(home)))
     else:
-        draft = asyncio.run(paying.draft_cancel("vault", "ab" * 16))
+        draft = asyncio.run(paying.answer(DraftCancel("vault", "ab" * 16)))
         asyncio.run(paying.pay(draft["spend"], seed_of(home)))
     assert request_arrives(home, paying, psbt).judgement.decision is Decision.ASK
 
 
 def test_a_frozen_wallet_starts_no_payment(home):
     paying = phone_with_drafts(home, *[rent(home, "frozen")] * 2)
-    draft = asyncio.run(paying.draft("vault", MINER, "40_000sat", 6))
+    draft = asyncio.run(paying.answer(Draft("vault", MINER, "40_000sat")))
     asyncio.run(paying.running.ask({"do": "freeze", "wallet": "vault"}))
     assert error_code(paying.pay(draft["spend"], seed_of(home))) == "wallet-frozen"
-    assert error_code(paying.draft("vault", MINER, "40_000sat", 6)) == "wallet-frozen"
+    assert error_code(paying.answer(Draft("vault", MINER, "40_000sat"))) == "wallet-frozen"
     assert not any(isinstance(wish, ConfirmDraft) for wish in paying._first.carry.wishes)
 
 
 def test_a_cancellation_that_pays_somebody_is_rejected(home):
     paying = phone_with_drafts(home, rent(home, "theft"))
-    assert error_code(paying.draft_cancel("vault", "ab" * 16)) == "draft-mismatch"
+    assert error_code(paying.answer(DraftCancel("vault", "ab" * 16))) == "draft-mismatch"
 
 
 def test_beside_release_3_the_phone_pays_and_says_what_needs_an_upgrade(home):
@@ -134,19 +136,27 @@ def test_beside_release_3_the_phone_pays_and_says_what_needs_an_upgrade(home):
     paying = Paying(phone.running, phone.journal, phone.world, Release3Drafts(home, rent(home, "older")))
     assert asyncio.run(paying.holdings("vault", fresh=True))["available_sats"] == 70_000
     assert asyncio.run(paying.new_address("vault")) == {"index": 4, "is_reserved": False}
-    assert error_code(paying.draft("vault", MINER, "40_000sat", 6, note="rent")) == "upgrade-needed"
-    assert error_code(paying.draft_cancel("vault", "ab" * 16)) == "upgrade-needed"
+    assert error_code(paying.answer(Draft("vault", MINER, "40_000sat", note="rent"))) == "upgrade-needed"
+    assert error_code(paying.answer(DraftCancel("vault", "ab" * 16))) == "upgrade-needed"
     assert approve_draft(home, paying) == {"id": "", "payment": ""}
 
 
+def test_a_cancellation_may_not_look_like_a_deposit(home):
+    paying = phone_with_drafts(home, payment(home.wallet, script=home.wallet.public.script(WalletPath(0, 1))))
+    assert error_code(paying.answer(DraftCancel("vault", "ab" * 16))) == "draft-mismatch"
+
+
 def test_a_cancellation_must_spend_a_coin_of_the_payment(home):
-    paying = phone_with_drafts(home, *(payment(home.wallet, label=coin) for coin in ("another", "its")))
+    change = home.wallet.public.script(WalletPath(1, 1))
+    paying = phone_with_drafts(
+        home, *(payment(home.wallet, script=change, label=coin) for coin in ("another", "its"))
+    )
     first_device, psbt = paying._first.carry, rent(home, "its")
     request_arrives(home, paying, psbt)
     txid = read_draft(home.wallet, psbt, bytes(32)).spend.txid_hex
     first_device.payment = replace(first_device.payment, txid=txid)
-    assert error_code(paying.draft_cancel("vault", "ab" * 16)) == "cancel-unverified"
-    assert asyncio.run(paying.draft_cancel("vault", "ab" * 16))["on_chain"]
+    assert error_code(paying.answer(DraftCancel("vault", "ab" * 16))) == "cancel-unverified"
+    assert asyncio.run(paying.answer(DraftCancel("vault", "ab" * 16)))["on_chain"]
 
 
 def test_a_coin_that_only_a_bump_added_cancels_nothing(home):

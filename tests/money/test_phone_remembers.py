@@ -17,6 +17,7 @@ from cluster.phone.node import PhoneNode
 from cluster.phone.paying import Paying
 from cluster.phone.recovering import again
 from cluster.phone.vault import locked
+from cluster.phone.wallet_acts import Draft
 from cluster.process.party import unseal_seed
 from cluster.records.journal import WalletRecord, note, read
 from taproot import Network, address_to_script
@@ -63,7 +64,7 @@ def drafted(home, psbt):
     """Fake a first device that returns this draft and reports that it was never paid."""
 
     paying = Paying(*as_phone(home), Drafts(home, psbt))
-    return paying, asyncio.run(paying.draft("vault", MINER, "40_000sat", 6))
+    return paying, asyncio.run(paying.answer(Draft("vault", MINER, "40_000sat")))
 
 
 def test_the_first_device_cannot_hide_that_the_same_was_signed_before(home):
