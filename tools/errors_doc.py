@@ -25,6 +25,9 @@ An internal error has the kind and code `bug`, and exit code 1.
 A running node of release 3 or earlier reports only default codes.
 """
 
+_RESERVED = {"Refused": {"already-broadcast"}}
+"""Released codes that no source raises. This one was only for phones up to release 3, which got its text alone."""
+
 
 def page() -> str:
     """Return the reference as Markdown."""
@@ -50,7 +53,7 @@ def specific_codes() -> dict[str, set[str]]:
     nodes = [node for node in every if isinstance(node, ast.ClassDef) or getattr(node, "keywords", None)]
     classes = [node for node in nodes if isinstance(node, ast.ClassDef) and node.bases]
     bases = {node.name: ast.unparse(node.bases[0]) for node in classes}
-    codes: dict[str, set[str]] = defaultdict(set)
+    codes = defaultdict(set, {kind: set(reserved) for kind, reserved in _RESERVED.items()})
     for node in nodes:
         for names, code in _codes_in(node):
             for kind in filter(None, (_public_class(name, bases) for name in names)):

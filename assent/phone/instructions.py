@@ -28,7 +28,6 @@ from assent.phone.tokens import Tokens
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
 from cluster.inputs.destinations import read_destination
 from cluster.records.payments import Origin, PaymentKind, Role
-from cluster.requests.phone_requests import DraftPayment, PaymentDraft
 from cluster.requests.wallet_payloads import (
     Accepted,
     DraftBump,
@@ -37,7 +36,6 @@ from cluster.requests.wallet_payloads import (
     DraftTransfer,
     FeeQuote,
     FeeQuotes,
-    Payee,
     QuoteFees,
 )
 from policy.profile.wording import sats
@@ -105,24 +103,11 @@ class DeviceInstructions:
             transfer = DraftTransfer(wish.payees, within=within, everything=wish.everything)
             with suppress(ClusterError):
                 planner = _planner_for(wallet, device, transfer)
-                if _repeats(planner, confirmations=0):
+                if _repeats(planner):
                     planner = _planner_for(wallet, device, structs.replace(transfer, again=True))
                 if (attempt := planner().transaction) is not None:
                     quotes.append(FeeQuote(within, attempt.fee_sats, attempt.rate_kvb))
         return FeeQuotes(tuple(quotes))
-
-    def draft_for_older_app(self, wallet: SyncedWallet, device: str, old: DraftPayment) -> PaymentDraft:
-        """Plan a payment for an app up to release 3. It has no `--again`, and warns of a confirmed repeat instead."""
-        wish = DraftTransfer((Payee(old.to, old.sats),), within=old.within)
-        if _repeats(_planner_for(wallet, device, wish), confirmations=1) and not is_lightning(old.to):
-            wish = DraftTransfer(wish.payees, within=old.within, again=True)
-        drafted = self.draft_payment(wallet, device, wish)
-        if not drafted.psbt:
-            raise Refused(
-                "the same payment is on its way already; you can make it again once it is confirmed",
-                code="already-broadcast",
-            )
-        return PaymentDraft(drafted.token, drafted.psbt, drafted.paid_s)
 
     def confirm(self, wallet: SyncedWallet, device: str, token: bytes, authority: Authority) -> Accepted:
         """Sign and store the draft with this token, if it is unchanged. A replay only repeats the answer."""
@@ -160,14 +145,12 @@ class DeviceInstructions:
         )
 
 
-def _repeats(planner: PaymentPlanner, *, confirmations: int) -> bool:
-    """Return True if the order repeats a payment with at least this many confirmations, also from before a move."""
+def _repeats(planner: PaymentPlanner) -> bool:
+    """Return True if the order repeats a payment, also one from before a move."""
     try:
-        repeat = planner.repeat()
+        return planner.repeat().match is not None
     except AlreadyPaid as error:
-        paid = error.facts.get("payment")
-        return isinstance(paid, PaymentInfo) and paid.confirmations >= confirmations
-    return repeat.match is not None and repeat.state.confirmations(repeat.match) >= confirmations
+        return isinstance(error.facts.get("payment"), PaymentInfo)
 
 
 def _store(

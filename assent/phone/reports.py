@@ -27,15 +27,14 @@ from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.records.journal import FinalRecord, read
 from cluster.records.payments import Origin, PaymentRecord, Role
 from cluster.requests import wallet_payloads as payloads
-from cluster.requests.phone_requests import MAX_HISTORY, Holdings, Movement
+from cluster.requests.phone_requests import MAX_HISTORY
 from cluster.requests.wallet_payloads import MAX_LISTED, Failed, PaymentShown
 from cluster.storage.datadir import DataDir
-from taproot import RECEIVE, OutPoint
+from taproot import OutPoint
 
 __all__ = [
     "HERE",
     "failed",
-    "holdings_for_older_app",
     "is_own",
     "overview",
     "payments",
@@ -56,9 +55,6 @@ _MAX_SEARCHED = 1_000
 
 _STOPPED_MS = 86_400_000
 """How long a payment that was stopped stays in the overview."""
-
-_OLDER_STATES = {Status.SIGNED: "signed", Status.QUEUED: "asked", Status.AWAITING_APPROVAL: "asked"}
-"""The words of apps up to release 3 for a payment that is not in the history. Any other status is `failed`."""
 
 
 def is_own(payment: PaymentRecord | PaymentInfo, device: str) -> bool:
@@ -161,31 +157,6 @@ def price(client: DataDir) -> payloads.PriceShown:
     found = current_price(client)
     return payloads.PriceShown(
         None if found is None else payloads.PriceQuote(found.currency, found.per_btc, found.at_s)
-    )
-
-
-def holdings_for_older_app(wallet: SyncedWallet, device: str) -> Holdings:
-    """Return the balance and history as apps up to release 3 read them."""
-    now = overview(wallet, device, MAX_HISTORY)
-    unsent = [
-        Movement(
-            payment.txid or "",
-            -sum(output.sats for output in payment.outputs),
-            payment.created_ms // 1000,
-            _OLDER_STATES.get(Status(payment.status), "failed"),
-            short(payment.explanation),
-        )
-        for payment in now.payments
-    ]
-    known = [Movement(entry.txid, entry.sats, entry.at_s, entry.state, entry.label) for entry in now.history]
-    return Holdings(
-        now.funds.ready_sats,
-        now.funds.waiting_sats,
-        now.height,
-        now.tip_s,
-        now.trouble,
-        next_receive=max(wallet.known.used[RECEIVE], wallet.book.next_index(RECEIVE)),
-        history=(*unsent, *known)[:MAX_HISTORY],
     )
 
 

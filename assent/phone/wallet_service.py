@@ -38,12 +38,6 @@ from cluster.requests.invoice_payloads import (
     QuoteInvoice,
 )
 from cluster.requests.phone_requests import (
-    Declined,
-    DraftPayment,
-    GetBalance,
-    OldWish,
-    Pay,
-    PaymentAccepted,
     PhoneRequest,
     Result,
     Wish,
@@ -57,16 +51,10 @@ from taproot import RECEIVE, WalletPath
 
 __all__ = ["PhoneWalletService"]
 
-_Reading = GetBalance | payloads.GetBooks | payloads.GetOverview | payloads.GetPayments | payloads.GetStanding
+_Report = payloads.GetOverview | payloads.GetPayments | payloads.GetStanding
+_Reading = _Report | payloads.GetBooks
 _Receiving = payloads.GetToken | payloads.TakeAddress | payloads.LabelAddress
-_Instructing = (
-    DraftPayment
-    | Pay
-    | payloads.DraftTransfer
-    | payloads.DraftCancel
-    | payloads.DraftBump
-    | payloads.ConfirmDraft
-)
+_Instructing = payloads.DraftTransfer | payloads.DraftCancel | payloads.DraftBump | payloads.ConfirmDraft
 _AboutWallet = _Reading | _Receiving | _Instructing | payloads.QuoteFees
 
 _MAX_LABELLED = 32
@@ -116,7 +104,7 @@ class PhoneWalletService:
         except ClusterError as error:
             if needs_owner(request.wish) and error.code != "not-a-payer":
                 raise
-            result = _refusal(request.wish, error)
+            result = reports.failed(error)
         return write_result(result, message, self.keys.identity())
 
     def _handle(self, sender: bytes, request: PhoneRequest) -> Result:
@@ -137,7 +125,7 @@ class PhoneWalletService:
             self._check_allowed(wallet, sender, wish)
             if isinstance(wish, payloads.GetBooks):
                 return self._books.part(wallet, device, wish)
-            if isinstance(wish, _Reading):
+            if isinstance(wish, _Report):
                 return _report(wallet, device, wish)
             if isinstance(wish, payloads.GetToken):
                 return payloads.Token(self._addresses.issue(wallet, device, None))
@@ -230,14 +218,11 @@ class PhoneWalletService:
                 return self._instructions.draft_cancel(wallet, device, wish)
             case payloads.DraftBump():
                 return self._instructions.draft_bump(wallet, device, wish)
-            case DraftPayment():
-                return self._instructions.draft_for_older_app(wallet, device, wish)
         authority = Authority(self.keys.identity(), self.roster.cluster_id, wallet.ledger.wallet_id)
         try:
-            accepted = self._instructions.confirm(wallet, device, wish.token, authority)
+            return self._instructions.confirm(wallet, device, wish.token, authority)
         except ClusterError as error:
-            return _refusal(wish, error)
-        return PaymentAccepted() if isinstance(wish, Pay) else accepted
+            return reports.failed(error)
 
     def _look_at_other_clients(self, wallet: SyncedWallet) -> None:
         party = wallet.ledger.party
@@ -297,11 +282,7 @@ def _not_a_payer(name: str) -> Refused:
     )
 
 
-def _refusal(wish: Wish, error: ClusterError) -> Result:
-    return Declined(reports.short(str(error))) if isinstance(wish, OldWish) else reports.failed(error)
-
-
-def _report(wallet: SyncedWallet, device: str, wish: _Reading) -> Result:
+def _report(wallet: SyncedWallet, device: str, wish: _Report) -> Result:
     """Answer a request that changes nothing. Those that devices repeat every second do not sync the wallet."""
     if isinstance(wish, payloads.GetStanding):
         return reports.standing(wallet, device, wish)
@@ -309,6 +290,4 @@ def _report(wallet: SyncedWallet, device: str, wish: _Reading) -> Result:
         wallet.sync()
     if isinstance(wish, payloads.GetPayments):
         return reports.payments(wallet, device, wish)
-    if isinstance(wish, payloads.GetOverview):
-        return reports.overview(wallet, device, wish.limit)
-    return reports.holdings_for_older_app(wallet, device)
+    return reports.overview(wallet, device, wish.limit)

@@ -11,7 +11,7 @@ import io
 import re
 import threading
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -29,9 +29,7 @@ from cluster.requests.wallet_payloads import (
     MAX_SATS,
     BooksPart,
     GetBooks,
-    GetOverview,
     GetPayments,
-    Overview,
     PaymentList,
 )
 
@@ -97,8 +95,6 @@ class Entry(Struct, frozen=True):
 @dataclass(frozen=True, slots=True)
 class _Loaded:
     entries: Sequence[Entry]
-    left_out: int
-    has_books: bool
     stamp: object
     at_s: float = field(default_factory=time.monotonic)
 
@@ -126,8 +122,8 @@ class History:
             "fee_sats": sum(entry.fee_sats for entry in found),
             "channel_received_sats": sum(max(0, entry.channel_sats or 0) for entry in found),
             "channel_sent_sats": -sum(min(0, entry.channel_sats or 0) for entry in found),
-            "left_out": loaded.left_out,
-            "can_export": loaded.has_books,
+            "left_out": 0,
+            "can_export": True,
         }
 
     def balances(self, name: str, stamp: object, from_s: int | None) -> dict[str, object]:
@@ -158,14 +154,8 @@ class History:
             self._loading.release()
 
     def _fetch(self, name: str, stamp: object) -> _Loaded:
-        try:
-            books = _fetch_books(self.service, name, Period(), with_unpaid=True)
-        except PeerError as error:
-            if error.code != "upgrade-needed":
-                raise
-            said = ask(self.service, name, GetOverview(MAX_LISTED), Overview)
-            return _Loaded(list(_older_entries(said)), said.left_out, False, stamp)
-        return _Loaded(self._with_reasons(name, entries_of(books)), 0, True, stamp)
+        books = _fetch_books(self.service, name, Period(), with_unpaid=True)
+        return _Loaded(self._with_reasons(name, entries_of(books)), stamp)
 
     def _with_reasons(self, name: str, entries: list[Entry]) -> list[Entry]:
         """Add why the recent payments failed, which the books do not say."""
@@ -304,25 +294,3 @@ def _entry(row: dict[str, str]) -> Entry:
         note=text("note"),
         approvers=text("approvers"),
     )
-
-
-def _older_entries(said: Overview) -> Iterator[Entry]:
-    """Yield the newest transactions, which is all that a first device of release 7 or older reports."""
-    balance_sats = said.funds.ready_sats + said.funds.waiting_sats
-    for shown in (shown for shown in said.history if shown.state != "reverted"):
-        fee_sats = (shown.fee_sats or 0) if shown.sats < 0 else 0
-        status = "confirmed" if shown.height else "signed" if shown.state == "signed" else "unconfirmed"
-        kind, sats = "deposit" if shown.sats > 0 else "pay", shown.sats + fee_sats
-        yield Entry(
-            shown.at_s,
-            shown.txid,
-            status,
-            kind,
-            sats,
-            balance_sats,
-            fee_sats,
-            None,
-            shown.payment_id,
-            note=shown.label,
-        )
-        balance_sats -= shown.sats

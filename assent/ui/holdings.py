@@ -98,12 +98,7 @@ class Holdings:
     def channels(self, name: str, *, fresh: bool) -> Facts:
         """Return the Lightning channels that were last fetched. With `fresh`, fetch them, naming any known wallet."""
         if fresh:
-            try:
-                shown = ask(self.service, name, GetChannels(), ChannelsShown)
-            except PeerError as error:
-                if error.code != "upgrade-needed":
-                    raise
-                shown = ChannelsShown(())
+            shown = ask(self.service, name, GetChannels(), ChannelsShown)
             self._channels.note(shown, time.time_ns() // 1_000_000)
         return self._channels.facts()
 

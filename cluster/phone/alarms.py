@@ -46,7 +46,7 @@ class Alarms:
         txids = frozenset(entry.txid for entry in self._first.history(wallet) if entry.sats < 0)
         if txids != self._payments.get(wallet.wallet_id, (frozenset(), ()))[0]:
             with suppress(ClusterError):  # the history alone still shows a refused txid or amount
-                _, listed = await self._first.ask_newer(wallet, GetPayments("", MAX_HISTORY), PaymentList)
+                _, listed = await self._first.ask(wallet, GetPayments("", MAX_HISTORY), PaymentList)
                 self._payments[wallet.wallet_id] = txids, listed.payments
         if await self._raise_new(fetched=wallet):
             self._first.world.tell("step", {})

@@ -8,27 +8,24 @@ from functools import partial
 from cluster.admin.draft_facts import known_payees, needs_of
 from cluster.admin.draft_verbs import DraftWeighed
 from cluster.admin.facts import called
-from cluster.errors import ClusterError, PeerError
+from cluster.errors import ClusterError
 from cluster.judge.judgement import NO_REPLIES
 from cluster.phone.drafts import Drafts, Shown, bump_unverified
-from cluster.phone.first_device import Facts, FirstDevice, OlderRelease
+from cluster.phone.first_device import Facts, FirstDevice
 from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.node import PhoneNode
 from cluster.phone.own_payments import OwnPayments
 from cluster.phone.person import PhonePerson
 from cluster.phone.typed import Typed
 from cluster.phone.wallet_acts import AboutDrafts, GetFees
-from cluster.requests.draft_checks import check_bump, check_cancel, read_draft
-from cluster.requests.phone_requests import DraftPayment, PaymentDraft, Wanted, Wish
+from cluster.requests.draft_checks import check_bump, check_cancel
+from cluster.requests.phone_requests import Wanted, Wish
 from cluster.requests.subject import Subject
-from cluster.requests.wallet_payloads import Drafted, DraftTransfer, Payee
+from cluster.requests.wallet_payloads import Drafted, DraftTransfer
 from cluster.wallets.wallet import Wallet
 from taproot import Spend, SpendOutput
 
 __all__ = ["Drafting"]
-
-_OLDER_DEADLINE_S = 86_400
-"""How long a first device of release 3 keeps trying a payment."""
 
 
 class Drafting(Drafts):
@@ -71,7 +68,7 @@ class Drafting(Drafts):
         return called(name, self.running.wallets)
 
     async def _ask(self, wallet: Wallet, wish: Wish, kind: type[Wanted]) -> tuple[bytes, Wanted]:
-        return await self._first.ask_newer(wallet, wish, kind)
+        return await self._first.ask(wallet, wish, kind)
 
     def _ask_node(
         self, shown: Shown, subject: Subject, payee: SpendOutput | None, bumps: str
@@ -121,7 +118,7 @@ class Drafting(Drafts):
 
     async def _fetch_payment(self, wallet: Wallet, wish: DraftTransfer) -> Shown:
         try:
-            shown = await self._fetch_from_any_release(wallet, wish)
+            shown = await self._fetch(wallet, wish)
         except ClusterError as error:
             self.is_barred = self.is_barred or error.code == "not-a-payer"
             if error.code == "insufficient-funds" and "available_sats" in (
@@ -131,22 +128,3 @@ class Drafting(Drafts):
             raise
         self.is_barred = False
         return shown
-
-    async def _fetch_from_any_release(self, wallet: Wallet, wish: DraftTransfer) -> Shown:
-        try:
-            return await self._fetch(wallet, wish)
-        except OlderRelease:
-            if wish.everything:
-                raise
-            if wish.note:
-                raise PeerError(
-                    "The first device's release takes no note. Upgrade it, or leave the note empty.",
-                    code="upgrade-needed",
-                ) from None
-            return await self._fetch_older_draft(wallet, wish.payees[0], wish.within)
-
-    async def _fetch_older_draft(self, wallet: Wallet, payee: Payee, within: int) -> Shown:
-        client, old = await self._first.ask(wallet, DraftPayment(payee.to, payee.sats, within), PaymentDraft)
-        deadline_s = self.world.now().wall_ms // 1000 + _OLDER_DEADLINE_S
-        drafted = Drafted(old.token, old.psbt, None, old.paid_s, deadline_s, ())
-        return Shown(wallet, read_draft(wallet, old.psbt, client), drafted, is_older=True)

@@ -45,7 +45,6 @@ class Shown:
     wallet: Wallet
     subject: Subject | None
     drafted: payloads.Drafted
-    is_older: bool = False
     to: str = ""
     name: str = ""
     is_sweep: bool = False

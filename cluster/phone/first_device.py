@@ -8,12 +8,12 @@ from typing import TYPE_CHECKING
 
 from msgspec import Struct
 
-from cluster.errors import ClusterError, PeerError
+from cluster.errors import PeerError
 from cluster.messages.codec import decode, encode
+from cluster.messages.hello import too_old_text
 from cluster.phone.host import Journal, PhoneHost
 from cluster.requests.phone_requests import (
     MAX_HISTORY,
-    GetBalance,
     Holdings,
     PhoneRequest,
     Wanted,
@@ -24,6 +24,7 @@ from cluster.requests.phone_requests import (
 from cluster.requests.wallet_payloads import (
     GetOverview,
     GetPrice,
+    GetToken,
     Overview,
     PaymentShown,
     PriceShown,
@@ -38,7 +39,6 @@ if TYPE_CHECKING:  # the dashboard imports this module, and runs neither
 __all__ = [
     "Facts",
     "FirstDevice",
-    "OlderRelease",
     "OverviewRecord",
     "fields_of",
     "overview_facts",
@@ -71,14 +71,6 @@ class OverviewRecord(Struct, array_like=True, frozen=True):
     said: Overview
 
 
-class OlderRelease(PeerError):
-    """The first device answers only the requests of release 3. `holdings` is its answer to one."""
-
-    def __init__(self, holdings: Holdings) -> None:
-        super().__init__("this needs a newer release on the first device; upgrade it", code="upgrade-needed")
-        self.holdings = holdings
-
-
 @dataclass(slots=True)
 class FirstDevice:
     """The wallet service as a phone sees it. `carry` delivers a signed request and returns the signed answer."""
@@ -89,14 +81,9 @@ class FirstDevice:
     carry: Callable[[bytes], Awaitable[bytes]]
 
     async def ask(self, wallet: Wallet, wish: Wish, kind: type[Wanted]) -> tuple[bytes, Wanted]:
-        """Send a request, and return the answering client's identity key and its verified answer."""
-        question = self._question(wallet, wish)
-        return read_result(await self.carry(question), question, self.running.roster, kind)
+        """Send a request, and return the answering client's identity key and its verified answer.
 
-    async def ask_newer(self, wallet: Wallet, wish: Wish, kind: type[Wanted]) -> tuple[bytes, Wanted]:
-        """Send a request that release 3 lacks. Raise OlderRelease if the first device runs that or an older one.
-
-        Such a device cannot say that it does not know a request, but it then answers an old one.
+        A first device cannot say that it does not know a request, but it then answers an older one.
         """
         question = self._question(wallet, wish)
         try:
@@ -104,17 +91,15 @@ class FirstDevice:
         except PeerError as error:
             if _UNREADABLE not in str(error):
                 raise
-            raise await self._older_or(wallet, error) from None
+            await self.carry(self._question(wallet, GetToken()))
+            raise PeerError(too_old_text("the first device"), code="upgrade-needed") from None
         return read_result(answer, question, self.running.roster, kind)
 
-    async def refresh(self, wallet: Wallet) -> Overview | None:
-        """Fetch and store the wallet's balance and history. Return None if the first device runs release 3."""
-        try:
-            _, overview = await self.ask_newer(wallet, GetOverview(MAX_HISTORY), Overview)
-        except OlderRelease as older:
-            await self._store(wallet, old=encode(HoldingsRecord(self.world.now().wall_ms, older.holdings)))
-            return None
-        await self._store(wallet, new=encode(OverviewRecord(self.world.now().wall_ms, overview)))
+    async def refresh(self, wallet: Wallet) -> Overview:
+        """Fetch and store the wallet's balance and history."""
+        _, overview = await self.ask(wallet, GetOverview(MAX_HISTORY), Overview)
+        wallet_id, record = wallet.wallet_id.hex(), OverviewRecord(self.world.now().wall_ms, overview)
+        await self.journal.commit(things={HOLDINGS + wallet_id: b"", OVERVIEW + wallet_id: encode(record)})
         return overview
 
     def cached(self, wallet: Wallet) -> Facts:
@@ -137,11 +122,8 @@ class FirstDevice:
         )
 
     async def refresh_price(self, wallet: Wallet) -> None:
-        """Fetch and store the price. An older first device has none."""
-        try:
-            raw = encode((await self.ask_newer(wallet, GetPrice(), PriceShown))[1])
-        except OlderRelease:
-            raw = b""
+        """Fetch and store the price."""
+        raw = encode((await self.ask(wallet, GetPrice(), PriceShown))[1])
         if raw != self.journal.things.get(PRICE, b""):
             await self.journal.commit(things={PRICE: raw})
 
@@ -152,16 +134,6 @@ class FirstDevice:
         if price is None:
             return {}
         return {"currency": price.currency, "per_btc": price.per_btc, "at_ms": price.at_s * 1000}
-
-    async def _store(self, wallet: Wallet, *, old: bytes = b"", new: bytes = b"") -> None:
-        wallet_id = wallet.wallet_id.hex()
-        await self.journal.commit(things={HOLDINGS + wallet_id: old, OVERVIEW + wallet_id: new})
-
-    async def _older_or(self, wallet: Wallet, error: PeerError) -> PeerError:
-        try:
-            return OlderRelease((await self.ask(wallet, GetBalance(), Holdings))[1])
-        except ClusterError:
-            return error
 
     def _question(self, wallet: Wallet, wish: Wish) -> bytes:
         request = PhoneRequest(wallet.wallet_id, self.world.random(16), wish)

@@ -16,7 +16,7 @@ from cluster.messages.kinds import Request
 from cluster.node.ticket import State
 from cluster.phone.drafting import Drafting
 from cluster.phone.drafts import Shown
-from cluster.phone.first_device import Facts, OlderRelease, payment_facts
+from cluster.phone.first_device import Facts, payment_facts
 from cluster.phone.host import Journal, PhoneHost
 from cluster.phone.invoices import InvoiceActs
 from cluster.phone.known_channels import KnownChannels
@@ -27,7 +27,7 @@ from cluster.phone.person import PhonePerson
 from cluster.records.journal import RequestRecord, read
 from cluster.records.log import Record
 from cluster.requests.channel_payloads import ChannelsShown, GetChannels
-from cluster.requests.phone_requests import Pay, PaymentAccepted, Wanted, Wish
+from cluster.requests.phone_requests import Wanted, Wish
 from cluster.requests.psbt_id import psbt_id
 from cluster.requests.subject import Subject
 from cluster.requests.wallet_payloads import (
@@ -75,9 +75,8 @@ class Paying(Drafting):
     async def holdings(self, name: str, *, fresh: bool) -> Facts:
         """Return a wallet's cached balance and history, or {} if none is cached. With `fresh`, fetch them first."""
         wallet = called(name, self.running.wallets)
-        if fresh and (overview := await self._first.refresh(wallet)) is not None:
-            await self._forget_stopped(overview.payments)
         if fresh:
+            await self._forget_stopped((await self._first.refresh(wallet)).payments)
             await self.alarms.after_refresh(wallet)
         return self._first.cached(wallet)
 
@@ -91,7 +90,7 @@ class Paying(Drafting):
     async def payment(self, name: str, payment_id: str) -> Facts:
         """Fetch the current state of one payment from the first device."""
         wallet = called(name, self.running.wallets)
-        _, found = await self._first.ask_newer(wallet, GetPayments(payment_id), PaymentList)
+        _, found = await self._first.ask(wallet, GetPayments(payment_id), PaymentList)
         if [payment.id for payment in found.payments] != [payment_id]:
             raise PeerError("the first device answered about another payment", code="malformed-reply")
         await self._forget_stopped(found.payments)
@@ -100,15 +99,9 @@ class Paying(Drafting):
         return {**payment_facts(payment), **payment_options(payment, wallet, is_own=is_own)}
 
     async def new_address(self, name: str) -> Facts:
-        """Have the first device hand out a receive address, and return its `index` for this phone to derive.
-
-        A first device of release 3 hands out none. It only names its next one, so `is_reserved` is False.
-        """
+        """Have the first device hand out a receive address, and return its `index` for this phone to derive."""
         wallet = called(name, self.running.wallets)
-        try:
-            _, token = await self._first.ask_newer(wallet, GetToken(), Token)
-        except OlderRelease as older:
-            return {"index": older.holdings.next_receive, "is_reserved": False}
+        _, token = await self._first.ask(wallet, GetToken(), Token)
         _, taken = await self._first.ask(wallet, TakeAddress(token.token), AddressTaken)
         return {"index": taken.index, "is_reserved": True}
 
@@ -121,9 +114,9 @@ class Paying(Drafting):
         link, is_stored = payment_link(str(shown["address"]), amount, label), False
         if link["label"]:
             with suppress(PeerError, Refused, StateError):  # the link works without the first device
-                _, token = await self._first.ask_newer(wallet, GetToken(), Token)
+                _, token = await self._first.ask(wallet, GetToken(), Token)
                 wish = LabelAddress(token.token, index, str(link["label"]))
-                await self._first.ask_newer(wallet, wish, AddressTaken)
+                await self._first.ask(wallet, wish, AddressTaken)
                 is_stored = True
         return {**link, "is_label_stored": is_stored}
 
@@ -136,17 +129,14 @@ class Paying(Drafting):
     async def channels(self, *, fresh: bool) -> Facts:
         """Return the Lightning channels that were last fetched. With `fresh`, fetch them first."""
         if fresh and self.running.wallets:
-            try:
-                _, shown = await self._first.ask_newer(self.running.wallets[0], GetChannels(), ChannelsShown)
-            except OlderRelease:
-                shown = ChannelsShown(())
+            _, shown = await self._first.ask(self.running.wallets[0], GetChannels(), ChannelsShown)
             self._channels.note(shown, self.world.now().wall_ms)
         return self._channels.facts()
 
     async def pay(self, draft_id: str, seed: Seed) -> Facts:
         """Approve the draft that the owner reviewed, and have the first device carry it out.
 
-        Return the `payment`'s id ("" beside release 3), and the `id` of the signing request ("" if it has not
+        Return the `payment`'s id, and the `id` of the signing request ("" if it has not
         arrived). `seed` unlocks the key share and is wiped afterwards.
         """
         if self.invoices.has_quote(draft_id):  # the passkey only proves that the owner asks
@@ -186,7 +176,7 @@ class Paying(Drafting):
             await self._approvals.apply()
 
     async def _ask_first(self, name: str, wish: Wish, kind: type[Wanted]) -> Wanted:
-        return (await self._first.ask_newer(called(name, self.running.wallets), wish, kind))[1]
+        return (await self._first.ask(called(name, self.running.wallets), wish, kind))[1]
 
     async def _approve(
         self, node: PhoneNode, approvals: OwnApprovals, shown: Shown, subject: Subject
@@ -215,11 +205,8 @@ class Paying(Drafting):
         return {"id": request_id.hex(), "payment": payment_id}
 
     async def _confirm(self, shown: Shown) -> str:
-        """Tell the first device to carry out a draft. Return the payment's id, or "" beside release 3."""
+        """Tell the first device to carry out a draft. Return the payment's id."""
         try:
-            if shown.is_older:
-                await self._first.ask(shown.wallet, Pay(shown.drafted.token), PaymentAccepted)
-                return ""
             _, accepted = await self._first.ask(shown.wallet, ConfirmDraft(shown.drafted.token), Accepted)
         except PeerError as error:
             raise _outcome_unknown(error) from None

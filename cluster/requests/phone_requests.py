@@ -1,7 +1,7 @@
 """Signed requests from a phone or a node's owner to the wallet service, on the device that ran `assent start`.
 
 Device and service both sign their messages, so the coordinator between them cannot forge any. Each reply is bound
-to its request. This module has the requests that phone apps up to release 3 send; `wallet_payloads` has the rest.
+to its request. `wallet_payloads` has the requests and their answers.
 """
 
 from __future__ import annotations
@@ -59,31 +59,12 @@ MAX_HISTORY = 100
 _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer/v1\x00"
 
 
-class GetBalance(Payload, frozen=True, tag="look"):
-    """A request for the wallet's balance and history."""
-
-
-class DraftPayment(Payload, frozen=True, tag="draw"):
-    """A request to draft a payment with a confirmation target of `within` blocks. No node is asked yet."""
-
-    to: Annotated[str, Meta(max_length=8_192)]
-    sats: Sats
-    within: Annotated[int, Meta(ge=1, le=1008)]
-
-
-class Pay(Payload, frozen=True, tag="pay"):
-    """A request to have the draft with this token signed and broadcast."""
-
-    token: Bytes16
-
-
-OldWish = GetBalance | DraftPayment | Pay
 _Harmless = (
-    GetBalance | DraftPayment | GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice | GetChannels
+    GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice | GetChannels
     | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
     | InvoiceWishWithoutOwner
 )  # fmt: skip
-Wish = _Harmless | Pay | ConfirmDraft | PayQuoted
+Wish = _Harmless | ConfirmDraft | PayQuoted
 
 
 def needs_owner(wish: Wish) -> bool:
@@ -112,7 +93,7 @@ class Movement(Payload, frozen=True):
 
 
 class Holdings(Payload, frozen=True, tag="holdings"):
-    """The balance and payment history (newest first) sent to a phone. `trouble` describes any chain backend error."""
+    """The balance and history (newest first) that a phone stored up to release 3. It is no longer sent."""
 
     ready_sats: Sats
     waiting_sats: Sats
@@ -123,26 +104,14 @@ class Holdings(Payload, frozen=True, tag="holdings"):
     history: Annotated[tuple[Movement, ...], Meta(max_length=MAX_HISTORY)]
 
 
-class PaymentDraft(Payload, frozen=True, tag="drawn"):
-    """A drafted payment for the phone to check. `paid_s` is when an identical payment was last made (0: never)."""
-
-    token: Bytes16
-    psbt: bytes
-    paid_s: Seconds
-
-
-class PaymentAccepted(Payload, frozen=True, tag="taken"):
-    """The wallet service's confirmation that it has stored the payment and will complete it without the phone."""
-
-
 class Declined(Payload, frozen=True, tag="declined"):
-    """The wallet service's refusal of a phone's request, with the reason in one line."""
+    """A refusal without an error code. The wallet service now sends `Failed`."""
 
     words: ShortText
 
 
 Result = (
-    Holdings | PaymentDraft | PaymentAccepted | Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown
+    Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown
     | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed | InvoiceResult
 )  # fmt: skip
 Wanted = TypeVar("Wanted", bound=Result)

@@ -9,7 +9,7 @@ from worlds.spends import RESCUE
 
 from assent.cli.commands import run
 from cluster.errors import Waiting
-from cluster.requests.phone_requests import DraftPayment, Pay
+from cluster.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
 from taproot import Network, script_to_address
 
 AWAY = ("pay", "--all", script_to_address(RESCUE, Network.REGTEST), "--fee", "2sat/vB")
@@ -29,7 +29,7 @@ def test_one_stolen_phone_does_not_keep_the_coins_from_moving(home, monkeypatch,
     pocket = Pocket(home, monkeypatch, capsys)
     pocket.earn(60_000_000, 40_000_000)
     thief = Counter(pocket)
-    thief(Pay(thief(DraftPayment(MINER, 99_000_000, 6)).token))  # no other node approves
+    thief(ConfirmDraft(thief(DraftTransfer((Payee(MINER, 99_000_000),))).token))  # no other node approves
     coins = ",".join(one["coin"] for one in pocket("coins")["coins"])
     for words in (("cancel",), AWAY, (*AWAY, "--coins", coins)):
         run([*words, *REST])

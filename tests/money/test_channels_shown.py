@@ -26,11 +26,9 @@ from assent.events import ignore
 from assent.phone.channels import channels_shown
 from assent.service.devices import DeviceRequests
 from cluster.channels.requests import MAX_SHOWN, Phase
-from cluster.errors import AuthenticationError
 from cluster.messages.codec import decode, encode
 from cluster.process.control_socket import ControlServer
-from cluster.requests.channel_payloads import MAX_CHANNELS_SHOWN, ChannelsShown, GetChannels
-from cluster.requests.phone_requests import read_phone_request
+from cluster.requests.channel_payloads import MAX_CHANNELS_SHOWN, ChannelsShown
 from cluster.wallets.channel_wallet import TRUSTED
 from lightning.gossip.graph import Graph
 from lightning.views import Ending
@@ -183,13 +181,11 @@ def test_the_dashboard_opens_the_savings_and_gets_the_channels_from_the_running_
 
 
 @pytest.mark.parametrize("seat", ["tess", "node1"])
-def test_a_phone_that_is_no_member_sees_the_channels_unless_the_first_device_is_older(
-    tmp_path, monkeypatch, capsys, seat
-):
+def test_a_phone_that_is_no_member_sees_the_channels(tmp_path, monkeypatch, capsys, seat):
     monkeypatch.setattr(PolicedWorld, "__init__", partialmethod(PolicedWorld.__init__, n=4))
     with with_channel_wallet():
         app = PhoneApp.make(tmp_path, monkeypatch, capsys, policy=POLICY, seat=seat)
-    home, honest = app.pocket.home, app.answer
+    home = app.pocket.home
     host = ScriptedHost(home, home.channel_wallet, monkeypatch)
     assert home.channel_wallet.charter.participant(app.world.seats[seat].identity.public) is None
     assert app.act("channels", fresh=False) == {"wallets": []}
@@ -199,14 +195,6 @@ def test_a_phone_that_is_no_member_sees_the_channels_unless_the_first_device_is_
     ]
     host.status = None
     assert app.act("channels", fresh=True)["wallets"] == [{**wallet, "fault": "channel-host-unreachable"}]
-
-    def release_9(question):
-        if isinstance(read_phone_request(question, app.world.roster)[1].wish, GetChannels):
-            raise AuthenticationError("the request is not signed by a device of this cluster")
-        return honest(question)
-
-    app.answer = release_9
-    assert app.act("channels", fresh=True) == {"wallets": []}
 
 
 WITHOUT = """

@@ -24,10 +24,6 @@ from cluster.errors import (
 from cluster.messages.kinds import NO_ID, Request
 from cluster.phone.typed import Typed
 from cluster.requests.phone_requests import (
-    DraftPayment,
-    GetBalance,
-    Holdings,
-    Pay,
     read_result,
     write_result,
 )
@@ -39,6 +35,7 @@ from cluster.requests.wallet_payloads import (
     GetOverview,
     GetPayments,
     GetToken,
+    Overview,
     Payee,
     TakeAddress,
 )
@@ -57,7 +54,7 @@ def counter(home, monkeypatch, capsys):
     return Counter(pocket)
 
 
-RENT = DraftPayment(MINER, 5_000, 6)
+RENT = DraftTransfer((Payee(MINER, 5_000),))
 TRANSFER = DraftTransfer((Payee(MINER, 5_000, "Landlord"),), note="January")
 
 
@@ -74,29 +71,22 @@ def start(counter, wish=TRANSFER, who="node1"):
 @pytest.mark.slow
 def test_a_payment_from_a_phone_is_made_once(counter):
     first = counter(RENT)
-    assert len(counter(GetBalance()).history) == 3, "a draft is no payment"
-    counter(Pay(first.token))
-    assert counter(GetBalance()).history[0].state == "asked"
-    counter(Pay(first.token))
+    assert len(counter(GetOverview(10)).history) == 3, "a draft is no payment"
+    counter(ConfirmDraft(first.token))
+    assert counter(GetOverview(10)).payments[0].status == "awaiting_approval"
+    counter(ConfirmDraft(first.token))
     assert len(counter(GetPayments("", 10)).payments) == 1
     assert counter(RENT).psbt == first.psbt
     counter.carries()
-    with pytest.raises(Refused, match="on its way"):
-        counter(RENT)
-    [txid] = counter.pocket.node.pool
-    counter.pocket.node.confirm()
-    assert (first.paid_s, counter(RENT).paid_s > 0) == (0, True)
-    counter(Pay(counter(RENT).token))
-    counter.carries()
-    assert counter.pocket.node.pool.keys() - {txid}, "an older app warns of a repeat, and then pays it"
+    assert not counter(RENT).psbt, "it is on its way"
 
 
 def test_a_draft_is_void_once_a_command_began_a_payment(counter):
     drawn = counter(RENT)
     counter.pocket.fault = Waiting("for an owner")
     counter.pocket("pay", MINER, "5_000sat", fails=Waiting.exit_code)
-    with pytest.raises(Refused, match="has changed"):
-        counter(Pay(drawn.token))
+    with pytest.raises(ClusterError, match="has changed"):
+        counter(ConfirmDraft(drawn.token))
     assert counter(TRANSFER).payment.origin == "terminal", "a repeat follows that payment"
 
 
@@ -104,20 +94,20 @@ def test_the_gateway_can_neither_pay_nor_answer(counter):
     for who in ("", "coord"):
         with pytest.raises(AuthenticationError):
             counter(RENT, who)
-    with pytest.raises(Refused):
-        counter(Pay(counter(RENT).token), "node2")
-    question, roster = counter.question(GetBalance()), counter.world.roster
-    older = counter.wallet_service.answer(counter.question(GetBalance()))
-    made_up = write_result(counter(GetBalance()), question, counter.world.seats["coord"].identity)
+    with pytest.raises(ClusterError, match="has expired"):
+        counter(ConfirmDraft(counter(RENT).token), "node2")
+    question, roster = counter.question(GetOverview(10)), counter.world.roster
+    older = counter.wallet_service.answer(counter.question(GetOverview(10)))
+    made_up = write_result(counter(GetOverview(10)), question, counter.world.seats["coord"].identity)
     for answer in (older, made_up, b""):
         with pytest.raises(PeerError):
-            read_result(answer, question, roster, Holdings)
+            read_result(answer, question, roster, Overview)
 
 
 def test_only_the_named_payers_pay(counter):
     counter.wallet_service.payers = ["node2"]
     assert counter(RENT, "node2").psbt
-    assert counter(GetBalance()).ready_sats == 300_000
+    assert counter(GetOverview(10)).funds.ready_sats == 300_000
     with pytest.raises(Refused, match="may not pay"):
         counter(RENT)
 
@@ -154,14 +144,14 @@ def test_what_is_typed_wrongly_is_said(to, amount):
 
 
 def test_a_command_that_took_up_a_typed_payment_does_not_pay_again(counter):
-    counter(Pay(counter(RENT).token))
+    counter(ConfirmDraft(counter(RENT).token))
     txid = counter.pocket("pay", MINER, "5_000sat")["txid"]
     counter.pocket.node.confirm()
     assert counter.pocket("pay", MINER, "5_000sat")["txid"] == txid
 
 
 def test_a_dry_run_does_not_go_on_with_a_payment(counter):
-    counter(Pay(counter(RENT).token))
+    counter(ConfirmDraft(counter(RENT).token))
     counter.pocket("pay", MINER, "5_000sat", "--dry-run", fails=UsageError.exit_code)
     assert not counter.pocket.node.pool
 
@@ -171,7 +161,7 @@ def test_what_is_being_cancelled_is_not_sent_in_passing(counter, monkeypatch):
         raise ChainFault("no answer")
 
     pocket = counter.pocket
-    counter(Pay(counter(RENT).token))
+    counter(ConfirmDraft(counter(RENT).token))
     with monkeypatch.context() as patch:
         patch.setattr(pocket.node, "send", lost)
         counter.carries()
@@ -182,16 +172,16 @@ def test_what_is_being_cancelled_is_not_sent_in_passing(counter, monkeypatch):
 
 
 def test_an_unanswered_payment_can_be_typed_again_days_later(counter, monkeypatch):
-    counter(Pay(counter(RENT).token))
+    counter(ConfirmDraft(counter(RENT).token))
     clock = time.time
     monkeypatch.setattr(time, "time", lambda: clock() + 3 * 86_400)
-    counter(Pay(counter(RENT).token))
+    counter(ConfirmDraft(counter(RENT).token))
     counter.carries()
     assert len(counter.pocket.node.pool) == 1
 
 
 def test_a_gateway_that_repeats_a_request_gets_no_refusal_to_show(counter):
-    question = counter.question(Pay(counter(RENT).token))
+    question = counter.question(ConfirmDraft(counter(RENT).token))
     assert counter.wallet_service.answer(question) == counter.wallet_service.answer(question)
 
 
@@ -220,7 +210,6 @@ def test_an_unknown_balance_is_an_error(home, monkeypatch, capsys):
     counter = Counter(Pocket(home, monkeypatch, capsys))
     counter.pocket.node.away = True
     assert code_of(counter, GetOverview(0)) == "never-synced"
-    assert code_of(counter, GetBalance()) == "phone-request-declined"
 
 
 @pytest.mark.parametrize("restarts", [False, True])
@@ -319,9 +308,9 @@ def test_a_device_changes_only_its_own_payments(counter):
 def test_a_suspended_device_may_only_look_and_an_unreadable_node_stops_everybody(counter):
     own, drafted = start(counter), counter(RENT)
     counter.wallet_service.barred = lambda: {counter.world.seats["node1"].identity.public}
-    for wish in (TRANSFER, DraftCancel(own.id), Pay(drafted.token)):
+    for wish in (TRANSFER, DraftCancel(own.id), ConfirmDraft(drafted.token)):
         assert code_of(counter, wish) == "member-suspended"
-    assert counter(GetBalance())
+    assert counter(GetOverview(10))
 
     def unreadable():
         raise StateError("the node cannot say", code="invalid-record")

@@ -19,7 +19,7 @@ from assent.cli.commands import run
 from chain.source import ChainFault, ChainTx
 from cluster.errors import Misbehaviour
 from cluster.phone.typed import Typed
-from cluster.requests.phone_requests import DraftPayment, GetBalance, Pay
+from cluster.requests.wallet_payloads import ConfirmDraft, DraftTransfer, GetOverview, Payee
 from cluster.wallets.backup_swaps import swap_lines
 from taproot import Network, OutPoint, WalletPath, address_to_script, read_spend
 from taproot.build import build_refund
@@ -149,26 +149,28 @@ def test_an_invoice_is_paid_from_a_phone(pocket, provider):
     counter, text = Counter(pocket), fresh()
     pocket("swap", "offer", fresh(), "--provider", provider.url)
     typed = Typed.read(f"LIGHTNING:{text.upper()}", "", Network.REGTEST)
-    drawn = counter(DraftPayment(typed.to, typed.sats, 6))
+    drawn = counter(DraftTransfer((Payee(typed.to, typed.sats),)))
     spend = read_spend(drawn.psbt, pocket.wallet.public)
     assert typed.check(spend).amount_sats == 50_400
     with pytest.raises(Misbehaviour):
         Typed.read(fresh(), "", Network.REGTEST).check(spend)
-    counter(Pay(drawn.token))
+    counter(ConfirmDraft(drawn.token))
     counter.carries()
     lockup = mined(pocket)
-    assert "No receipt yet" in counter(GetBalance()).history[0].words
+    assert "No receipt yet" in counter(GetOverview(10)).history[0].label
     pocket.node.confirm(ChainTx.read(provider.claim(lockup, shop)))
-    assert counter(GetBalance()).history[0].words == "The invoice is paid."
+    assert counter(GetOverview(10)).history[0].label == "The invoice is paid."
 
 
 def test_a_phone_is_shown_the_proof_that_its_request_will_have(pocket, provider):
     counter, offer = Counter(pocket), pocket("swap", "offer", fresh(), "--provider", provider.url)
     typed = Typed.read(offer["uri"], "", Network.REGTEST)
-    drawn = counter(DraftPayment(typed.to, typed.sats, 6))
+    drawn = counter(DraftTransfer((Payee(typed.to, typed.sats),)))
     assert typed.check(read_spend(drawn.psbt, pocket.wallet.public)).swap is not None
-    counter(Pay(drawn.token))
-    assert counter(DraftPayment(typed.to, typed.sats, 6)).psbt == drawn.psbt, "the payment that was begun"
+    counter(ConfirmDraft(drawn.token))
+    assert counter(DraftTransfer((Payee(typed.to, typed.sats),))).psbt == drawn.psbt, (
+        "the payment that was begun"
+    )
 
 
 def test_a_psbt_gets_its_proof_unasked(pocket, provider):

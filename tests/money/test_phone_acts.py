@@ -227,26 +227,18 @@ def test_the_price_is_cached_and_a_malformed_one_is_refused(app, monkeypatch):
     assert app.act("price", fresh=False)["per_btc"] == "61234.5"
 
 
-def test_an_older_first_device_still_pays_and_asks_for_an_upgrade_for_the_rest(app):
-    honest, newer = (
-        app.answer,
-        (payloads.QuoteFees, payloads.DraftBump, payloads.LabelAddress, payloads.GetPrice),
-    )
+def test_a_first_device_that_cannot_read_a_request_is_told_from_one_that_rejects_the_phone(app):
+    honest, unread = app.answer, payloads.DraftTransfer
 
-    def release_4(question):
-        if isinstance(read_phone_request(question, app.world.roster)[1].wish, newer):
+    def answer(question):
+        if isinstance(read_phone_request(question, app.world.roster)[1].wish, unread):
             raise AuthenticationError("the request is not signed by a device of this cluster")
         return honest(question)
 
-    app.answer = release_4
-    paid = confirm(app, app.act("draft", **RENT, name="Landlord"))
-    assert paid["status"] == "broadcast"
-    assert app.act("fees", **RENT)["code"] == "upgrade-needed"
-    assert app.act("draft-bump", wallet="vault", payment=paid["id"])["code"] == "upgrade-needed"
-    assert app.act("price", fresh=True) == {}
-    assert not app.act("payment-link", wallet="vault", index=3, amount="", label="x")["is_label_stored"]
-    newer = (payloads.DraftTransfer,)
+    app.answer = answer
     assert app.act("draft", **ALL)["code"] == "upgrade-needed"
+    unread = object
+    assert app.act("draft", **ALL)["code"] != "upgrade-needed"
 
 
 def test_a_draft_says_who_else_must_approve_and_what_the_policy_will_say(make):

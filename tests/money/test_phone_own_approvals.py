@@ -7,7 +7,6 @@ from faults.test_phone_says_yes_without_the_invoice import ASKS, anchored, phone
 from money.test_phone_remembers import rent, seed_of
 from msgspec.structs import replace
 from worlds.btcd import MINER
-from worlds.first_device import Release3Drafts
 from worlds.paper_money import a_home
 from worlds.spends import STRANGER, payment
 
@@ -129,16 +128,6 @@ def test_a_frozen_wallet_starts_no_payment(home):
 def test_a_cancellation_that_pays_somebody_is_rejected(home):
     paying = phone_with_drafts(home, rent(home, "theft"))
     assert error_code(paying.answer(DraftCancel("vault", "ab" * 16))) == "draft-mismatch"
-
-
-def test_beside_release_3_the_phone_pays_and_says_what_needs_an_upgrade(home):
-    phone = phone_with_drafts(home)
-    paying = Paying(phone.running, phone.journal, phone.world, Release3Drafts(home, rent(home, "older")))
-    assert asyncio.run(paying.holdings("vault", fresh=True))["available_sats"] == 70_000
-    assert asyncio.run(paying.new_address("vault")) == {"index": 4, "is_reserved": False}
-    assert error_code(paying.answer(Draft("vault", MINER, "40_000sat", note="rent"))) == "upgrade-needed"
-    assert error_code(paying.answer(DraftCancel("vault", "ab" * 16))) == "upgrade-needed"
-    assert approve_draft(home, paying) == {"id": "", "payment": ""}
 
 
 def test_a_cancellation_may_not_look_like_a_deposit(home):

@@ -15,7 +15,7 @@ from worlds.socks import proxy
 
 from chain.source import ChainTx
 from cluster.errors import NoQuorum
-from cluster.requests.phone_requests import GetBalance
+from cluster.requests.wallet_payloads import GetOverview
 
 # ruff: noqa: F811 -- fixtures
 
@@ -166,12 +166,12 @@ def test_a_phone_shows_a_failure_and_a_claim_without_receipt(pocket, provider, m
     _, lockup = locked(pocket, provider)
     provider.says("1", "invoice.failedToPay", failureReason="x" * 1_000)
     counter = Counter(pocket)
-    words = counter(GetBalance()).history[0].words
+    words = counter(GetOverview(10)).history[0].label
     assert words.startswith("The provider reports failure")
     assert "From block 21 on, `assent swap refund" in words
     pocket.node.confirm(claim := ChainTx.read(provider.claim(lockup, shop)))
     serve(pocket, claim)
-    assert "do not pay again" in counter(GetBalance()).history[0].words
+    assert "do not pay again" in counter(GetOverview(10)).history[0].label
 
 
 @pytest.fixture

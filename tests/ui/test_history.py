@@ -18,11 +18,8 @@ from assent.ui.history import PAGE, History, balance_points, entries_of, export_
 from cluster.errors import PeerError
 from cluster.requests.wallet_payloads import (
     BooksPart,
-    Funds,
     GetBooks,
-    Overview,
     PaymentList,
-    TransactionShown,
 )
 
 START_S, DAY_S = 1_700_000_000, 86_400
@@ -126,18 +123,6 @@ def test_malformed_books_get_an_error_code(text):
 def test_parts_of_different_files_are_not_exported():
     with pytest.raises(PeerError):
         export_books(FirstDevice(books({"sats": 1}), digest=bytes(32)), "", Period(), with_unpaid=False)
-
-
-def test_an_older_first_device_still_gives_its_newest_transactions():
-    class Older:
-        def call(self, name, wish, owner=None):
-            if isinstance(wish, GetBooks):
-                raise PeerError("unreadable", code="upgrade-needed")
-            paid = TransactionShown("aa", -107, 7, 5, START_S, "confirmed", "rent", "")
-            return b"", Overview(Funds(793, 0, 0, 0, 0, 793, 0), 5, 1, "", (), (paid,), 12)
-
-    page = found(History(Older()), "rent")
-    assert (page["sent_sats"], page["fee_sats"], page["left_out"], page["can_export"]) == (100, 7, 12, False)
 
 
 def test_entries_that_could_not_be_renewed_are_called_old():

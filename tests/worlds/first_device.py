@@ -6,8 +6,6 @@ import time
 
 from msgspec.structs import replace
 
-from cluster.errors import PeerError
-from cluster.requests import phone_requests as old
 from cluster.requests import wallet_payloads as new
 from cluster.requests.phone_requests import read_phone_request, write_result
 
@@ -39,17 +37,3 @@ class Drafts:
                 self.payment = replace(self.payment, status="cancelling" if drafted.psbt else "withdrawn")
                 return drafted
         return new.Accepted(self.payment)
-
-
-class Release3Drafts(Drafts):
-    """Knows only the requests of release 3, and rejects the others in that release's words."""
-
-    def result(self, wish):
-        match wish:
-            case old.GetBalance():
-                return old.Holdings(70_000, 5_000, 101, 1, "", 4, ())
-            case old.DraftPayment():
-                return old.PaymentDraft(bytes(16), next(self._left), 0)
-            case old.Pay():
-                return old.PaymentAccepted()
-        raise PeerError("the first device reports: this is not an errand of a device of this cluster")

@@ -1,5 +1,5 @@
 // The whole history: search, filters, pages, and the CSV export.
-import { button, card, choice, el, fault, field, notice, showFailure } from "../dom.mjs";
+import { button, card, choice, el, fault, field, showFailure } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { grouped } from "../words.mjs";
 import { entryTable, totalsOf } from "./entries.mjs";
@@ -82,15 +82,14 @@ export async function history(app) {
   return {
     title: t("desk.nav.history"),
     body: [
-      found.left_out > 0 && notice("info", t("desk.history.left-out", { count: found.left_out, first: app.firstDevice })),
       el("div", { class: "filters", role: "search", oninput: changed },
         field("query", t("desk.history.search"), "", { type: "search", value: asked.query, maxlength: 200, placeholder: t("desk.history.search.hint") }),
         choice("direction", t("desk.history.show"), DIRECTIONS.map((one) => [one, t(`desk.history.show.${one || "all"}`)]), asked.direction),
         field("first", t("desk.history.from"), "", { type: "date", value: asked.first }),
         field("last", t("desk.history.to"), "", { type: "date", value: asked.last })),
       count, list,
-      el("small", {}, t(found.can_export ? "desk.history.export.hint" : "desk.history.export.older", { first: app.firstDevice })),
+      el("small", {}, t("desk.history.export.hint")),
     ],
-    acts: [found.can_export && button(t("desk.history.export"), () => exportFile(app), "no")],
+    acts: [button(t("desk.history.export"), () => exportFile(app), "no")],
   };
 }

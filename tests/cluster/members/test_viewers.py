@@ -22,9 +22,6 @@ from cluster.messages.kinds import (
 )
 from cluster.requests import wallet_payloads as payloads
 from cluster.requests.phone_requests import (
-    DraftPayment,
-    GetBalance,
-    Pay,
     PhoneRequest,
     read_phone_request,
     write_phone_request,
@@ -153,9 +150,8 @@ def test_the_nodes_refuse_a_viewers_request_that_a_coordinator_passes_on(world):
 @pytest.mark.parametrize(
     "wish",
     [
-        GetBalance(),
-        DraftPayment("address", 1, 1),
-        Pay(bytes(16)),
+        payloads.GetOverview(1),
+        payloads.DraftTransfer((payloads.Payee("address", 1),)),
         payloads.GetToken(),
         payloads.TakeAddress(bytes(16)),
         payloads.ConfirmDraft(bytes(16)),
