@@ -9,7 +9,7 @@ from collections.abc import Iterable
 
 from msgspec import convert, to_builtins
 
-from assent._client.channel_results import Channel, ChannelPhase, ChannelWallet
+from assent._client.channel_results import Channel, ChannelWallet
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.wallets import require_complete
@@ -22,9 +22,6 @@ from cluster.storage.datadir import DataDir
 from cluster.wallets.channel_wallet import TRUSTED, is_channel_wallet
 
 __all__ = [
-    "Channel",
-    "ChannelPhase",
-    "ChannelWallet",
     "channel_wallet_ids",
     "channel_with_id",
     "fetch_channel_wallet",

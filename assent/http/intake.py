@@ -9,6 +9,7 @@ from dataclasses import dataclass
 
 from assent._client.payments.accepting import Accepted, Submission, accept
 from assent._client.payments.authority import Authority
+from assent._client.payments.channel_intake import CHANNEL_INTAKE
 from assent._client.state import SyncedWallet
 from assent.http.bodies import InvoicePaymentRequest, PaymentRequest
 from assent.http.orders import invoice_order, payment_order
@@ -84,7 +85,7 @@ class Intake:
     def _accept(self, wallet: SyncedWallet, group: Sequence[_Waiting]) -> list[Accepted | ClusterError]:
         parsed = [_submission(wallet, waiting) for waiting in group]
         valid = [submission for submission in parsed if isinstance(submission, Submission)]
-        results = iter(accept(wallet, self._authority_of(wallet), valid) if valid else ())
+        results = iter(accept(wallet, self._authority_of(wallet), valid, CHANNEL_INTAKE) if valid else ())
         return [next(results) if isinstance(entry, Submission) else entry for entry in parsed]
 
 

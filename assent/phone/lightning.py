@@ -19,6 +19,7 @@ from assent._client.channel_money.orders import channel_order
 from assent._client.channel_overview import fetch_channel_wallet, stored_channel_wallets
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
+from assent._client.payments.channel_intake import CHANNEL_INTAKE
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
 from assent._client.payments.paging import page_of_payments, payment_with_id
@@ -142,7 +143,9 @@ class DeviceLightning:
             order = channel_order(order, wish.invoice, wallet.book.wallet.network, wish.max_fee_msat)
         except ClusterError as error:
             return failed(error)
-        [result] = accept(wallet, Authority.of(client, wallet.ledger.wallet_id), [Submission(order)])
+        [result] = accept(
+            wallet, Authority.of(client, wallet.ledger.wallet_id), [Submission(order)], CHANNEL_INTAKE
+        )
         return failed(result) if isinstance(result, ClusterError) else self._payment_shown(result.payment)
 
     def _check_allowance(self, wallet: SyncedWallet) -> None:

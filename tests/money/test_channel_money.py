@@ -12,9 +12,13 @@ from worlds.channel_members import HOST
 from worlds.provider import Provider
 
 from assent._client.channel_money.invoices import InvoiceWish, create_invoices
+from assent._client.channel_money.orders import channel_order
 from assent._client.payment_state.event_log import EventLog
+from assent._client.payments.accepting import Submission, accept
+from assent._client.payments.authority import Authority
 from assent._client.payments.counting import count_payments
 from assent._client.payments.listing import find_payment
+from assent._client.payments.order import Order
 from assent._client.payments.request_share import RequestShare
 from assent._client.tokens import TokenOrder, create_token
 from assent.events import ignore
@@ -27,12 +31,13 @@ from cluster.errors import NoQuorum
 from cluster.messages.codec import encode
 from cluster.node.owner_commands import Answer
 from cluster.records.journal import read
+from cluster.records.payments import PaymentKind
 from cluster.records.tokens import Scope
 from cluster.requests.request_store import Quota
 from cluster.walletdb.sqlite_file import SqliteFile
 from lightning.invoices import InvoiceTerms, read_payable, write_invoice
 from lightning.log.steps import End
-from taproot import WalletPath
+from taproot import Network, WalletPath
 
 pytestmark = pytest.mark.slow
 
@@ -555,3 +560,13 @@ def test_one_more_payment_does_no_more_database_work_after_many(purse, cluster, 
     Purse(cluster, purse.datadir.root.parent, monkeypatch, purse.capsys)
     steps()
     assert after_many < steps() + 100, "reading 400 rows takes over 100 of these steps"
+
+
+def test_an_invoice_is_not_queued_without_the_rules_of_channels(purse, cluster):
+    order = channel_order(
+        Order(PaymentKind.INVOICE, key="k"), cluster.peer_invoice(1_000)[0], Network.REGTEST
+    )
+    with purse.opened() as (client, wallet):
+        with pytest.raises(ValueError, match="ChannelIntake"):
+            accept(wallet, Authority.of(client, wallet.ledger.wallet_id), [Submission(order)])
+        assert wallet.ledger.index.with_key("k") is None

@@ -205,7 +205,7 @@ from cluster.storage.datadir import DataDir
 client = DataDir(pathlib.Path("client").resolve(), "regtest")
 assert assent.Wallet.open("client").channels() == channels_shown(client, None).wallets == ()
 assert Dashboard(client, print).act({"act": "channels", "wallet": "", "fresh": True}) == {"reply": {"wallets": []}}
-print([name for name in sys.modules if name.startswith(("lightning", "cluster.channels", "assent._client.channels"))])
+print([name for name in sys.modules if name.startswith(("lightning", "cluster.channels"))])
 """
 
 

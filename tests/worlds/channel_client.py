@@ -22,6 +22,7 @@ from assent._client.channel_money.orders import channel_order
 from assent._client.channels.news_line import news_line
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
+from assent._client.payments.channel_intake import CHANNEL_INTAKE
 from assent._client.payments.order import Order
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
@@ -193,7 +194,7 @@ class Purse:
         ]
         with self.opened() as (client, wallet):
             authority = Authority.of(client, wallet.ledger.wallet_id)
-            return accept(wallet, authority, [Submission(order, token) for order in orders])
+            return accept(wallet, authority, [Submission(order, token) for order in orders], CHANNEL_INTAKE)
 
     def serve(self, until, ms=30_000):
         """Run the wallet service's worker until `until(wallet)` is true."""

@@ -1,1 +1,1 @@
-"""Paying and being paid through Lightning channels. These modules load channel code only when they ask a host."""
+"""Paying invoices through channels: choosing the way, storing the order, and driving it."""

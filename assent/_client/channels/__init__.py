@@ -1,1 +1,4 @@
-"""A client's workflows for Lightning channels: set-up, books, opening, listing and closing."""
+"""A client's workflows for Lightning channels: set-up, books, opening, listing, closing, payments and invoices.
+
+The modules that every client loads import `lightning` and `cluster.channels` only when they ask a host.
+"""

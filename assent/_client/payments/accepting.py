@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import time
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -15,8 +15,7 @@ from assent._client.payment_state.turns import TURN_S
 from assent._client.payments import bills
 from assent._client.payments.all_wallets import AllWallets, all_wallets
 from assent._client.payments.authority import Authority
-from assent._client.payments.bills import Match
-from assent._client.payments.channel_intake import channel_records, check_channel_wallet, repeated_payment
+from assent._client.payments.bills import Earlier, Match
 from assent._client.payments.coins import unfrozen_sats
 from assent._client.payments.errors import already_paid, in_other_wallet
 from assent._client.payments.once import checked_repeat
@@ -34,7 +33,7 @@ from taproot import CHANGE, WalletPath
 from taproot.build import least_sats
 from taproot.choose import Terms
 
-__all__ = ["MAX_PAYEES", "Accepted", "Submission", "accept", "check_outputs", "check_owner"]
+__all__ = ["MAX_PAYEES", "Accepted", "ChannelIntake", "Submission", "accept", "check_outputs", "check_owner"]
 
 MAX_PAYEES = 2_000
 """The most outputs of a queued payment. Bitcoin Core relays no transaction with more than about 2,300."""
@@ -59,16 +58,35 @@ class Accepted:
     is_new: bool
 
 
+@dataclass(frozen=True, slots=True)
+class ChannelIntake:
+    """The rules by which `accept` takes an order to pay through channels. Each raises ClusterError to refuse it.
+
+    Attributes:
+        check_wallet: checks that the wallet can have channels.
+        repeated: returns the payment that the order repeats, or None.
+        records: returns a new payment and all its records, given the id of the token that asks or empty bytes.
+    """
+
+    check_wallet: Callable[[SyncedWallet], None]
+    repeated: Callable[[AllWallets, Order], Earlier | None]
+    records: Callable[[AllWallets, Authority, Order, bytes], tuple[PaymentRecord, list[Body]]]
+
+
 def accept(
-    wallet: SyncedWallet, authority: Authority, submissions: Sequence[Submission]
+    wallet: SyncedWallet,
+    authority: Authority,
+    submissions: Sequence[Submission],
+    channels: ChannelIntake | None = None,
 ) -> list[Accepted | ClusterError]:
     """Store the new payments among `submissions` as queued, and return a result or an error for each submission.
 
     An error in the result means that this submission stored nothing. If the call raises, any of them may be stored.
+    Without `channels`, an order to pay through channels raises ValueError.
     """
     results = list[tuple[bytes, bool] | Accepted | ClusterError]()
     while len(results) < len(submissions):
-        results += _store_some(wallet, authority, submissions[len(results) :])
+        results += _store_some(wallet, authority, submissions[len(results) :], channels)
     state = wallet.ledger.state_of(*(result[0] for result in results if isinstance(result, tuple)))
     return [
         Accepted(payment_info(wallet, state, state.payments[result[0]]), result[1])
@@ -79,16 +97,19 @@ def accept(
 
 
 def _store_some(
-    wallet: SyncedWallet, authority: Authority, submissions: Sequence[Submission]
+    wallet: SyncedWallet,
+    authority: Authority,
+    submissions: Sequence[Submission],
+    channels: ChannelIntake | None,
 ) -> list[tuple[bytes, bool] | Accepted | ClusterError]:
     """Store as many of the first submissions as one turn at the client's lock allows, and at least one."""
     results = list[tuple[bytes, bool] | Accepted | ClusterError]()
     with all_wallets(wallet.ledger) as wallets:
-        intake, end = _Intake(wallet, authority, wallets), time.monotonic() + TURN_S
+        intake, end = _Intake(wallet, authority, wallets, channels), time.monotonic() + TURN_S
         for submission in submissions:
             if intake.depends_on_commit(submission.order):
                 intake.store()  # this submission may depend on an earlier one
-                intake = _Intake(wallet, authority, wallets)
+                intake = _Intake(wallet, authority, wallets, channels)
             try:
                 results.append(intake.add(submission))
             except ClusterError as error:
@@ -122,8 +143,11 @@ def check_outputs(order: Order) -> None:
 class _Intake:
     """The submissions of one commit. The caller holds the client's lock."""
 
-    def __init__(self, wallet: SyncedWallet, authority: Authority, wallets: AllWallets) -> None:
+    def __init__(
+        self, wallet: SyncedWallet, authority: Authority, wallets: AllWallets, channels: ChannelIntake | None
+    ) -> None:
         self._wallet, self._authority, self._wallets = wallet, authority, wallets
+        self._channels = channels
         self._records: list[Body] = []
         self._queued = Counter[bytes]()
         self._owed_sats = 0
@@ -143,7 +167,7 @@ class _Intake:
         if token is not None:
             _check_not_revoked(self._wallet, token)
         if order.invoice is not None:
-            check_channel_wallet(self._wallet)
+            self._need_channels().check_wallet(self._wallet)
         self._check_retried(order, token)
         if (earlier := bills.earlier_payment(self._wallets, order)) is not None and not earlier.is_here:
             is_invoice = earlier.match is Match.INVOICE  # that refusal shows no amount and no txid
@@ -178,18 +202,24 @@ class _Intake:
         return self._queue(submission, repeat), True
 
     def _add_invoice(self, order: Order, token: TokenRecord | None) -> tuple[bytes, bool]:
-        if (repeated := repeated_payment(self._wallets, order)) is not None:
+        channels = self._need_channels()
+        if (repeated := channels.repeated(self._wallets, order)) is not None:
             return repeated.payment.id, False
         if token is not None:
             self._check_token(token, None)
         token_id = b"" if token is None else token.id
-        payment, records = channel_records(self._wallets, self._authority, order, token_id)
+        payment, records = channels.records(self._wallets, self._authority, order, token_id)
         self._records += records
         self._hashes.add(order.reference)
         self._has_channel_payment = True
         self._queued[token_id] += 1
         self._keys.add(order.key)
         return payment.id, True
+
+    def _need_channels(self) -> ChannelIntake:
+        if self._channels is None:
+            raise ValueError("an order to pay through channels needs a ChannelIntake")
+        return self._channels
 
     def store(self) -> None:
         """Commit the new payments."""

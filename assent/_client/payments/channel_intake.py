@@ -7,6 +7,7 @@ import time
 
 from assent._client.payment_state.model import life_ms
 from assent._client.payments import bills
+from assent._client.payments.accepting import ChannelIntake
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.bills import Earlier, Match
@@ -21,6 +22,7 @@ from cluster.wallets.channel_wallet import is_channel_wallet
 from taproot import Invoice
 
 __all__ = [
+    "CHANNEL_INTAKE",
     "channel_records",
     "check_channel_wallet",
     "check_new",
@@ -106,3 +108,7 @@ def channel_records(
     except ValueError as error:
         raise UsageError(f"invalid payment: {error}", code="invalid-payment") from None
     return payment, [payment, authority.sign(payment, ordered), *order.link_records(payment)]
+
+
+CHANNEL_INTAKE = ChannelIntake(check_channel_wallet, repeated_payment, channel_records)
+"""What a caller of `accept` passes if its orders may go through channels."""

@@ -14,6 +14,7 @@ from assent._client.channel_money.orders import channel_order
 from assent._client.fees import Fee
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
+from assent._client.payments.channel_intake import CHANNEL_INTAKE
 from assent._client.payments.listing import list_payments
 from assent._client.payments.order import Order, output_of
 from assent._client.tokens import TokenOrder, create_token
@@ -161,7 +162,9 @@ class WalletsHistory:
         submission = Submission(order, self._token, batch and not bill.shares_payee)
         with self.client.opened(name or self.current) as (session, wallet):
             wallet.sync()
-            [result] = accept(wallet, Authority.of(session, wallet.ledger.wallet_id), [submission])
+            [result] = accept(
+                wallet, Authority.of(session, wallet.ledger.wallet_id), [submission], CHANNEL_INTAKE
+            )
         code = result.code if isinstance(result, ClusterError) else "new" if result.is_new else "known"
         self.reached.add(f"token: {code}")
         self.story.append(f"  # {bill.keys[-1]} in {name or self.current}: {code}")
