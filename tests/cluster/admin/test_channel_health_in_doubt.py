@@ -190,6 +190,8 @@ def told_beside(monkeypatch, node_status, shown=lambda node: None):
     monkeypatch.setattr(members, "node_beside", lambda _: SimpleNamespace(control_socket=None))
     monkeypatch.setattr(members, "process_at", lambda _: 1)
     monkeypatch.setattr(members, "known_members", shown)
+    monkeypatch.setattr(follower, "_copy_links", lambda node, shown: None)
+    monkeypatch.setattr(follower, "_notify", lambda shown: None)
     monkeypatch.setattr(members, "Node", lambda _: SimpleNamespace(status=node_status))
     for _ in range(3):
         with suppress(PeerError):
