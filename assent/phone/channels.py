@@ -64,4 +64,4 @@ def _channel_shown(channel: Channel) -> ChannelShown:
     ending = None if channel.ending is None else channel.ending.value
     texts = {"address": short(channel.address), "trouble": short(channel.trouble)}
     fields = asdict(channel) | texts | {"phase": channel.phase.value, "ending": ending}
-    return convert([fields[name] for name in ChannelShown.__struct_fields__], ChannelShown)
+    return convert([fields[name] for name in ChannelShown.__match_args__], ChannelShown)

@@ -304,6 +304,9 @@ class Coordinator:
             )
         self._verifier.check(opened.header, turn.now.wall_ms)
         self._admit(opened, turn)
+        if opened.body.ext and not self._presence.all_read_tails():
+            # If it were relayed, an honest peer of release 13 would refuse it and seem to be the one that stalls.
+            raise BadMessage("letter-version", "the message has a tail, which an older peer would refuse")
         started = self._presence.heard(sender, opened.header.boot_id, turn.now.monotonic_ms)
         if started and role == "node":
             self._rest.disturb()

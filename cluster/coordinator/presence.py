@@ -9,6 +9,7 @@ from cluster.machine.turn import MESSAGE_LIFE_MS
 from cluster.messages.codec import Message
 from cluster.messages.hello import RESTART_EVERY_MS, reads_revocations
 from cluster.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
+from cluster.messages.tails import TAIL_REVISION
 from cluster.roster.roster import Roster
 
 SILENT_AFTER_MS = 15_000
@@ -87,6 +88,11 @@ class Presence:
     def note_revision(self, hello: Header) -> None:
         """Note from the header of a peer's `Hello` which kinds of message that peer reads."""
         self._revisions[hello.sender] = hello.session_id
+
+    def all_read_tails(self) -> bool:
+        """Return False if the latest `Hello` of an admitted peer was of a release that refuses any tail."""
+        revisions = (revision for who, revision in self._revisions.items() if self.has_greeted(who))
+        return all(int.from_bytes(revision, "big") >= TAIL_REVISION for revision in revisions)
 
     def has_greeted(self, who: bytes) -> bool:
         """Return True if the peer has sent a `Hello` since this coordinator started, and is not too old."""

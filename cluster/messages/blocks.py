@@ -9,6 +9,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.messages.tails import Extensible
 from cluster.messages.types import Bytes32, Count
 
 MAX_HEADERS = 500
@@ -37,13 +38,13 @@ PIECE_BYTES, MAX_PIECES = 500_000, 8
 _Addresses = Annotated[int, Meta(ge=0, le=MAX_ADDRESSES)]
 
 
-class HeadersQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class HeadersQuery(Extensible, frozen=True):
     """A query for the headers after the first block of `locator` (height and hash) that is in the best chain."""
 
     locator: Annotated[tuple[tuple[Count, Bytes32], ...], Meta(min_length=1, max_length=64)]
 
 
-class HeadersAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class HeadersAnswer(Extensible, frozen=True):
     """Consecutive block headers. Fewer than 500 mean that the coordinator has no more."""
 
     headers: Annotated[
@@ -51,7 +52,7 @@ class HeadersAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     ]
 
 
-class ProofsQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ProofsQuery(Extensible, frozen=True):
     """A query for the proofs of `count` blocks from height `first`, for the wallet in the header.
 
     `addresses` is the number of receive and of change addresses to look for. `coins` has 8 bytes for each unspent
@@ -80,26 +81,26 @@ class BlockProof(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tru
     transactions: Annotated[tuple[ProvenTx, ...], Meta(max_length=MAX_PROVEN_TXS)]
 
 
-class ProofsAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ProofsAnswer(Extensible, frozen=True):
     """The proofs of the first blocks that were asked for. If there is none, the first block must be fetched whole."""
 
     proofs: Annotated[tuple[BlockProof, ...], Meta(max_length=MAX_PROOFS)]
 
 
-class BlockQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class BlockQuery(Extensible, frozen=True):
     """A query for one piece of the block at `height`, with its witnesses."""
 
     height: Count
     piece: Annotated[int, Meta(ge=0, lt=MAX_PIECES)]
 
 
-class BlockPiece(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class BlockPiece(Extensible, frozen=True):
     """A piece of a block. The last piece has fewer than 500,000 bytes, or is the eighth."""
 
     data: Annotated[bytes, Meta(max_length=PIECE_BYTES)]
 
 
-class ChainUnavailable(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class ChainUnavailable(Extensible, frozen=True):
     """The reason why a coordinator cannot answer a query for headers, proofs or a block."""
 
     reason: Annotated[str, Meta(max_length=200)]

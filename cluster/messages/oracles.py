@@ -10,6 +10,7 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
+from cluster.messages.tails import Extensible
 from cluster.messages.types import Bytes32, Bytes64, Code, Count
 
 MAX_ORACLES = 16
@@ -27,13 +28,13 @@ _Keys = Annotated[tuple[Bytes32, ...], Meta(min_length=1, max_length=MAX_ORACLES
 _Backends = Annotated[tuple[Annotated[bytes, Meta(min_length=8, max_length=8)], ...], Meta(max_length=8)]
 
 
-class OracleOffer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class OracleOffer(Extensible, frozen=True):
     """A node's periodic notice to a coordinator that it answers queries for the oracle key `key`."""
 
     key: Bytes32
 
 
-class CoinsQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class CoinsQuery(Extensible, frozen=True):
     """A query to the oracles with `keys` about `coins` (txid and index) of the wallet in the header.
 
     `asker` is the identity key of the party that gets the answers.
@@ -80,7 +81,7 @@ class CoinStatement(Struct, array_like=True, frozen=True, forbid_unknown_fields=
     coins: Annotated[tuple[StatedCoin, ...], Meta(max_length=MAX_STATED_COINS)]
 
 
-class CoinsAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class CoinsAnswer(Extensible, frozen=True):
     """A coin statement with the BIP 340 signature of the oracle `key`.
 
     `backends` has an unsigned tag for each of the oracle's chain backends, so that owners can notice a shared one.
@@ -93,14 +94,14 @@ class CoinsAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=Tr
     backends: _Backends
 
 
-class BundledStatements(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class BundledStatements(Extensible, frozen=True):
     """Answers for an air-gapped signer that agree on `coins`. Their statements' own lists of coins are left empty."""
 
     coins: Annotated[tuple[StatedCoin, ...], Meta(max_length=MAX_STATED_COINS)]
     answers: Annotated[tuple[CoinsAnswer, ...], Meta(min_length=1, max_length=MAX_ORACLES)]
 
 
-class AttestationsQuery(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class AttestationsQuery(Extensible, frozen=True):
     """A query to the oracles with `keys` for their tips, and for `count` blocks from height `first`."""
 
     asker: Bytes32
@@ -117,7 +118,7 @@ class Attested(Struct, array_like=True, frozen=True, forbid_unknown_fields=True)
     previous_header: Bytes32
 
 
-class AttestationsAnswer(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class AttestationsAnswer(Extensible, frozen=True):
     """An oracle's newest attestation of its tip, and those of the queried blocks that it has, with time zero.
 
     `first`, the height of the oracle's first block, and `backends` are not signed.

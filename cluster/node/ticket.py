@@ -109,8 +109,9 @@ class Ticket:
     def psbt_id(self) -> bytes:
         """The hash of the request's PSBT, which ties an approval to that PSBT. Computing it needs no full parse."""
         if not self._psbt_id:
-            assert isinstance(self.letter.body, Request)
-            self._psbt_id = psbt_id(self.wallet, self.letter.body.leaf, self.letter.body.psbt)
+            body = self.letter.body
+            assert isinstance(body, Request)
+            self._psbt_id = psbt_id(self.wallet, body.leaf, body.psbt, body.ext)
         return self._psbt_id
 
     @property

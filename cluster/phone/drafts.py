@@ -9,12 +9,11 @@ from abc import ABC, abstractmethod
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from msgspec.structs import asdict
-
 from cluster.admin.draft_facts import spend_facts
 from cluster.admin.draft_verbs import DraftWeighed
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused
 from cluster.inputs.forms import form_text
+from cluster.messages.tails import named_fields
 from cluster.messages.types import MAX_NOTE_CHARS
 from cluster.phone import wallet_acts
 from cluster.phone.first_device import Facts, payment_facts
@@ -106,7 +105,7 @@ class Drafts(ABC):
         wish = payloads.QuoteFees((payloads.Payee(typed.to, typed.sats),), form.everything, SPEEDS)
         _, answer = await self._ask(wallet, wish, payloads.FeeQuotes)
         quotes = {quote.within: quote for quote in answer.quotes}
-        return {"speeds": [asdict(quotes[within]) for within in SPEEDS if within in quotes]}
+        return {"speeds": [named_fields(quotes[within]) for within in SPEEDS if within in quotes]}
 
     async def _draft(self, form: wallet_acts.Draft) -> Facts:
         """Draft a payment by the repeat rules of `assent pay`, and check that it pays exactly what was typed."""

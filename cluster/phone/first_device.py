@@ -11,6 +11,7 @@ from msgspec import Struct
 from cluster.errors import PeerError
 from cluster.messages.codec import decode, encode
 from cluster.messages.hello import too_old_text
+from cluster.messages.tails import named_fields
 from cluster.phone.host import Journal, PhoneHost
 from cluster.requests.phone_requests import (
     MAX_HISTORY,
@@ -172,4 +173,4 @@ def fields_of(payload: Struct) -> Facts:
             return [plain(item) for item in value]
         return fields_of(value) if isinstance(value, Struct) else value
 
-    return {name: plain(getattr(payload, name)) for name in payload.__struct_fields__}
+    return {name: plain(value) for name, value in named_fields(payload).items()}

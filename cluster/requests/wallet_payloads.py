@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from typing import Annotated, Literal
 
-from msgspec import Meta, Struct
+from msgspec import Meta
 from msgspec.structs import replace
 
 from cluster.messages.signing import MAX_CODES
+from cluster.messages.tails import Extensible
 from cluster.messages.types import MAX_NODES, Bytes16, Bytes32, Code, Count, Note
 
 MAX_SATS = 21 * 10**14
@@ -38,7 +39,7 @@ Status = Literal[
 ]  # fmt: skip
 
 
-class Payload(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+class Payload(Extensible, frozen=True):
     """The base class of the wallet service's requests and answers."""
 
 

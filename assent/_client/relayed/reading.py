@@ -4,14 +4,13 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from msgspec.structs import asdict
-
 from assent._client.addresses import NewAddress, process_address
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, UnfinishedPayment
 from assent._client.payments.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.views import info_of
 from cluster.errors import PeerError, one_line
+from cluster.messages.tails import named_fields
 from cluster.requests.wallet_payloads import (
     MAX_LISTED,
     AddressTaken,
@@ -48,7 +47,7 @@ def fetch_report(service: ServiceConnection, *, with_history: bool) -> WalletRep
     )
     freshness = Freshness(said.height, said.tip_s or None, said.synced_s or None, said.trouble)
     return WalletReport(
-        Balance(service.wallet.charter.name, **asdict(said.funds)), freshness, history, said.left_out
+        Balance(service.wallet.charter.name, **named_fields(said.funds)), freshness, history, said.left_out
     )
 
 

@@ -16,6 +16,7 @@ from cluster.machine.turn import Turn
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import KINDS, Kind
+from cluster.messages.tails import encode_checked, encode_known
 from cluster.roster.roster import Roster
 from lightning.values import Value, decode, encode
 
@@ -152,7 +153,8 @@ class Fellows:
 
 def _parsed(data: Any, kind: Any) -> Any:
     try:
-        return decode(data, kind)
+        encode_checked(value := decode(data, kind))  # a `ChainTalk` holds message bodies, which have tails
+        return value
     except ValueError:
         raise BadMessage("letter-form", "malformed message of a fellow member") from None
 
@@ -160,7 +162,7 @@ def _parsed(data: Any, kind: Any) -> Any:
 def _payloads(items: Collection[Value]) -> Iterator[bytes]:
     batch: list[msgspec.Raw] = []
     size = 0
-    for data in map(encode, items):
+    for data in map(encode_known, items):
         if batch and (len(batch) == MAX_ITEMS or size + len(data) > MAX_PAYLOAD_BYTES):
             yield encode(batch)
             batch, size = [], 0

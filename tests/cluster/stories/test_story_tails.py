@@ -36,6 +36,17 @@ def test_a_cluster_signs_when_every_message_has_an_odd_field():
         assert [request.ext for request in requests_at(world, name)] == [ODD]
 
 
+def test_a_coordinator_relays_no_tail_while_a_peer_is_of_release_13(monkeypatch):
+    monkeypatch.setattr("cluster.node.node.REVISION", (8).to_bytes(32, "big"))
+    world = World()
+    wallet = world.make_wallet()
+    world.hook = adding(world, ODD, {"node0"})
+    view = world.request(wallet, payment(wallet))
+    assert world.run(lambda: view.final is not None)
+    assert not signed_by(world, "node0")
+    assert not [sent for sent in world.seats["coord"].said if ODD[0][1] in sent.letter]
+
+
 def test_no_request_with_an_unknown_even_field_is_judged():
     world = World()
     wallet = world.make_wallet()
