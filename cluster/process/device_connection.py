@@ -18,7 +18,9 @@ from cluster.devices.replaced import approved_before
 from cluster.errors import AuthenticationError, PeerError, StateError
 from cluster.keys.seed import ConnectionKeys
 from cluster.machine.clock_skew import ClockSkew
+from cluster.machine.member_sync import MemberSync
 from cluster.machine.step import Now, Step
+from cluster.messages.hello import too_old_text
 from cluster.messages.members import Held
 from cluster.process.driver import Driver, Machine, Memory, system_clock
 from cluster.process.party import Party
@@ -34,6 +36,9 @@ __all__ = ["CONNECT_S", "ClientConnection", "CoordinatorLink", "PersonConnection
 
 CONNECT_S = 15.0
 """How long to try connecting before the coordinator counts as unreachable."""
+
+_UPGRADED_S = 1.0
+"""How long a wait gives coordinators that are too old to greet again, as they do once they are upgraded."""
 
 LOCK_HOLD_S = 1.0
 """How long a client command holds the data directory's lock while it waits. Most signatures take less."""
@@ -58,6 +63,7 @@ class Connecting(Machine, Protocol):
     """The interface that a client's or approver's state machine must offer to be connected to coordinators."""
 
     trouble: str
+    members: MemberSync
 
     @property
     def coordinator(self) -> bytes:
@@ -140,7 +146,7 @@ class _Connection:
         """Run the event loop until `until()` is true or the timeout expires, and return `until()`.
 
         Raises:
-            PeerError: no coordinator is reachable.
+            PeerError: no coordinator is reachable, or all are too old.
             AuthenticationError: every coordinator rejects this device.
             KeyboardInterrupt: the process received SIGINT or SIGTERM.
         """
@@ -160,15 +166,20 @@ class _Connection:
             waited_s = time.monotonic() - started
             if not connected and waited_s > CONNECT_S:
                 raise _unreachable(self._entries.values())
-            return until() or waited_s > timeout_s
+            return until() or waited_s > timeout_s or (waited_s > _UPGRADED_S and self._are_all_too_old())
 
         if self._driver.run(until=enough):
             raise KeyboardInterrupt
         if not connected:
             raise _unreachable(self._entries.values())
+        if self._are_all_too_old() and not until():
+            raise PeerError(too_old_text(self.where), code="coordinator-too-old")
         if time.monotonic() - started > LOCK_HOLD_S:
             self._release_lock()  # the command may prompt the user next
         return until()
+
+    def _are_all_too_old(self) -> bool:
+        return self._entries.keys() <= self._machine.members.unable
 
     def _release_lock(self, after_s: float = 0) -> None:
         """Let other commands use the data directory after `after_s` seconds. Only clients override this no-op."""

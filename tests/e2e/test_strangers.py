@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import secrets
 import shutil
@@ -14,6 +15,7 @@ import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 from worlds.waiting import eventually
 
+from assent.cli.commands import run
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from cluster.keys.seed import Keys, Seed
 from cluster.messages.codec import MessageSigner
@@ -180,6 +182,19 @@ def test_a_coordinator_that_is_down_is_named(cluster: CrashCluster) -> None:
     done = cluster.run(CLIENT, *words, passphrase=True)
     endpoint = roster_of(cluster).coordinators[0].endpoint
     one_line(done, 7, "coordinator-unreachable", f"coordinator at {endpoint}")
+
+
+def test_a_coordinator_that_is_too_old_is_named(
+    cluster: CrashCluster, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    cluster.start(COORDINATOR)
+    words = cluster.words(CLIENT, "status", "--json", passphrase=True)[len(cluster.program(CLIENT)) :]
+    with monkeypatch.context() as patch:
+        patch.setattr("cluster.messages.hello.OLDEST_REVISION", 1_000)
+        assert run(words) == 7
+    error = json.loads(capsys.readouterr().out)["error"]
+    assert error["code"] == "coordinator-too-old" and "0.13" in str(error)
+    assert run(words) == 0
 
 
 @pytest.mark.parametrize("name", ["home", COORDINATOR, CLIENT])
