@@ -1,6 +1,5 @@
 """Air-gapped signers deal, receive and join a running cluster, at real terminals."""
 
-import os
 import re
 from contextlib import ExitStack
 
@@ -10,6 +9,7 @@ from e2e.terminals import Person, Terminal
 from e2e.test_newcomers import Office, compare
 from e2e.warm import WarmCluster
 from worlds.nodes import OPEN
+from worlds.releases import PROGRAMS, release
 from worlds.spends import STRANGER, payment
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
@@ -20,7 +20,6 @@ pytestmark = pytest.mark.slow
 
 QUICK_CHANGE = OPEN.replace("cooldown: 48h", "cooldown: 1s, or_after: 1s")
 NODES = {"home": QUICK_CHANGE, "office": QUICK_CHANGE.replace("approve", "ask"), "spare": QUICK_CHANGE}
-RELEASE_6 = os.environ.get("ASSENT_RELEASE_6", "")
 
 
 class Carrier(Office):
@@ -146,29 +145,21 @@ def test_a_lost_node_is_replaced_by_an_air_gapped_one_with_the_air_gapped_spares
     carrier.until(lambda: carrier.stage() == "done")
 
 
-@pytest.mark.skipif(not RELEASE_6, reason="runs with ASSENT_RELEASE_6=PATH, the `assent` of release 0.6")
-def test_a_signer_of_release_6_reads_every_bundle_and_pays_until_it_is_upgraded(carrier):
+@pytest.mark.parametrize("number", [release(13), release(12)])
+def test_a_signer_of_an_earlier_release_takes_new_shares_and_pays(carrier, number):
     def old_signer():
         words = ("offline", "sign", carrier.there, "--out", carrier.back)
-        at = Terminal(*words, "--datadir", str(carrier.cluster.datadir("spare")), program=[RELEASE_6])
+        at = Terminal(*words, "--datadir", str(carrier.cluster.datadir("spare")), program=[PROGRAMS[number]])
         return carrier.unlocks("spare", at)
-
-    def skips():
-        carrier.export("--to", "spare")
-        at = old_signer()
-        assert at.end() == 0 and "was left out" in at.screen and "nothing to carry back" in at.screen, (
-            at.screen
-        )
 
     carrier.approves_online("wallet", "refresh", "--spare", "spare")
     carrier.until(lambda: carrier.shown().resharings[-1].not_certified == ("spare",))
-    skips()
-    carrier.pays_with("spare", old_signer)
-    carrier.approves_online("member", "remove", "spare")
-    carrier.until(lambda: any(shown.unacknowledged == ("spare",) for shown in carrier.shown().resharings))
-    skips()
-    assert carrier.reads("spare").end() == 0
+    carrier.export("--to", "spare")
+    at = old_signer()
+    assert at.end() == 0, at.screen
     carrier.hand_in()
+    carrier.until(lambda: carrier.shown().resharings[-1].not_certified == ())
+    carrier.pays_with("spare", old_signer)
     carrier.until(lambda: carrier.stage() == "done")
 
 

@@ -1,0 +1,113 @@
+"""A real cluster of an earlier release, with a channel to stock lnd, is upgraded one machine at a time."""
+
+from contextlib import ExitStack
+from dataclasses import dataclass
+from typing import Any
+
+import pytest
+from worlds.btcd import FAUCET
+from worlds.channel_cluster import DEPTH, WALLET, ChannelCluster, channel_cluster
+from worlds.lnd import Lnd, confirm
+from worlds.releases import mixed, needs_release, release
+
+from assent.demo.local_cluster import CLIENT, COORDINATOR
+
+pytestmark = [pytest.mark.slow, pytest.mark.lnd, pytest.mark.patient]
+
+SATS, PUSH_SATS, SENT_SATS, RECEIVED_SATS, ON_CHAIN_SATS = 1_000_000, 300_000, 2_000, 7_000, 100_000
+NODES = ("home", "office", "cloud")
+"""A 2-of-3 channel wallet needs all three for each payment, so nodes of two releases must work together."""
+
+LISTENERS = ("home", "cloud")
+"""The first and the last to be upgraded, so that members of each release connect to a listener of the other."""
+
+
+@dataclass
+class Upgrade:
+    world: ChannelCluster
+    lnd: Lnd
+    channel: Any
+    ours_sats: int = PUSH_SATS
+
+    def pay_both_ways(self, invoice):
+        world, lnd = self.world, self.lnd
+        world.returns_to(lnd, self.channel)
+        assert world.pay(lnd.invoice(SENT_SATS)).need()["preimage"]
+        assert lnd.pay(invoice) and world.receipt(invoice)
+        self.ours_sats += RECEIVED_SATS - SENT_SATS
+        world.reaches(self.channel, phase="open", ours_sats=self.ours_sats)
+
+    def pay_on_chain(self):
+        world, cluster = self.world, self.world.cluster
+        words = ("pay", FAUCET, f"{ON_CHAIN_SATS}sat", "--wallet", WALLET, "--fee", "2sat/vB")
+        paying = cluster.begin(CLIENT, *words, "--yes", "--again", "--wait", "90s")
+        for name in NODES:
+            world.until(f"{name} asks", lambda name=name: paying.poll() is not None or cluster.pending(name))
+            for asked in cluster.pending(name):
+                cluster.approve(name, asked["id"])
+        [txid] = world.until("the payment is broadcast", lambda: world.btcd("getrawmempool"))
+        assert ON_CHAIN_SATS in world.amounts_sats(txid)
+        confirm(world.btcd, txid, DEPTH)
+        assert cluster.finish(paying).need()["txid"] == txid
+        self.lnd.catch_up()
+
+    def step(self, name):
+        """Upgrade one machine and pay in every way. The invoice that lnd pays is from before the upgrade."""
+        world, cluster = self.world, self.world.cluster
+        unpaid = world.invoice(RECEIVED_SATS)
+        cluster.upgrade(name)
+        self.pay_both_ways(unpaid)
+        self.pay_on_chain()
+        for machine in (*NODES, COORDINATOR):
+            assert cluster.run(machine, "status").need()["complaints"] == [], (name, machine)
+
+    def close_by_force(self):
+        world, channel = self.world, self.channel
+        world.close(channel, "--force")
+        commitment = world.spender(channel["funding_txid"], channel["funding_vout"])
+        assert self.ours_sats in world.amounts_sats(commitment)
+
+
+@pytest.fixture
+def opened_by(btcd, tmp_path):
+    """A function that starts a cluster of an earlier release, to which lnd then opens a channel."""
+    with ExitStack() as stack:
+
+        def start(number):
+            lnd = stack.enter_context(Lnd(tmp_path / "lnd", btcd))
+            lnd.fund(10 * SATS)
+            running = channel_cluster(tmp_path / "c", btcd, kind=mixed(number), listeners=listeners(number))
+            world = stack.enter_context(running)
+            world.deal(1)
+            return Upgrade(world, lnd, world.accept_from(lnd, SATS, PUSH_SATS))
+
+        yield start
+
+
+def listeners(number):
+    return LISTENERS if number >= 12 else ()  # members of release 11 have no links of their own
+
+
+@pytest.mark.parametrize("number", [release(13), release(12)])
+@pytest.mark.parametrize(
+    "order",
+    [(COORDINATOR, *NODES, CLIENT), (CLIENT, *NODES, COORDINATOR)],
+    ids=("coordinator_first", "coordinator_last"),
+)
+def test_a_channel_pays_both_ways_at_every_step_of_the_upgrade(opened_by, number, order):
+    upgrade = opened_by(number)
+    for name in order:
+        upgrade.step(name)
+    upgrade.close_by_force()
+
+
+@needs_release(11)
+@needs_release(13)
+def test_a_channel_of_release_11_comes_through_release_13(opened_by):
+    upgrade = opened_by(11)
+    for name in ("home", COORDINATOR, "office", "cloud", CLIENT):
+        upgrade.world.cluster.upgrade(name, to=13)
+        upgrade.pay_both_ways(upgrade.world.invoice(RECEIVED_SATS))
+    for name in ("home", COORDINATOR, "office", "cloud", CLIENT):
+        upgrade.step(name)
+    upgrade.close_by_force()
