@@ -28,10 +28,8 @@ from cluster.keys.sealed import passphrase_bytes
 from cluster.keys.seed import Keys
 from cluster.machine.step import Now
 from cluster.messages.kinds import SignedMessage
-from cluster.node.node import Node
-from cluster.node.vault import Vault
+from cluster.process.loading_node import node_of, policy_judge
 from cluster.process.party import Party, opened, unseal_seed
-from cluster.process.serving_node import policy_judge
 from cluster.records.journal import RequestRecord, SignedRecord, note, read
 from cluster.records.log import Body, Record
 from cluster.storage.archive import Archive
@@ -126,16 +124,8 @@ def _archive(party: Party, keys: Keys, at_ms: int) -> None:
         while archive.mark_more():
             pass
         if archive.is_due:
-            roster = party.need_roster()
-            node = Node(
-                roster=roster,
-                roster_digest=party.roster_digest,
-                identity=keys.identity(),
-                boot_id=os.urandom(16),
-                vault=Vault(keys.secrets, keys.sealing_key()),
-                judge=policy_judge(roster, party.part.identity, archive),
-                records=archive,
-            )
+            judge = policy_judge(party.need_roster(), party.part.identity, archive)
+            node = node_of(party, keys, judge, (), None, archive)
             party.store.append(node.snapshot(Now(at_ms, 0), os.urandom(32)).store)
 
 

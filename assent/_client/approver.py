@@ -23,6 +23,7 @@ from cluster.devices.person_requests import RequestView
 from cluster.errors import PeerError, Refused, UsageError, Waiting
 from cluster.keys.seed import Seed
 from cluster.messages.states import StatusState
+from cluster.process.carrier import carry
 from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import opened
 from cluster.roster.roster import Roster, match_words
@@ -158,7 +159,7 @@ def approver_connection(
         roster = party.need_roster()
         entry = rescue_coordinator_of(rescuer, roster, "--rescue") if rescuer else None
         keys = party.keys(unlock(party.datadir))
-        with PersonConnection(party, keys, entry) as connection:
+        with PersonConnection(party, keys, carry, entry) as connection:
             known_ids = set(connection.person.wallets)
             try:
                 yield connection, roster

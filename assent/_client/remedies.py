@@ -16,6 +16,7 @@ _GAP_COMMANDS = {
 """The command that extends the address search, by the code of an input or change output beyond the gap limit."""
 
 REMEDIES = {
+    "restart-needed": "restart-needed: {nodes} could not load the code that this wallet needs; restart {nodes}",
     UNPROVEN: "rollback-unproven: {nodes} restarted, and too few peers have confirmed that its records are current; "
     "start the other nodes, or run `assent quarantine end` on {nodes}, which counts its budgets as used up "
     "(an anchor avoids this wait)",

@@ -9,10 +9,10 @@ from functools import partial
 from pathlib import Path
 
 from assent._device.locating import RETIRED, SUCCESSOR
+from cluster.process.coordinator_watches import OpenPhones
 from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party
 from cluster.process.sandbox import deny_reading
-from cluster.process.serving_coordinator import OpenPhones
 from cluster.storage.datadir import DataDir
 
 __all__ = ["hide_device_secrets", "phone_services"]

@@ -19,10 +19,10 @@ from cluster.gateway.server import Tls
 from cluster.joining.gateway_links import links_answerer
 from cluster.members.board import Board
 from cluster.members.effective import chain_of
+from cluster.process.coordinator_watches import PhoneServices
 from cluster.process.gateway_config import TEST_NETWORKS, GatewayConfig, listening
 from cluster.process.party import Party
 from cluster.process.service_calls import call_service
-from cluster.process.serving_coordinator import PhoneServices
 
 __all__ = ["gateway_address", "open_phones"]
 

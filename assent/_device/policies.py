@@ -5,7 +5,6 @@ A wallet uses the node's default policy unless it has its own. Pass "" as `walle
 
 from __future__ import annotations
 
-import os
 from collections.abc import Callable, Sequence
 from contextlib import closing
 from typing import ClassVar
@@ -292,24 +291,10 @@ def _stored_profiles(party: Party, wallet_id: bytes, progress: Progress) -> Prof
 
 def _simulate_from_records(datadir: DataDir, draft: Texts, wallet: str, unlock: Unlock) -> Simulated:
     from cluster.admin.policy_tools import simulated
-    from cluster.node.node import Node as NodeMachine
-    from cluster.node.vault import Vault
-    from cluster.process.serving_node import policy_judge
+    from cluster.process.loading_node import node_of, policy_judge
 
     with opened(datadir, "node") as party, closing(Archive(party.store)) as archive:
         keys = party.keys(unlock(datadir))
-        roster = party.need_roster()
-        judge = policy_judge(roster, party.part.identity, archive)
-        try:
-            machine = NodeMachine(
-                roster=roster,
-                roster_digest=party.roster_digest,
-                identity=keys.identity(),
-                boot_id=os.urandom(16),
-                vault=Vault(keys.secrets, keys.sealing_key()),
-                judge=judge,
-                records=archive,
-            )
-        except ValueError as error:
-            raise StateError(f"{datadir.database}: invalid record ({error})", code="invalid-record") from None
+        judge = policy_judge(party.need_roster(), party.part.identity, archive)
+        machine = node_of(party, keys, judge, (), None, archive)
         return simulated(machine, judge, draft, wallet, lambda: party.records)

@@ -31,8 +31,8 @@ from cluster.members.copies import roster_records
 from cluster.members.effective import chain_of
 from cluster.process.config import read_config, write_config
 from cluster.process.device_connection import now
+from cluster.process.loading_node import node_of, policy_judge
 from cluster.process.party import UNSERVED_LOCK_TIMEOUT_S, Party, opened, own_identity_beside, unseal_seed
-from cluster.process.serving_node import node_of, policy_judge
 from cluster.records.journal import note
 from cluster.records.log import Record
 from cluster.records.members import NodeJoined, ProposalAnswered

@@ -32,6 +32,7 @@ from cluster.devices.service_call import ServiceCall
 from cluster.errors import AuthenticationError, ClusterError, PeerError, StateError, UsageError
 from cluster.phone.own_freezes import OwnFreezes
 from cluster.phone.person_views import ApproverViews
+from cluster.process.carrier import carry
 from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import Party, opened
 from cluster.records.log import Record
@@ -146,7 +147,7 @@ class _Link:
     def __init__(self, datadir: DataDir, keys: UnlockedKeys, notes: Notes, progress: Progress) -> None:
         with ExitStack() as stack:
             with opened(datadir, "person") as party:
-                self.connection = stack.enter_context(PersonConnection(party, keys))
+                self.connection = stack.enter_context(PersonConnection(party, keys, carry))
             stack.callback(party.close)
             self.resources = stack.pop_all()
         self.party: Party = party

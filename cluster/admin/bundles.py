@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from cluster.admin.replies import BundleJobStatus
 from cluster.admin.requests import GetBundleJob, StartBundleJob
+from cluster.admin.verbs import Controlled, Proof, Verb, query
 from cluster.errors import StateError, UsageError
 from cluster.machine.step import Now, Step
 from cluster.messages.codec import BadMessage, decode, encode
 from cluster.messages.offline import BundleAsk
 from cluster.node.node import Node
+from cluster.node.reserving import ReserveHandler
 
-__all__ = ["poll_job", "start_job"]
+__all__ = ["AIR_GAP"]
 
 
 def start_job(node: Node, request: StartBundleJob, now: Now, entropy: bytes) -> tuple[BundleJobStatus, Step]:
@@ -39,3 +43,15 @@ def _status(node: Node) -> BundleJobStatus:
     courier = node.courier
     best_reply = "" if courier.told is None else encode(courier.told).hex()
     return BundleJobStatus(courier.errand.hex(), best_reply, courier.is_done)
+
+
+def _verbs(node: Node) -> list[Verb]:
+    return [
+        Verb(StartBundleJob, Proof.NONE, partial(start_job, node)),
+        query(GetBundleJob, lambda request, now: poll_job(node, request)),
+    ]
+
+
+AIR_GAP = Controlled[Node](
+    "air gap", lambda node: ReserveHandler(node.signing, node.beats, node.policies.heard), verbs=_verbs
+)

@@ -16,6 +16,7 @@ from cluster.judge.judgement import Judge
 from cluster.machine.step import Now, Step
 from cluster.node.channels.member import Member
 from cluster.node.channels.outlook import AT_RISK
+from cluster.node.channels.part import channels_of
 from cluster.node.node import Node
 from lightning.log.state import Channel
 from lightning.values import Refusal
@@ -57,7 +58,8 @@ def approve_exit(node: Node, request: ApproveExit, now: Now, entropy: bytes) -> 
 
 
 def _members(node: Node) -> Iterable[Member]:
-    return () if node.channels is None else node.channels.members.values()
+    channels = channels_of(node)
+    return () if channels is None else channels.members.values()
 
 
 def _wallet(member: Member) -> MemberOfChannels:

@@ -37,6 +37,7 @@ from cluster.node.channels.addresses import Link, LinkState
 from cluster.node.channels.handler import ChannelHandler
 from cluster.node.channels.member import Member
 from cluster.node.channels.outlook import Outlook
+from cluster.node.channels.part import channels_of
 from cluster.node.node import Node
 from cluster.peers.heartbeats import HIDDEN_AFTER_MS
 from lightning.claim_fees import Pricing
@@ -65,15 +66,16 @@ _OF_ANY_AMOUNT = {ClaimKind.ANCHOR, ClaimKind.JUSTICE}
 
 def member_health(node: Node, judge: Judge, member: Member, now: Now) -> ChannelHealth:
     """Return the figures and findings of one of the node's channel wallets."""
-    assert node.channels is not None  # it holds the member
-    membership, gate, addresses = member.membership, member.judging.gate, node.channels.addresses
+    channels = channels_of(node)
+    assert channels is not None  # it holds the member
+    membership, gate, addresses = member.membership, member.judging.gate, channels.addresses
     if _has_left(member):
         name, group = membership.wallet.charter.name, membership.group
         return ChannelHealth(name, group.t, group.w, 0, findings=(HANDED_OVER,))
     group, outlook, hearing = (
         membership.group,
         member.claiming.look(),
-        _Hearing(node, node.channels, member, now),
+        _Hearing(node, channels, member, now),
     )
     live = [channel for channel in membership.channels if _is_at_stake(member, outlook, channel)]
     watched = (

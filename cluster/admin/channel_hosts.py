@@ -6,6 +6,7 @@ from cluster.admin.channel_replies import HostApproved
 from cluster.admin.channel_requests import ApproveHost
 from cluster.errors import StateError, UsageError, one_line
 from cluster.machine.step import Now, Step
+from cluster.node.channels.part import channels_of
 from cluster.node.node import Node
 from cluster.roster.roster import Roster
 
@@ -14,10 +15,8 @@ __all__ = ["approve_host"]
 
 def approve_host(node: Node, request: ApproveHost, now: Now, entropy: bytes) -> tuple[HostApproved, Step]:
     """Approve the waiting change that names a coordinator. Raise ClusterError, with nothing changed, if none does."""
-    name, members = (
-        one_line(request.host[:40]),
-        () if node.channels is None else node.channels.members.values(),
-    )
+    name, channels = one_line(request.host[:40]), channels_of(node)
+    members = () if channels is None else channels.members.values()
     _require_coordinator(node.roster, request.host)
     found = [
         (member, change)

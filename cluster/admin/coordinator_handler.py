@@ -2,57 +2,41 @@
 
 from __future__ import annotations
 
-from msgspec import UNSET, Struct
-
 from cluster.admin.facts import called, complaints_shown
 from cluster.admin.member_files import board_copy
 from cluster.admin.member_requests import ExportMembers, ListMembers
 from cluster.admin.member_views import members_shown
 from cluster.admin.replies import BackupFile, CoordinatorStatus, CoordinatorWallets, NodeReach, WalletMade
-from cluster.admin.request_fields import Json
-from cluster.admin.requests import GetBackup, GetCoordinatorStatus, ListCoordinatorWallets, by_verb
+from cluster.admin.requests import GetBackup, GetCoordinatorStatus, ListCoordinatorWallets
+from cluster.admin.verbs import VerbTable, controlled, query, with_sections
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.keygens import Stage
-from cluster.errors import UsageError
-from cluster.machine.step import Now, Step
+from cluster.machine.step import Now
 from cluster.members.copies import with_history
 from cluster.wallets.backup import backup_of, write_backup
 
-__all__ = ["COORDINATOR_VERBS", "CoordinatorHandler"]
+__all__ = ["CoordinatorHandler"]
 
-COORDINATOR_VERBS = by_verb(
-    GetCoordinatorStatus, ListCoordinatorWallets, GetBackup, ListMembers, ExportMembers
-)
 STATES = ("open", "final", "refused", "expired", "closed")
 
 
-class CoordinatorHandler:
+class CoordinatorHandler(VerbTable):
     """Answers a coordinator's control socket requests. All are read-only, because only nodes make decisions."""
 
     def __init__(self, coordinator: Coordinator, identity: bytes, roster_exact: bytes) -> None:
         self._coordinator = coordinator
         self._identity = identity
         self._roster_exact = roster_exact
-
-    def handle(self, request: Json, now: Now, entropy: bytes) -> tuple[Struct, Step | None]:
-        """Return `(reply, None)` for one control request. The None means that there are no records to commit."""
-        request_type = COORDINATOR_VERBS.get(str(request.get("do")))
-        match request_type and request_type.from_json(request):
-            case GetCoordinatorStatus():
-                return self._status(now), None
-            case ListCoordinatorWallets():
-                return self._wallets(), None
-            case GetBackup(wallet):
-                return self._backup(wallet), None
-            case ListMembers():
-                return members_shown(self._coordinator.board, self._coordinator.members), None
-            case ExportMembers():
-                return board_copy(self._coordinator.board), None
-            case _:
-                raise UsageError(
-                    "a coordinator does not support this command; run it on a node", code="unknown-verb"
-                )
+        verbs = (
+            query(GetCoordinatorStatus, lambda _, now: self._status(now)),
+            query(ListCoordinatorWallets, lambda _, now: self._wallets()),
+            query(GetBackup, lambda request, _: self._backup(request.wallet)),
+            query(ListMembers, lambda _, now: members_shown(coordinator.board, coordinator.members)),
+            query(ExportMembers, lambda _, now: board_copy(coordinator.board)),
+            *(verb for feature in controlled(coordinator.parts) for verb in feature.verbs(coordinator)),
+        )
+        super().__init__(verbs, {}, "a coordinator does not support this command; run it on a node")
 
     def _wallets(self) -> CoordinatorWallets:
         keygen = self._coordinator.keygen
@@ -64,8 +48,7 @@ class CoordinatorHandler:
     def _status(self, now: Now) -> CoordinatorStatus:
         coordinator, roster = self._coordinator, self._coordinator.roster
         counts, makings = coordinator.signing.jobs.counts(), coordinator.keygen.makings.values()
-        offered = {roster.name_of(node): key.hex() for node, key in coordinator.oracles.offered.items()}
-        return CoordinatorStatus(
+        status = CoordinatorStatus(
             role="coordinator",
             name=roster.name_of(self._identity),
             network=roster.network,
@@ -78,8 +61,8 @@ class CoordinatorHandler:
             requests={state: counts.get(state, 0) for state in STATES},
             complaints=complaints_shown(coordinator.complaints.counts, roster),
             dropped=complaints_shown(coordinator.complaints.dropped, roster),
-            oracles_offered=offered or UNSET,
         )
+        return with_sections(status, coordinator, coordinator.parts, now)
 
     def _backup(self, name: str) -> BackupFile:
         makings = self._coordinator.keygen.makings.values()

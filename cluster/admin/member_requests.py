@@ -67,14 +67,3 @@ class OpenInvitation(Request[InvitationSent], frozen=True, tag="open-invitation"
 
 class OpenFurtherInvitation(OpenInvitation, frozen=True, tag="open-further-invitation"):
     """Ask a coordinator to relay an invitation for a change of nodes, beside this node's other ones."""
-
-
-MEMBER_REQUESTS = (
-    ListMembers,
-    ExportMembers,
-    ImportMembers,
-    ProposeMembers,
-    ProposeNodes,
-    AnswerMembers,
-    SuspendMember,
-)

@@ -8,11 +8,8 @@ from typing import Any
 from msgspec import Struct
 
 from cluster.admin import member_requests as requests
-from cluster.admin.member_checks import check_proposal
-from cluster.admin.member_files import board_copy, read_members_file
 from cluster.admin.member_replies import MembersProposal, MembersShown
 from cluster.admin.member_views import AtNode, members_shown
-from cluster.admin.node_changes import check_acknowledged
 from cluster.admin.requests import Request
 from cluster.errors import UsageError
 from cluster.judge.judgement import Judge
@@ -55,7 +52,12 @@ def origins_at(node: Node) -> list[Origin]:
 def answer_request(
     node: Node, judge: Judge, request: Request[Any], now: Now, run: Callable[[OwnerCommand], Step]
 ) -> tuple[Struct, Step | None]:
-    """Answer one of `MEMBER_REQUESTS`. `run` gives the node a command."""
+    """Answer a request about members. `run` gives the node a command."""
+    if isinstance(request, requests.ListMembers):  # every status asks this, and needs nothing below
+        return members_at(node, judge, now), None
+    from cluster.admin.member_files import board_copy, read_members_file
+    from cluster.admin.node_changes import check_acknowledged
+
     board, step = node.members.board, None
     match request:
         case requests.ExportMembers():
@@ -78,6 +80,8 @@ def answer_request(
 
 
 def _propose(node: Node, edits: Edits, run: Callable[[OwnerCommand], Step]) -> tuple[MembersProposal, Step]:
+    from cluster.admin.member_checks import check_proposal
+
     check_proposal(node.members.board, edits, node.members.waiting())
     step = run(MembersProposed(edits))
     return MembersProposal(node.members.board.proposals[node.me].id.hex()), step

@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
-from cluster.admin.node_changes import node_change
-from cluster.admin.resharing_views import OwnPart, resharings_shown
+from cluster.admin.resharing_replies import ResharingShown
 from cluster.machine.member_sync import MemberSync
 from cluster.members.board import Board, Change
 from cluster.members.describing import lines
@@ -54,8 +53,7 @@ def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | N
     listed = () if sync is None else (key for peer in coordinators for key in sync.older.get(peer, ()))
     older = {*listed, *unable}
     is_reached = sync is not None and any(map(sync.has_greeted, coordinators))
-    own = OwnPart() if node is None else OwnPart(node.duties, node.book, node.suspended)
-    resharings = resharings_shown(board, own, older)
+    resharings = _resharings(board, node, older)
     return MembersShown(
         me=roster.name_of(board.me),
         epoch=history.current.number,
@@ -77,6 +75,18 @@ def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | N
         resharings=resharings,
         limit=LIMIT if resharings else "",
     )
+
+
+def _resharings(board: Board, node: AtNode | None, older: Collection[bytes]) -> tuple[ResharingShown, ...]:
+    if not board.history.shares and not board.dealings.attempts:
+        return ()
+    from cluster.admin.resharing_views import (  # imported late: few keys are reshared
+        OwnPart,
+        resharings_shown,
+    )
+
+    own = OwnPart() if node is None else OwnPart(node.duties, node.book, node.suspended)
+    return resharings_shown(board, own, older)
 
 
 def _names(board: Board, keys: Iterable[bytes]) -> tuple[str, ...]:
@@ -131,6 +141,8 @@ def _listed(board: Board, node: AtNode | None) -> Iterator[Change]:
 
 
 def _change(change: Change, board: Board, node: AtNode | None) -> MemberChange:
+    from cluster.admin.node_changes import node_change  # imported late: most clusters have no change to show
+
     edits, votes = change.body.edits, board.votes(change.id)
     standing = None if node is None or node.standings is None else node.standings.get(change.id)
     answers = {author: vote.body.answer for author, vote in votes.items() if board.may_vote(author)}

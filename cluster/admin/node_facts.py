@@ -6,9 +6,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import asdict, replace
 
-from cluster.admin.channel_replies import MemberOfChannels
 from cluster.admin.facts import grant_facts, is_drill_due
-from cluster.admin.oracle_replies import OracleView
 from cluster.admin.replies import (
     Alarm,
     BackupFile,
@@ -23,10 +21,13 @@ from cluster.admin.replies import (
     Quarantined,
     Receipt,
 )
+from cluster.admin.verbs import controlled
 from cluster.admin.wallet_facts import wallet_facts
+from cluster.errors import StateError
 from cluster.judge.grants import ActiveGrant
 from cluster.judge.judgement import Judge
 from cluster.judge.policy_judge import PolicyJudge
+from cluster.machine.parts import RESTART_NEEDED
 from cluster.machine.step import Now
 from cluster.members.copies import with_history
 from cluster.members.history import History
@@ -44,11 +45,9 @@ from taproot import script_to_address
 
 __all__ = [
     "chain_shown",
-    "channels_shown",
     "grants_facts",
     "heads_facts",
     "replaced_here",
-    "views_shown",
     "wallet_of_node",
 ]
 
@@ -150,24 +149,6 @@ def chain_shown(node: Node) -> ChainShown | None:
     )
 
 
-def views_shown(node: Node, now: Now) -> tuple[OracleView, ...]:
-    """Return the view of the chain of each wallet whose profile names oracles."""
-    if node.oracles is None:
-        return ()
-    from cluster.admin.oracle_facts import oracle_views  # imported late: most profiles name no oracles
-
-    return oracle_views(node, now)
-
-
-def channels_shown(node: Node, judge: Judge, now: Now) -> tuple[MemberOfChannels, ...]:
-    """Return the state of each of the node's channel wallets."""
-    if node.channels is None:
-        return ()
-    from cluster.admin.channel_facts import channel_wallets
-
-    return channel_wallets(node, judge, now)
-
-
 def _quarantine(node: Node) -> Quarantined | None:
     record = node.heads.quarantine
     if record is None:
@@ -208,14 +189,18 @@ def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
             yield Alarm(PEER_HIDDEN, name_of(identity), "ask its owner whether the node is running")
     for code in node.chain.alarms(now.wall_ms):
         yield Alarm(code, name_of(node.me), "run `assent chain test` and `assent history`")
-    if node.oracles is not None:
-        from cluster.admin.oracle_facts import oracle_alarms
+    for feature in node.parts.failed:
+        advice = f"the code for {feature.name} did not load, so wallets that need it do not sign; restart this node"
+        yield Alarm(RESTART_NEEDED, name_of(node.me), advice)
+    for loaded in controlled(node.parts, loaded=True):
+        yield from loaded.alarms(node, now)
 
-        yield from oracle_alarms(node, now)
-    if node.channels is not None:
-        from cluster.admin.channel_facts import channel_alarms
 
-        yield from channel_alarms(node)
+def channel_items(node: Node, wallet_id: bytes) -> list[bytes]:
+    """Return what a wallet's backup must hold of its channels. Raise StateError if the node cannot tell."""
+    if node.parts.lacks(wallet_id):
+        raise StateError("the node has not loaded all code for this wallet; restart it", code=RESTART_NEEDED)
+    return [] if node.channel_duties is None else node.channel_duties.backup_items(wallet_id)
 
 
 def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletProposal) -> BackupFile:
@@ -224,6 +209,6 @@ def backup_file_of(node: Node, judge: Judge, roster_exact: bytes, plan: WalletPr
     wallet = wallets[plan.charter.wallet_id]
     history = node.members.board.history
     backup = with_history(backup_of(roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history)
-    channels = () if node.channels is None else node.channels.backup_items(wallet.wallet_id)
+    channels = channel_items(node, wallet.wallet_id)
     file = write_backup(backup, plan.made_ms, judge.swaps.terms_of(wallet.wallet_id), channels)
     return BackupFile(plan.charter.name, plan.stage, file.decode())

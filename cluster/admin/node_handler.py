@@ -10,22 +10,19 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import Any, Protocol
+from typing import Any
 
-from msgspec import Struct
-
-from cluster.admin import bundles, replies, requests
-from cluster.admin.channel_requests import ApproveExit, ApproveHost
+from cluster.admin import member_requests, replies, requests
 from cluster.admin.facts import address_window, all_called, called
-from cluster.admin.member_requests import MEMBER_REQUESTS, AnswerMembers
 from cluster.admin.node_facts import grants_facts, wallet_of_node
-from cluster.admin.node_queries import NodeQueries, Query
+from cluster.admin.node_queries import NodeQueries
 from cluster.admin.pending import DecisionResult, PolicySet
 from cluster.admin.policies import diff_facts, own_change, texts_in, wallet_named, weighed
 from cluster.admin.proofs import Challenges, proof_of
 from cluster.admin.reports import ShadowSet
 from cluster.admin.request_fields import Json
 from cluster.admin.sessions import Sessions, passphrase_required
+from cluster.admin.verbs import Check, Proof, Result, Verb, VerbTable, controlled
 from cluster.errors import StateError, UsageError
 from cluster.judge.judgement import Judge
 from cluster.judge.shadow import SetShadow
@@ -49,21 +46,13 @@ from cluster.records.log import NO_WALLET, Record
 from policy.budget.clock import SLACK_MS
 from policy.reading.alarms import MAX_FREEZE_MS
 
-__all__ = ["Handler", "NodeHandler", "proof_of"]
+__all__ = ["NodeHandler", "proof_of"]
 
-Result = tuple[Struct, Step | None]
-Command = Callable[[Any, Now, bytes], Result]
-
-
-class Handler(Protocol):
-    """An object that answers the requests on a running process's control socket."""
-
-    def handle(self, request: Json, now: Now, entropy: bytes) -> Result:
-        """Answer a request, and return any records to store first. If ClusterError is raised, nothing changed."""
+_UNKNOWN = "the running node does not support this command; if you upgraded Assent, restart the node"
 
 
-class NodeHandler:
-    """Runs the commands on a node's control socket, and passes the read-only requests to `NodeQueries`."""
+class NodeHandler(VerbTable):
+    """The verbs of a node's control socket: its commands, the read-only ones of `NodeQueries`, and its features'."""
 
     def __init__(
         self,
@@ -79,102 +68,88 @@ class NodeHandler:
         self._challenges = Challenges(node.me)
         self._sessions = sessions or Sessions(node.me)
         self._view = NodeQueries(node, roster_exact, judge, records)
-        self._queries: dict[type[requests.Request[Any]], Query] = self._view.table()
-        self._commands: dict[type[requests.Request[Any]], Command] = {
-            requests.GetChallenge: self._challenge,
-            requests.Decide: self._decide,
-            requests.ConfirmCopy: self._confirm_copy,
-            requests.ConfirmClock: self._confirm_clock,
-            requests.ConfirmDate: self._confirm_date,
-            requests.FreezeWallet: self._freeze,
-            requests.ThawWallet: self._freeze,
-            requests.GiveGrant: self._give_grant,
-            requests.EndGrant: self._end_grant,
-            requests.SetPolicy: self._set_policy,
-            requests.SetShadow: self._set_shadow,
-            requests.EndQuarantine: self._end_quarantine,
-            requests.UseAddresses: self._use_addresses,
-            requests.StartBundleJob: lambda *args: bundles.start_job(node, *args),
-            ApproveExit: self._approve_exit,
-            ApproveHost: self._approve_host,
-            **dict.fromkeys(MEMBER_REQUESTS, self._members),
+        checks: dict[Proof, Check] = {
+            Proof.OWNER: self._challenges.check,
+            Proof.OWNER_FOR_YES: self._check_yes,
+            Proof.APPROVAL: self._check_approval,
+            Proof.RELAYED: self._check_relayed,
+            **self._sessions.checks(),
         }
-        self.verbs = requests.by_verb(
-            *self._queries, *self._commands, requests.StartWalletCall, requests.GetWalletCall
+        super().__init__((*self._view.verbs(), *self._commands()), checks, _UNKNOWN)
+        self.add(() if sessions is None else sessions.verbs())
+        self.add(verb for feature in controlled(node.parts) for verb in feature.verbs(node))
+
+    def _commands(self) -> tuple[Verb, ...]:
+        return (
+            Verb(requests.GetChallenge, Proof.NONE, self._challenge),
+            Verb(requests.Decide, Proof.APPROVAL, self._decide),
+            Verb(requests.ConfirmCopy, Proof.NONE, self._confirm_copy),
+            Verb(requests.ConfirmClock, Proof.OWNER, self._confirm_clock),
+            Verb(requests.ConfirmDate, Proof.OWNER, self._confirm_date),
+            Verb(requests.FreezeWallet, Proof.NONE, self._freeze),
+            Verb(requests.ThawWallet, Proof.OWNER, self._freeze),
+            Verb(requests.GiveGrant, Proof.OWNER, self._give_grant),
+            Verb(requests.EndGrant, Proof.NONE, self._end_grant),
+            Verb(requests.SetPolicy, Proof.OWNER, self._set_policy),
+            Verb(requests.SetShadow, Proof.OWNER, self._set_shadow),
+            Verb(requests.EndQuarantine, Proof.OWNER, self._end_quarantine),
+            Verb(requests.UseAddresses, Proof.OWNER, self._use_addresses),
+            Verb(requests.StartWalletCall, Proof.RELAYED, self._wallet_call),
+            Verb(requests.GetWalletCall, Proof.NONE, self._wallet_call),
+            Verb(member_requests.ListMembers, Proof.NONE, self._members),
+            Verb(member_requests.ExportMembers, Proof.NONE, self._members),
+            Verb(member_requests.ImportMembers, Proof.NONE, self._members),
+            Verb(member_requests.ProposeMembers, Proof.OWNER, self._members),
+            Verb(member_requests.ProposeNodes, Proof.OWNER, self._members),
+            Verb(member_requests.AnswerMembers, Proof.OWNER_FOR_YES, self._members),
+            Verb(member_requests.SuspendMember, Proof.OWNER, self._members),
         )
 
-    def handle(self, request: Json, now: Now, entropy: bytes) -> Result:
-        """Authenticate, parse and run one request."""
-        if request.get("do") == "refusals":  # its types are loaded only on demand
-            return self._view.refusals(now), None
-        if request.get("do") in ("limits", "edit-limits", "review-policy"):
-            from cluster.admin.limit_verbs import answer_request  # imported late: only the page asks these
+    # Proofs.
 
-            return answer_request(self._node, self._judge, request, now), None
-        if request.get("do") in ("weigh-draft", "check-cancel", "payee", "find-psbt"):
-            from cluster.admin import draft_verbs  # imported late: only the dashboard asks
-
-            answered = partial(self._view.answered, now)
-            return draft_verbs.answer_request(self._node, self._judge, request, now, answered), None
-        request_type = self.verbs.get(str(request.get("do")))
-        if request_type is None:
-            raise UsageError(
-                "the running node does not support this command; if you upgraded Assent, restart the node",
-                code="unknown-verb",
-            )
-        if request_type.needs_proof:
+    def _check_yes(self, request: Json, now: Now) -> None:
+        if member_requests.AnswerMembers.from_json(request).yes:
             self._challenges.check(request, now)
-        parsed = request_type.from_json(request)
-        if isinstance(parsed, requests.Decide) and parsed.yes:
-            self._authenticate_approval(parsed, request, now)
-        if isinstance(parsed, AnswerMembers) and parsed.yes:
-            self._challenges.check(request, now)
-        if isinstance(parsed, requests.StartWalletCall | requests.GetWalletCall):
-            return self._wallet_call(parsed, request, now, entropy)
-        if request_type in self._queries:
-            return self._queries[request_type](parsed, now), None
-        return self._commands[request_type](parsed, now, entropy)
 
-    def _authenticate_approval(self, approval: requests.Decide, request: Json, now: Now) -> None:
+    def _check_approval(self, request: Json, now: Now) -> None:
         """Require the owner's signature, or an `assent unlock` token if the policy allows one for this payment."""
-        if approval.token is None:
-            self._challenges.check(request, now)
+        approval = requests.Decide.from_json(request)
+        if not approval.yes:
             return
-        self._sessions.check_token(approval.token, now)
+        self._check_owner_or_token(approval.token, request, now)
         ticket = self._node.ticket(approval.id)
-        if ticket is None or not ticket.judgement.unlocked:
+        if approval.token is not None and (ticket is None or not ticket.judgement.unlocked):
             raise passphrase_required()
 
-    def _wallet_call(
-        self, call: requests.StartWalletCall | requests.GetWalletCall, request: Json, now: Now, entropy: bytes
-    ) -> Result:
+    def _check_relayed(self, request: Json, now: Now) -> None:
         from cluster.admin import wallet_relay  # imported late: most nodes never need it
+
+        call = requests.StartWalletCall.from_json(request)
+        if wallet_relay.may_move_funds(call):
+            self._check_owner_or_token(call.token, request, now)
+
+    def _check_owner_or_token(self, token: bytes | None, request: Json, now: Now) -> None:
+        if token is None:
+            self._challenges.check(request, now)
+        else:
+            self._sessions.check_token(token, now)
+
+    # Commands.
+
+    def _wallet_call(
+        self, call: requests.StartWalletCall | requests.GetWalletCall, now: Now, entropy: bytes
+    ) -> Result:
+        from cluster.admin import wallet_relay
 
         if isinstance(call, requests.GetWalletCall):
             return wallet_relay.poll_call(self._node, call), None
-        if call.token is None:
-            authenticate = partial(self._challenges.check, request, now)
-        else:
-            authenticate = partial(self._sessions.check_token, call.token, now)
-        return wallet_relay.start_call(self._node, call, authenticate, now, entropy)
+        return wallet_relay.start_call(self._node, call, now, entropy)
 
     def _members(self, request: requests.Request[Any], now: Now, entropy: bytes) -> Result:
         from cluster.admin.member_verbs import answer_request  # imported late, like the relay above
 
         run = partial(self._run, now=now, entropy=entropy)
         return answer_request(self._node, self._judge, request, now, run)
-
-    def _approve_exit(self, request: ApproveExit, now: Now, entropy: bytes) -> Result:
-        if self._node.channels is None:
-            raise UsageError("this node has no channel wallet", code="unknown-id")
-        from cluster.admin.channel_facts import approve_exit
-
-        return approve_exit(self._node, request, now, entropy)
-
-    def _approve_host(self, request: ApproveHost, now: Now, entropy: bytes) -> Result:
-        from cluster.admin.channel_hosts import approve_host
-
-        return approve_host(self._node, request, now, entropy)
 
     def _challenge(self, request: requests.GetChallenge, now: Now, entropy: bytes) -> Result:
         return replies.Challenge(self._challenges.fresh(now, entropy)), None

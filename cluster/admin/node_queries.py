@@ -6,17 +6,15 @@ from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
-from msgspec import UNSET, Struct
+from msgspec import Struct
 
-from cluster.admin import app_views, bundles, replies, requests
+from cluster.admin import replies, requests
 from cluster.admin.facts import called, complaints_shown
 from cluster.admin.node_facts import (
     backup_file_of,
     chain_shown,
-    channels_shown,
     grants_facts,
     heads_facts,
-    views_shown,
     wallet_of_node,
 )
 from cluster.admin.pending import (
@@ -30,6 +28,8 @@ from cluster.admin.pending import (
     WalletProposed,
 )
 from cluster.admin.policies import change_texts, changes_shown, find_changes, policy_shown
+from cluster.admin.request_fields import Json
+from cluster.admin.verbs import Verb, query, with_sections
 from cluster.judge.judgement import Judge
 from cluster.machine.step import Now
 from cluster.messages.codec import encode
@@ -43,9 +43,7 @@ if TYPE_CHECKING:
     from cluster.admin.answered import Answered
     from cluster.admin.policy_tools import PolicyQuery
 
-__all__ = ["NodeQueries", "Query"]
-
-Query = Callable[[Any, Now], Struct]
+__all__ = ["NodeQueries"]
 
 MAX_FOUND = 16
 STATES = ("open", "may-be-signed", "refused", "closed", "final")
@@ -63,10 +61,10 @@ class NodeQueries:
         self._records = records
         self._answered: Answered | None = None
 
-    def table(self) -> dict[type[requests.Request[Any]], Query]:
-        """Return the function that answers each type of read-only request."""
+    def verbs(self) -> list[Verb]:
+        """Return the rows of the read-only requests. Those given by name have types that are loaded on demand."""
         node, judge = self._node, self._judge
-        return {
+        answers: dict[type[requests.Request[Any]] | str, Callable[[Any, Now], Struct]] = {
             requests.GetStatus: self._status,
             requests.ListPending: self._pending,
             requests.ListOpen: self._open,
@@ -77,18 +75,21 @@ class NodeQueries:
             requests.ListPolicies: lambda _, now: replies.ActivePolicies(policy_shown(node)),
             requests.ListChanges: lambda _, now: ChangeList(changes_shown(node, judge.budget_time(now))),
             requests.GetChangeTexts: lambda request, _: change_texts(node, request.id),
-            requests.GetAddress: lambda request, _: app_views.receive_address(node, request),
-            requests.ListSigned: lambda request, _: app_views.signed_spends(node, request, self._records()),
-            requests.DescribePolicy: lambda request, _: app_views.describe_policy(node, request),
-            requests.WeighPolicy: lambda request, _: app_views.weigh_policy(node, request),
+            requests.GetAddress: self._app_query,
+            requests.ListSigned: self._app_query,
+            requests.DescribePolicy: self._app_query,
+            requests.WeighPolicy: self._app_query,
             requests.GetRoster: lambda _, now: replies.EncodedRoster(encode(node.roster.first).hex()),
-            requests.GetBundleJob: lambda request, _: bundles.poll_job(node, request),
             requests.GetPayeeLists: self._policy_query,
             requests.Explain: self._policy_query,
             requests.GetBudgets: self._policy_query,
             requests.Simulate: self._policy_query,
             requests.GetShadowReport: self._policy_query,
+            "refusals": self._refusals,
+            **dict.fromkeys(("limits", "edit-limits", "review-policy"), self._limits),
+            **dict.fromkeys(("weigh-draft", "check-cancel", "payee", "find-psbt"), self._drafts),
         }
+        return [query(request, answer) for request, answer in answers.items()]
 
     def keyed_plans(self) -> list[WalletProposal]:
         """Return the wallet proposals whose key generation has finished."""
@@ -115,8 +116,28 @@ class NodeQueries:
 
         return answer_query(self._node, self._judge, request, now, self._records)
 
-    def refusals(self, now: Now) -> Struct:
-        """Answer `cluster.admin.refusals.ListRefusals`."""
+    def _app_query(self, request: Any, now: Now) -> Struct:
+        from cluster.admin import app_views  # imported late: only the page asks
+
+        if isinstance(request, requests.GetAddress):
+            return app_views.receive_address(self._node, request)
+        if isinstance(request, requests.ListSigned):
+            return app_views.signed_spends(self._node, request, self._records())
+        if isinstance(request, requests.DescribePolicy):
+            return app_views.describe_policy(self._node, request)
+        return app_views.weigh_policy(self._node, request)
+
+    def _limits(self, request: Json, now: Now) -> Struct:
+        from cluster.admin.limit_verbs import answer_request  # imported late: only the page asks
+
+        return answer_request(self._node, self._judge, request, now)
+
+    def _drafts(self, request: Json, now: Now) -> Struct:
+        from cluster.admin.draft_verbs import answer_request  # imported late: only the dashboard asks
+
+        return answer_request(self._node, self._judge, request, now, lambda: self.answered(now))
+
+    def _refusals(self, request: Json, now: Now) -> Struct:
         from cluster.admin.overruled import own_view  # imported late: only the dashboard asks
 
         return own_view(self.answered(now), self._node.keygen.wallets, now.wall_ms)
@@ -134,7 +155,7 @@ class NodeQueries:
     def _status(self, request: requests.GetStatus, now: Now) -> replies.NodeStatus:
         node, roster, counts = self._node, self._node.roster, self._node.signing.tickets.counts()
         clocks = node.beats.clocks_apart(now)
-        return replies.NodeStatus(
+        status = replies.NodeStatus(
             role="node",
             name=roster.name_of(node.me),
             network=roster.network,
@@ -157,9 +178,8 @@ class NodeQueries:
             verdicts=dict(node.signing.verdicts.counts),
             clock_missing=tuple(map(roster.name_of, node.clocks.missing(now))),
             date_to_confirm_ms=now.wall_ms if node.clocks.lacks_one_voucher(now) else None,
-            oracle_views=views_shown(node, now) or UNSET,
-            channels=channels_shown(node, self._judge, now) or UNSET,
         )
+        return with_sections(status, node, node.parts, now)
 
     def _wallets(self, now: Now) -> list[replies.NodeWallet]:
         return [wallet_of_node(self._node, self._judge, plan, now) for plan in self.keyed_plans()]

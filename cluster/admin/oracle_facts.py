@@ -8,6 +8,7 @@ from cluster.admin.oracle_replies import OracleShown, OracleView
 from cluster.admin.replies import Alarm
 from cluster.machine.step import Now
 from cluster.node.node import Node
+from cluster.node.oracles.part import oracles_of
 from cluster.node.oracles.views import OracleStatus, ViewStatus
 from cluster.records.oracles import ORACLE_CONFLICT
 from policy.judging import tags
@@ -27,14 +28,15 @@ _ADVICE = {
 
 def oracle_views(node: Node, now: Now) -> tuple[OracleView, ...]:
     """Return the view of each wallet whose profile names oracles."""
-    views = () if node.oracles is None else node.oracles.status(now)
+    oracles = oracles_of(node)
+    views = () if oracles is None else oracles.status(now)
     return tuple(_view(node, view) for view in views)
 
 
 def oracle_alarms(node: Node, now: Now) -> Iterator[Alarm]:
     """Yield an alarm for views that stay unusable, and one while a profile names an oracle that has lied."""
-    name = node.roster.name_of(node.me)
-    for tag in () if node.oracles is None else node.oracles.alarms():
+    name, oracles = node.roster.name_of(node.me), oracles_of(node)
+    for tag in () if oracles is None else oracles.alarms():
         yield Alarm(tag, name, _ADVICE[tag])
     if any(oracle.has_conflict for view in oracle_views(node, now) for oracle in view.oracles):
         yield Alarm(

@@ -267,6 +267,7 @@ class NodeStatus(Struct, frozen=True):
     oracle_views: tuple[OracleView, ...] | UnsetType = UNSET  # UNSET is false, and absent from the JSON
     oracle: OwnOracle | UnsetType = UNSET
     channels: tuple[MemberOfChannels, ...] | UnsetType = UNSET
+    features: dict[str, object] | UnsetType = UNSET  # the sections of features that have no field above
 
     @property
     def awaits_backend(self) -> bool:
@@ -317,6 +318,7 @@ class CoordinatorStatus(Struct, frozen=True):
     door: GatewayStatus | None = None
     oracles_offered: dict[str, str] | UnsetType = UNSET  # oracle keys, by node name
     oracle_links: tuple[OracleLink, ...] | UnsetType = UNSET
+    features: dict[str, object] | UnsetType = UNSET
 
 
 class GrantLeftHere(Struct, frozen=True):

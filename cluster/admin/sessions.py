@@ -17,8 +17,8 @@ from msgspec import Struct
 
 from cluster.admin import replies
 from cluster.admin.proofs import Challenges
-from cluster.admin.request_fields import Json
-from cluster.admin.requests import GetClientSecret, GetSessionChallenge, Lock, SignAsClient, Unlock, by_verb
+from cluster.admin.requests import GetClientSecret, GetSessionChallenge, Lock, SignAsClient, Unlock
+from cluster.admin.verbs import Check, Proof, Result, Verb
 from cluster.errors import AuthenticationError, UsageError
 from cluster.machine.step import Now
 from cluster.messages.codec import SIGNATURE_DOMAIN, BadMessage, Identity, header_of
@@ -26,7 +26,7 @@ from cluster.messages.kinds import Kind
 from cluster.messages.offline import ROUND_TRIP_MS
 from curve import tagged_hash
 
-__all__ = ["LONGEST_MS", "SESSION_VERBS", "SIGNABLE_KINDS", "Sessions", "passphrase_required", "token_digest"]
+__all__ = ["LONGEST_MS", "SIGNABLE_KINDS", "Sessions", "passphrase_required", "token_digest"]
 
 SIGNABLE_KINDS = frozenset({
     Kind.HELLO, Kind.REQUEST, Kind.COSIGNED, Kind.INSTRUCTION, Kind.CLOSE_REQUEST, Kind.BUNDLE_ASK,
@@ -45,8 +45,6 @@ MAX_REQUEST_LIFE_MS = ROUND_TRIP_MS + 60_000
 
 MAX_CLOCK_DRIFT_MS = 5_000
 """If the wall and monotonic clocks drift further apart, tokens expire: the machine slept or its clock was set."""
-
-SESSION_VERBS = by_verb(GetSessionChallenge, Unlock, Lock, GetClientSecret, SignAsClient)
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,26 +78,38 @@ class Sessions:
     def __post_init__(self) -> None:
         self._challenges = Challenges(self.owner)
 
-    def handle(self, request: Json, now: Now, entropy: bytes) -> Struct:
-        """Answer a request to issue, revoke or use a token. Raise AuthenticationError if the passphrase is needed."""
-        request_type = SESSION_VERBS[str(request["do"])]
-        if request_type.needs_proof:
-            self._challenges.check(request, now)
-        match request_type.from_json(request):
+    def verbs(self) -> tuple[Verb, ...]:
+        """Return the rows of the requests that issue, revoke or use a token."""
+        return (
+            Verb(GetSessionChallenge, Proof.NONE, self._answer),
+            Verb(Unlock, Proof.UNLOCKING, self._answer),
+            Verb(Lock, Proof.NONE, self._answer),
+            Verb(GetClientSecret, Proof.TOKEN, self._answer),
+            Verb(SignAsClient, Proof.TOKEN, self._answer),
+        )
+
+    def checks(self) -> dict[Proof, Check]:
+        """Return the checks of the proofs that those rows state."""
+        return {
+            Proof.UNLOCKING: self._challenges.check,
+            Proof.TOKEN: lambda request, now: self.check_token(GetClientSecret.from_json(request).token, now),
+        }
+
+    def _answer(self, request: Struct, now: Now, entropy: bytes) -> Result:
+        match request:
             case GetSessionChallenge():
-                return replies.Challenge(self._challenges.fresh(now, entropy))
-            case Unlock() as unlock:
-                return self._unlock(unlock, now)
-            case GetClientSecret(token):
-                self._client_for(token, now)
-                return replies.ClientSecret(self.transport_secret.hex())
-            case SignAsClient(message, token):
-                client = self._client_for(token, now)
-                _check_signable(message, now, client.public)
-                return replies.ClientSignature(client.sign(message).hex())
+                return replies.Challenge(self._challenges.fresh(now, entropy)), None
+            case Unlock():
+                return self._unlock(request, now), None
+            case GetClientSecret():
+                self._client()
+                return replies.ClientSecret(self.transport_secret.hex()), None
+            case SignAsClient(message):
+                _check_signable(message, now, self._client().public)
+                return replies.ClientSignature(self._client().sign(message).hex()), None
             case _:  # Lock
                 self._lifetimes.clear()
-                return replies.Locked(True)
+                return replies.Locked(True), None
 
     def check_token(self, token: bytes, now: Now) -> None:
         """Raise AuthenticationError unless the token is registered and has not expired."""
@@ -122,8 +132,7 @@ class Sessions:
         self._lifetimes[request.digest] = _Lifetime(request.life_ms, now, shell)
         return replies.Unlocked(request.life_ms)
 
-    def _client_for(self, token: bytes, now: Now) -> Identity:
-        self.check_token(token, now)
+    def _client(self) -> Identity:
         if self.client is None:
             raise AuthenticationError("this device has no client in the roster", code="no-client-on-device")
         return self.client

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-
 from cluster.admin.replies import WalletCall
 from cluster.admin.requests import GetWalletCall, StartWalletCall
 from cluster.errors import PeerError, StateError, UsageError
@@ -16,25 +14,27 @@ from cluster.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelay
 from cluster.node.node import Node
 from cluster.requests.phone_requests import PhoneRequest, needs_owner, write_phone_request
 
-__all__ = ["poll_call", "start_call"]
+__all__ = ["may_move_funds", "poll_call", "start_call"]
 
 MAX_CALLS = 32
 """The most calls whose replies a node keeps. The oldest is dropped first."""
 
 
-def start_call(
-    node: Node, request: StartWalletCall, authenticate: Callable[[], None], now: Now, entropy: bytes
-) -> tuple[WalletCall, Step]:
-    """Sign a request to the wallet service as this node, and send it to the first coordinator.
+def may_move_funds(request: StartWalletCall) -> bool:
+    """Return True if only the owner may make this request to the wallet service."""
+    return needs_owner(_parsed(request).wish)
 
-    `authenticate` must raise unless the caller is the owner. It is called if the request could move funds.
-    """
+
+def _parsed(request: StartWalletCall) -> PhoneRequest:
     try:
-        parsed = decode(request.request, PhoneRequest)
+        return decode(request.request, PhoneRequest)
     except ValueError:
         raise UsageError("request must be a request to the wallet service", code="invalid-field") from None
-    if needs_owner(parsed.wish):
-        authenticate()
+
+
+def start_call(node: Node, request: StartWalletCall, now: Now, entropy: bytes) -> tuple[WalletCall, Step]:
+    """Sign a request to the wallet service as this node, and send it to the first coordinator."""
+    parsed = _parsed(request)
     _check_coordinator(node)
     question = write_phone_request(parsed, node.identity, node.roster)
     if len(question) > MAX_RELAYED_BYTES:

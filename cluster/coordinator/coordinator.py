@@ -6,21 +6,16 @@ It is a state machine without I/O. Its entry points, such as `receive`, `submit`
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Protocol
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import nullcontext
 
 from cluster.coordinator.activity import ActivityHandler
 from cluster.coordinator.closing import ClosingHandler
 from cluster.coordinator.dealers import DealerChooser
 from cluster.coordinator.drills import DrillHolder
 from cluster.coordinator.held_wallets import HeldWallets
-from cluster.coordinator.hosting import HOSTED_KINDS, Hosting
 from cluster.coordinator.keygen import KeygenHandler
 from cluster.coordinator.mailbox import Mailbox
-from cluster.coordinator.offline.handler import OfflineHandler
-from cluster.coordinator.offline.known import OfflineSigners
-from cluster.coordinator.offline.packing import Packer
-from cluster.coordinator.oracles import ROUTED, OracleRouter
 from cluster.coordinator.payments import PaymentDesk
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.policies import PolicyForwarder
@@ -39,6 +34,7 @@ from cluster.coordinator.wallet_relay import WalletForwarder
 from cluster.machine.complaints import Complaints
 from cluster.machine.lie_watch import LieWatch
 from cluster.machine.member_sync import MemberSync
+from cluster.machine.parts import Feature, Guard, Pace, Parts
 from cluster.machine.restoring import replaying
 from cluster.machine.scheduler import SIGNING, HandlerScheduler
 from cluster.machine.step import Now, Step
@@ -48,7 +44,10 @@ from cluster.members.quorum import proof_of
 from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message
 from cluster.messages.hello import REVISION
 from cluster.messages.kinds import (
+    DRILL_KINDS,
+    KEYGEN_KINDS,
     KINDS,
+    OPTIONAL_KINDS,
     PROTOCOL_VERSION,
     Cosigned,
     Hello,
@@ -64,23 +63,12 @@ from cluster.records.standing import snapshot_of
 from cluster.roster.roster import Roster
 from cluster.wallets.scheme_table import SCHEMES
 
-if TYPE_CHECKING:
-    from cluster.host.host import Host
-
-_KEYGEN_KINDS = range(Kind.KEYGEN_REQUEST, Kind.KEYGEN_FINAL + 1)
-_HELD_KINDS = range(Kind.HELD_LIST, Kind.HELD_FINAL + 1)
+_HELD_KINDS = [kind for kind in Kind if Kind.HELD_LIST <= kind <= Kind.HELD_FINAL]
 _POLICY_KINDS = (Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT)
-_DRILL_KINDS = range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1)
+_SESSION_KINDS = (Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE, Kind.BUSY, Kind.WITHDRAW)
 
 _LATE = (Kind.HELLO, Kind.HEARTBEAT)
 """Message kinds accepted even when expired, so that a peer with a slow clock learns our time and can be reported."""
-
-
-class Carrier(Protocol):
-    """A handler that relays messages between other parties unchanged."""
-
-    def carry(self, message: Message, turn: Turn) -> None:
-        """Relay a message unchanged. The recipient verifies its signature."""
 
 
 class Coordinator:
@@ -94,41 +82,33 @@ class Coordinator:
         identity: Identity,
         boot_id: bytes,
         records: RecordLog,
+        features: Iterable[Feature[Coordinator]],
+        guard: Guard = nullcontext,
     ) -> None:
-        """Replay the record log. Raise ValueError if a record is invalid."""
-        self.roster = roster
+        """Replay the record log. Raise ValueError if a record is invalid. `features` are loaded under `guard`."""
+        self.roster, self.me, self.log = roster, identity.public, records
         self._roster_digest = roster_digest
         self._message_signer = MessageSigner(identity, roster.cluster_id, boot_id)
         coordinators = [entry.identity for entry in roster.coordinators]
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, coordinators, _LATE)
         self.board = Board(roster.first, identity.public)
         self.members = MemberSync(self.board, with_statements=self.board.hears)
-        self._presence = Presence(SCHEMES, roster, self.members)
-        self.keygen = KeygenHandler(roster, self._presence)
-        self.signing = SigningHandler(roster, self._presence, self.keygen.wallets, records)
-        self._known = OfflineSigners()
+        self.presence = Presence(SCHEMES, roster, self.members)
+        self.keygen = KeygenHandler(roster, self.presence)
+        self.signing = SigningHandler(roster, self.presence, self.keygen.wallets, records)
+        self.air_gapped: set[bytes] = set()
+        """The nodes that are known to answer by files, and so take days."""
         mailbox = Mailbox()
-        self.policies = PolicyForwarder(roster, mailbox, self._known.nodes)
+        self.policies = PolicyForwarder(roster, mailbox, self.air_gapped)
         self._freezes = FreezeForwarder(roster, mailbox, self.keygen.wallets)
         self.heads = HeadForwarder(roster)
         self.wallet_requests = WalletForwarder()
-        self.oracles = OracleRouter(roster, self._presence)
-        self._carriers: dict[Kind, Carrier] = {
-            **dict.fromkeys(ROUTED, self.oracles),
-            Kind.WALLET_RELAY: self.wallet_requests,
-            **dict.fromkeys(_POLICY_KINDS, self.policies),
-            **dict.fromkeys((Kind.FREEZE, Kind.FREEZE_RECEIPT), self._freezes),
-            **dict.fromkeys((Kind.CLOCK_ASK, Kind.CLOCK_SAID), ClockForwarder(roster)),
-            **dict.fromkeys((Kind.SWAPS_ASK, Kind.SWAPS_SAID), SwapForwarder(roster)),
-            **dict.fromkeys((Kind.TRIAL, Kind.TRIAL_SAID), DryRunForwarder(roster, self.signing.jobs)),
-            **dict.fromkeys((Kind.HEARTBEAT, Kind.HEAD_ASK, Kind.HEAD_SAID), self.heads),
-        }
-        self._drills = DrillHolder(roster, self._presence, self.keygen.wallets)
-        self.people = PeopleHandler(roster, self._presence, self.signing.jobs, self.keygen.kept, mailbox)
+        self._drills = DrillHolder(roster, self.presence, self.keygen.wallets)
+        self.people = PeopleHandler(roster, self.presence, self.signing.jobs, self.keygen.kept, mailbox)
         self._rebuilding = RebuildingHandler(HeldWallets(roster, self.keygen.kept), self.signing, self.people)
         self._queries = QueryHandler(
             roster,
-            self._presence,
+            self.presence,
             self.keygen,
             self.signing,
             self.people,
@@ -138,40 +118,52 @@ class Coordinator:
         )
         self._dealers = DealerChooser(self.board, identity)
         self._lies = LieWatch(self.board)
-        packer = Packer(roster, self._known, self.keygen, self.people, self.policies, self.members)
-        self._offline = OfflineHandler(
-            packer, self._presence, self.signing, self.oracles, self._receive_offline
-        )
-        self._carriers |= dict.fromkeys((Kind.BUNDLE_ASK, Kind.RESERVED, Kind.COINS_ANSWER), self._offline)
-        self._closing = ClosingHandler(roster, self._presence, self.signing)
-        self._carriers |= dict.fromkeys((Kind.CLOSE_REQUEST, Kind.CLOSE_RECEIPT), self._closing)
-        self._activity = ActivityHandler(roster, self._presence, self.signing.jobs, self.people)
-        self._carriers[Kind.ACTIVITY_QUERY] = self._activity
-        self._carriers[Kind.MEMBERS] = self.members
-        self._desk = PaymentDesk(self.keygen.wallets, self.signing, self._closing, self.heads, records)
-        self._hosting = Hosting(
-            roster, identity.public, self._presence, self.keygen.wallets, self._desk, records, self.board
-        )
-        self._carriers |= dict.fromkeys(HOSTED_KINDS, self._hosting)
+        self._closing = ClosingHandler(roster, self.presence, self.signing)
+        self._activity = ActivityHandler(roster, self.presence, self.signing.jobs, self.people)
+        self.desk = PaymentDesk(self.keygen.wallets, self.signing, self._closing, self.heads, records)
         self.complaints = Complaints(roster)
         self.head = Head()
         self._rest = HandlerScheduler()
-        self._chain = records
+        self._known_wallets = 0
+        self.parts: Parts[Coordinator] = Parts(self, features, guard)
+        self._route()
+        self.parts.load_needed()
         for record, head in records.standing():
             with replaying(record, head.height - 1):
                 self._apply(read(record), record.wallet_id)
                 self.head = head
+
+    def _route(self) -> None:
+        """Give each kind of message that the core reads its handler."""
+        route, roster = self.parts.route, self.roster
+        route([Kind.HELLO], self._hello)
+        route([Kind.REQUEST], self._request_signature)
+        route([Kind.COSIGNED], self._cosigned)
+        route(_SESSION_KINDS, self.signing.receive)
+        route([Kind.KEYGEN_REQUEST], self.keygen.request)
+        route(KEYGEN_KINDS - {Kind.KEYGEN_REQUEST, Kind.RECOVERY_ACK}, self.keygen.receive)
+        route([Kind.RECOVERY_ACK], self._acknowledged)
+        route(_HELD_KINDS, self._rebuilding.receive)
+        route([Kind.STATUS_QUERY], self._query)
+        route([Kind.PERSON_SAYS], self.people.says)
+        route([Kind.PERSON_RECEIPT], self.people.receipt)
+        route(DRILL_KINDS, self._drills.receive)
+        route([Kind.WALLET_RELAY], self.wallet_requests.carry)
+        route(_POLICY_KINDS, self.policies.carry)
+        route([Kind.FREEZE, Kind.FREEZE_RECEIPT], self._freezes.carry)
+        route([Kind.CLOCK_ASK, Kind.CLOCK_SAID], ClockForwarder(roster).carry)
+        route([Kind.SWAPS_ASK, Kind.SWAPS_SAID], SwapForwarder(roster).carry)
+        route([Kind.TRIAL, Kind.TRIAL_SAID], DryRunForwarder(roster, self.signing.jobs).carry)
+        route([Kind.HEARTBEAT, Kind.HEAD_ASK, Kind.HEAD_SAID], self.heads.carry)
+        route([Kind.CLOSE_REQUEST, Kind.CLOSE_RECEIPT], self._closing.carry)
+        route([Kind.ACTIVITY_QUERY], self._activity.carry)
+        route([Kind.MEMBERS], self.members.carry)
 
     @property
     def next_roster(self) -> Roster | None:
         """The roster with which this machine must be rebuilt from its records, or None while its own is current."""
         roster = self.board.roster
         return None if roster is self.roster or roster == self.roster else roster
-
-    @property
-    def host(self) -> Host | None:
-        """The host of Lightning channels, once there is a channel wallet."""
-        return self._hosting.host
 
     def start(self, now: Now, entropy: bytes) -> Step:
         """Record that the coordinator has started, and resend the messages of open requests and key generations."""
@@ -219,14 +211,14 @@ class Coordinator:
         if not turn.stored:  # a snapshot may cover only records that are already on disk
             turn.store(
                 snapshot_of(
-                    self._chain.standing(),
+                    self.log.standing(),
                     turn.head,
                     lambda entry, wallet_id: (
                         jobs.needs(entry)
                         and self.policies.needs(entry, now.wall_ms)
                         and self.board.needs(entry)
-                        and self._desk.records.needs(entry, wallet_id)
-                        and self._hosting.needs(entry, wallet_id)
+                        and self.desk.records.needs(entry, wallet_id)
+                        and self.parts.needs(entry, wallet_id)
                     ),
                     at_ms=now.wall_ms,
                     ended=jobs.archived_counts(),
@@ -244,11 +236,13 @@ class Coordinator:
         self._closing.apply(entry, wallet_id)
         self.people.apply(entry)
         self.policies.apply(entry)
-        self._known.apply(entry, wallet_id)
         self.board.apply(entry)
         self._lies.apply(entry)
-        self._desk.records.apply(entry, wallet_id)
-        self._hosting.apply(entry, wallet_id)
+        self.desk.records.apply(entry, wallet_id)
+        if len(self.keygen.wallets) != self._known_wallets:
+            self._known_wallets = len(self.keygen.wallets)
+            self.parts.load_needed(self.keygen.wallets)
+        self.parts.apply(entry, wallet_id)
 
     def _turn(self, now: Now, entropy: bytes) -> Turn:
         turn = Turn(now, entropy, self.head, self._message_signer, apply=self._apply)
@@ -260,10 +254,10 @@ class Coordinator:
             self._rest.tick(self._wake_handlers, turn),
             self.signing.tick(turn),
             self.people.tick(turn),
-            self._offline.tick(turn),
+            *self.parts.tick(Pace.EARLY, turn),
             self._closing.tick(turn),
             self._activity.tick(turn),
-            self._hosting.tick(turn),
+            *self.parts.tick(Pace.LATE, turn),
         )
         wakes = [wake for wake in ticks if wake is not None]
         self.head = turn.head
@@ -280,6 +274,7 @@ class Coordinator:
             self._rebuilding.tick(turn),
             self._drills.tick(turn),
             self.heads.tick(turn),
+            *self.parts.tick(Pace.DUE, turn),
         )
 
     def _older_nodes(self) -> tuple[bytes, ...]:
@@ -304,10 +299,10 @@ class Coordinator:
             )
         self._verifier.check(opened.header, turn.now.wall_ms)
         self._admit(opened, turn)
-        if opened.body.ext and not self._presence.all_read_tails():
+        if opened.body.ext and not self.presence.all_read_tails():
             # If it were relayed, an honest peer of release 13 would refuse it and seem to be the one that stalls.
             raise BadMessage("letter-version", "the message has a tail, which an older peer would refuse")
-        started = self._presence.heard(sender, opened.header.boot_id, turn.now.monotonic_ms)
+        started = self.presence.heard(sender, opened.header.boot_id, turn.now.monotonic_ms)
         if started and role == "node":
             self._rest.disturb()
             self.keygen.greeted(sender, turn)
@@ -315,10 +310,10 @@ class Coordinator:
             self.people.greeted(sender)
             self._freezes.greeted(sender, turn)
             self.policies.greeted(sender, turn)
-        self._presence.receive_clock(opened, turn.now.wall_ms)
+        self.presence.receive_clock(opened, turn.now.wall_ms)
         self._closing.observe(opened)
         self._activity.observe(opened, turn)
-        self._handle(opened, role, turn)
+        self.dispatch(opened, turn)
         if opened.header.kind is Kind.MEMBERS and self.roster.shares:
             self.signing.look_again()  # the sender may have caught up, and so complete a quorum
 
@@ -342,50 +337,38 @@ class Coordinator:
         elif header.kind is Kind.MEMBERS:
             self.members.carry(message, turn)
 
-    def _receive_offline(self, message: Message, turn: Turn) -> None:
-        """Handle a message from an air-gapped signer's file. Unlike a live one, it does not mark the node online."""
-        self._handle(message, "node", turn)
-
-    def _handle(self, message: Message, role: str, turn: Turn) -> None:
+    def dispatch(self, message: Message, turn: Turn) -> None:
+        """Pass a verified message to its handler. Unlike `receive`, this does not mark the sender as online."""
         kind = message.header.kind
-        if kind not in SIGNING and kind not in HOSTED_KINDS:
+        if kind not in SIGNING and kind not in self.parts.quiet:
             self._rest.disturb()
-        if isinstance(message.body, Hello):
-            self._hello(message, message.body, turn)
-        elif kind is Kind.REQUEST:
-            self.people.send_replies(message.header.request_id, message.header.sender, turn)
-            self.signing.request(message, turn, is_withdrawn=self._closing.is_withdrawn(message))
-        elif isinstance(message.body, Cosigned):
-            self.signing.cosigned(message, message.body, turn)
-        elif kind is Kind.KEYGEN_REQUEST:
-            self.keygen.request(message, turn)
-        elif kind is Kind.STATUS_QUERY:
-            self._queries.answer(message, role, turn)
-        elif kind is Kind.PERSON_SAYS:
-            self.people.says(message, turn)
-        elif kind is Kind.PERSON_RECEIPT:
-            self.people.receipt(message, turn)
-        elif kind in self._carriers:
-            self._carriers[kind].carry(message, turn)
-        elif kind in _DRILL_KINDS:
-            self._drills.receive(message, turn)
-        elif kind in _HELD_KINDS or (
-            kind is Kind.RECOVERY_ACK and message.header.request_id not in self.keygen.makings
-        ):
-            self._rebuilding.receive(message, turn)
-        elif role == "node" and kind in _KEYGEN_KINDS:
-            self.keygen.receive(message, turn)
-        elif role == "node":
-            self.signing.receive(message, turn)
-        else:
+        if (receive := self.parts.receivers.get(kind)) is not None:
+            receive(message, turn)
+        elif kind not in OPTIONAL_KINDS or kind is Kind.CHANNEL_FELLOW:
             raise BadMessage("letter-kind", f"unexpected {kind.name} message at the coordinator")
 
-    def _hello(self, message: Message, hello: Hello, turn: Turn) -> None:
-        sender = message.header.sender
-        was_greeted = self._presence.hello(sender) is not None
-        mismatch = self._presence.greeted(sender, hello)
+    def _request_signature(self, message: Message, turn: Turn) -> None:
+        self.people.send_replies(message.header.request_id, message.header.sender, turn)
+        self.signing.request(message, turn, is_withdrawn=self._closing.is_withdrawn(message))
+
+    def _cosigned(self, message: Message, turn: Turn) -> None:
+        assert isinstance(message.body, Cosigned)
+        self.signing.cosigned(message, message.body, turn)
+
+    def _acknowledged(self, message: Message, turn: Turn) -> None:
+        is_new = message.header.request_id in self.keygen.makings
+        (self.keygen if is_new else self._rebuilding).receive(message, turn)
+
+    def _query(self, message: Message, turn: Turn) -> None:
+        self._queries.answer(message, self.roster.role_of(message.header.sender), turn)
+
+    def _hello(self, message: Message, turn: Turn) -> None:
+        sender, hello = message.header.sender, message.body
+        assert isinstance(hello, Hello)
+        was_greeted = self.presence.hello(sender) is not None
+        mismatch = self.presence.greeted(sender, hello)
         self.signing.heard(sender)
-        self._presence.note_revision(message.header)
+        self.presence.note_revision(message.header)
         turn.send(Kind.HELLO, sender, self._own_hello(turn), session_id=REVISION)
         self.keygen.receive_stages(sender, hello.wallets, turn)
         if mismatch:
@@ -408,4 +391,4 @@ class Coordinator:
 
     def reach(self, node: bytes, now: Now) -> str:
         """Return a node's status: `online`, `unreachable` or `version-mismatch`."""
-        return self._presence.reach(node, now.monotonic_ms)
+        return self.presence.reach(node, now.monotonic_ms)

@@ -7,7 +7,10 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
+from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.presence import Presence
+from cluster.machine.parts import Part
+from cluster.machine.step import Now
 from cluster.machine.turn import About, Turn
 from cluster.messages.blocks import (
     BlockPiece,
@@ -18,7 +21,7 @@ from cluster.messages.blocks import (
     ProofsAnswer,
 )
 from cluster.messages.codec import Message
-from cluster.messages.kinds import Kind
+from cluster.messages.kinds import Header, Kind
 from cluster.messages.oracles import (
     AttestationsAnswer,
     AttestationsQuery,
@@ -28,7 +31,7 @@ from cluster.messages.oracles import (
 )
 from cluster.roster.roster import Roster
 
-ROUTED = (
+_ROUTED = (
     Kind.ORACLE_OFFER,
     Kind.COINS_QUERY,
     Kind.COINS_ANSWER,
@@ -38,7 +41,6 @@ ROUTED = (
     Kind.PROOFS_QUERY,
     Kind.BLOCK_QUERY,
 )
-"""The kinds of message that `OracleRouter.carry` takes."""
 
 MAX_QUERIES_PER_SECOND = 200
 """The most queries of one node that are passed on. An oracle drops whatever exceeds 500 messages a second."""
@@ -61,12 +63,14 @@ def answer_chain_query(query: Message, answer: ChainAnswer, turn: Turn) -> None:
     turn.reply(query, _ANSWER_KINDS[type(answer)], answer)
 
 
-class OracleRouter:
+class OracleRouter(Part):
     """Knows which nodes are oracles, and passes messages between them and the nodes that ask.
 
     The process may set `ask_outside` to reach oracles that are no members. It must not block, and hands their
     answers to `deliver`.
     """
+
+    kinds = frozenset(_ROUTED)
 
     def __init__(self, roster: Roster, presence: Presence) -> None:
         self._roster, self._presence = roster, presence
@@ -75,15 +79,19 @@ class OracleRouter:
         self._unanswered = Counter[tuple[bytes, bytes, bool]]()
         """The open queries by oracle node, asker and kind (True for coins). Other answers could flood the asker."""
         self._second, self._queries = 0, Counter[bytes]()
+        self.on_statement: Callable[[Header, CoinsAnswer], None] = lambda header, answer: None
+        """Gets each coin statement before it is passed on, since an air-gapped signer's bundle may wait for it."""
         self.ask_outside: Callable[[AttestationsQuery], None] = lambda query: None
         self.prove: Callable[[Message], ChainAnswer | None] = lambda query: ChainUnavailable(
             "it reads no chain"
         )
         """Answers a query for blocks without blocking, or returns None and calls `answer_chain_query` later."""
 
-    def carry(self, message: Message, turn: Turn) -> None:
+    def receive(self, message: Message, turn: Turn) -> None:
         """Note a node's offer, or pass on its query or answer."""
         header, body = message.header, message.body
+        if isinstance(body, CoinsAnswer):
+            self.on_statement(header, body)
         if isinstance(body, OracleOffer):
             self.offered[header.sender] = body.key
         elif isinstance(body, ChainQuery):
@@ -138,3 +146,16 @@ class OracleRouter:
             and self._presence.serves(node, turn.now.monotonic_ms)
             and self._presence.has_greeted(node)
         )
+
+
+def router_of(coordinator: Coordinator) -> OracleRouter:
+    """Return a coordinator's router for oracles. The features that ask must come after it."""
+    router = coordinator.parts.find(OracleRouter)
+    assert router is not None
+    return router
+
+
+def offered_keys(coordinator: Coordinator, now: Now) -> dict[str, object]:
+    """Return the section of a coordinator's status with the oracle keys that nodes offer."""
+    offered = router_of(coordinator).offered.items()
+    return {"oracles_offered": {coordinator.roster.name_of(node): key.hex() for node, key in offered}}

@@ -18,6 +18,7 @@ from msgspec import msgpack
 from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.job import Job
 from cluster.coordinator.jobs import JobTrace
+from cluster.machine.parts import Feature
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
 from cluster.members.effective import effective_roster
@@ -58,6 +59,7 @@ class RescueCoordinator(Coordinator):
         identity: Identity,
         boot_id: bytes,
         wallet: Wallet,
+        features: Iterable[Feature[Coordinator]],
         links: Iterable[Link] = (),
     ) -> None:
         """`links` are the verified links that lead to `roster`. Nodes that lack them get them."""
@@ -67,6 +69,7 @@ class RescueCoordinator(Coordinator):
             identity=identity,
             boot_id=boot_id,
             records=MemoryLog(),
+            features=features,
         )
         self._wallet = as_in(roster, wallet)
         self._identity = identity
@@ -97,6 +100,7 @@ class RescueCoordinator(Coordinator):
             identity=self._identity,
             boot_id=boot_id,
             wallet=self._wallet,
+            features=self.parts.features,
             links=history.all_links(),
         )
         successor._request = self._request
@@ -144,14 +148,15 @@ class RescueCoordinator(Coordinator):
         )
         return open_inner(signed, Kind.REQUEST)
 
-    def _handle(self, message: Message, role: str, turn: Turn) -> None:
+    def dispatch(self, message: Message, turn: Turn) -> None:
         """Handle only the node and approver messages that a rescue needs."""
+        role = self.roster.role_of(message.header.sender) or "node"  # a removed node may answer by a file
         allowed = {"node": _FROM_NODES, "person": _FROM_APPROVERS}.get(role, set())
         if message.header.kind not in allowed:
             raise BadMessage(
                 "rescue-only", f"{message.header.kind.name} messages are not allowed in a rescue"
             )
-        super()._handle(message, role, turn)
+        super().dispatch(message, turn)
 
     def _end(self, turn: Turn) -> Step:
         """Finish the step, and drop the messages that are meant for a client.

@@ -493,3 +493,8 @@ KINDS: dict[Kind, KindRule] = {
 
 MAX_MESSAGE_BYTES = max(rule.cap for rule in KINDS.values())
 """The size limit of the largest kind of message."""
+
+KEYGEN_KINDS = frozenset(kind for kind in Kind if Kind.KEYGEN_REQUEST <= kind <= Kind.KEYGEN_FINAL)
+DRILL_KINDS = frozenset(kind for kind in Kind if Kind.DRILL_REQUEST <= kind <= Kind.DRILL_FINAL)
+OPTIONAL_KINDS = frozenset(kind for kind in Kind if kind >= Kind.ORACLE_OFFER)
+"""The kinds of optional features. One that nothing awaits, as after a restart or a change of policy, is dropped."""

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 
 from cluster.judge.chain_report import ChainReport, WalletOnChain
+from cluster.machine.parts import Part
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
@@ -23,12 +24,14 @@ COINS_PER_SECOND, _QUERY_COST = 8_000, 100
 """The work done for one asker in a second. A query costs as much as `_QUERY_COST` coins, besides its own."""
 
 
-class CoinOracle:
+class CoinOracle(Part):
     """Answers `CoinsQuery` while the node's own view is fresh, and is silent otherwise.
 
     `trouble` returns why the backend has not just confirmed its last report, or "". `backends` has the tags of
     the node's chain backends.
     """
+
+    kinds = frozenset({Kind.COINS_QUERY})
 
     def __init__(
         self,
@@ -42,8 +45,7 @@ class CoinOracle:
         self._lag = Lag()
         self._offered_ms: dict[bytes, int] = {}
         self._work: dict[bytes, tuple[int, int]] = {}
-        node.listeners[Kind.COINS_QUERY] = self._answer
-        node.timers.append(self._tick)
+        node.parts.add(self)
 
     def silence(self, now: Now) -> str:
         """Return why this oracle signs nothing now, or ""."""
@@ -56,7 +58,8 @@ class CoinOracle:
         fault = fault or self._lag.fault(now.monotonic_ms)
         return "" if fault is None else fault.text
 
-    def _tick(self, turn: Turn) -> None:
+    def tick(self, turn: Turn) -> None:
+        """Compare the tip with the other nodes', and offer the key to the coordinators."""
         node, now_ms = self._node, turn.now.monotonic_ms
         if node.chain.news is not None:
             evil_nodes = 1 if len(node.roster.nodes) >= 3 else 0
@@ -66,7 +69,8 @@ class CoinOracle:
                 self._offered_ms[coordinator] = now_ms
                 turn.send(Kind.ORACLE_OFFER, coordinator, OracleOffer(self.key))
 
-    def _answer(self, message: Message, turn: Turn) -> None:
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Answer a query with a signed statement, if this oracle can vouch for one."""
         query, news, wallet_id = message.body, self._node.chain.news, message.header.wallet_id
         assert isinstance(query, CoinsQuery)
         if self.key not in query.keys or news is None or wallet_id not in news.wallets:

@@ -40,7 +40,7 @@ from cluster.wallets.wallet import Wallet
 from frost.reshare import BadShare
 
 if TYPE_CHECKING:
-    from cluster.node.channels.changes import ChannelChanges
+    from cluster.node.channel_rules import ChannelDealing
 
 
 class Hold(StrEnum):
@@ -106,7 +106,7 @@ class DealingHandler:
         self._has_copy: dict[bytes, tuple[int, bool]] = {}
         self._for_channels: dict[bytes, bool] = {}
         self._unusable: set[bytes] = set()
-        self.channels: ChannelChanges | None = None
+        self.channels: ChannelDealing | None = None
         """The further rules of channel wallets, once this node is a member of one."""
 
     def tick(self, turn: Turn) -> None:

@@ -3,20 +3,23 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
-from typing import TYPE_CHECKING, Protocol
+from contextlib import nullcontext
+from typing import TYPE_CHECKING, Any
 
 from cluster.judge.judgement import Judge
 from cluster.machine.complaints import Complaints
 from cluster.machine.courier import Courier
 from cluster.machine.lie_watch import LieWatch
+from cluster.machine.parts import Feature, Guard, Parts
 from cluster.machine.restoring import replaying
 from cluster.machine.scheduler import HandlerScheduler
 from cluster.machine.step import Now
 from cluster.machine.turn import Turn
 from cluster.members.quorum import proof_of
-from cluster.messages.codec import Identity, Message, MessageSigner, MessageVerifier
-from cluster.messages.kinds import Kind
+from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier
+from cluster.messages.kinds import DRILL_KINDS, KEYGEN_KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
 from cluster.messages.members import WalletProof
+from cluster.messages.offline import BundleReply
 from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.node.chain import ChainHandler
 from cluster.node.dealing import DealingHandler
@@ -28,7 +31,6 @@ from cluster.node.members import MemberHandler
 from cluster.node.policies import PolicyHandler
 from cluster.node.rebuilding import HoldingHandler
 from cluster.node.rescue_gate import RescueGate
-from cluster.node.reserving import ReserveHandler
 from cluster.node.signing import SigningHandler
 from cluster.node.swaps import SwapHandler
 from cluster.node.vault import Vault
@@ -37,7 +39,6 @@ from cluster.peers.heads import HeadHandler
 from cluster.peers.heartbeats import BeatHandler
 from cluster.records.changes import ChangeListsProposed
 from cluster.records.channel_payments import PaymentRecord
-from cluster.records.channels import ChannelRecord
 from cluster.records.clocks import ClockRecord
 from cluster.records.heads import PeerHeads
 from cluster.records.journal import ComplaintRecord, PolicyListsRecord, SignedRecord, WalletRecord, read
@@ -48,23 +49,27 @@ from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
 from cluster.records.swaps import SwapLocked, SwapRecord
 from cluster.roster.roster import Roster
-from cluster.wallets.channel_wallet import Fitness, channel_spec
+from cluster.wallets.channel_wallet import Fitness
+from cluster.wallets.scheme_table import SCHEMES
 
 if TYPE_CHECKING:
     from cluster.messages.oracles import AttestationsAnswer, AttestationsQuery
-    from cluster.node.channels.handler import ChannelHandler
-    from cluster.node.oracles.handler import OracleHandler
+    from cluster.node.channel_rules import ChannelDuties, FellowMessages
 
 _NEVER_EXPIRE = Kind.BEATS, Kind.CHANNEL_FELLOW
 """Heartbeats prove their freshness by their echoes. Nobody relays a fellow's message, and duties count in blocks."""
 
-
-class _Handler(Protocol):
-    def receive(self, message: Message, turn: Turn) -> None: ...
+_SESSION_KINDS = (
+    Kind.NONCE_REQUEST, Kind.ORDER, Kind.FINAL, Kind.PERSON_RELAY, Kind.CLOSE_RELAY, Kind.ACTIVITY, Kind.BUSY,
+)  # fmt: skip
 
 
 class Handlers:
     """The base class of `Node`: it owns the message handlers and their state. `Node` adds the entry points."""
+
+    channel_duties: ChannelDuties | None = None
+    fellows: FellowMessages | None = None
+    """Both are set once this node is a member of a channel wallet."""
 
     asks_oracles = True
     """False on an air-gapped signer, which finds the oracles' statements in its bundle."""
@@ -82,13 +87,15 @@ class Handlers:
         vault: Vault,
         judge: Judge,
         records: RecordLog,
+        features: Iterable[Feature[Any]],
+        guard: Guard = nullcontext,
         rescuers: Iterable[bytes] = (),
         anchored: Anchored = NO_ANCHOR,
     ) -> None:
         """Build the handlers and replay the records. Raises ValueError if a record is invalid.
 
         `rescuers` are roster members that may act as coordinator only for a rescue (a sweep to the rescue
-        address).
+        address). `features` are loaded under `guard`, and get records and time in their order.
         """
         self.roster, self._roster_digest = roster, roster_digest
         self.me, self.identity = identity.public, identity
@@ -97,10 +104,10 @@ class Handlers:
         self._coordinators = (*coordinators, *sorted(self._rescuers))
         self._message_signer = MessageSigner(identity, roster.cluster_id, boot_id)
         self._verifier = MessageVerifier.of(roster.cluster_id, identity.public, late=_NEVER_EXPIRE)
-        self._vault, self._judge = vault, judge
+        self.vault, self.judge = vault, judge
         self.keygen = KeygenHandler(roster, self.me, boot_id, vault, judge)
         self.beats = BeatHandler(roster, self.me, judge, self.keygen.wallets)
-        wallets, self._log = self.keygen.wallets, records
+        wallets, self.log = self.keygen.wallets, records
         self.heads = HeadHandler(
             roster,
             self.me,
@@ -122,7 +129,6 @@ class Handlers:
         self.freezes = FreezeHandler(roster, self.me, judge, self.keygen.wallets)
         self._holding = HoldingHandler(roster, self.keygen.plans, self.keygen.wallets, self.signing.tickets)
         self.drills = DrillHandler(roster, self.me, vault, judge, self.keygen.wallets, self.heads)
-        self._reserving = ReserveHandler(self.signing, self.beats, self.policies.heard)
         self.members = MemberHandler(roster, identity, judge, self.beats, wallets, self._wallet_proofs)
         self.dealing = DealingHandler(roster, identity, vault, judge, self.members, self.keygen, self.heads)
         self._lies = LieWatch(self.members.board)
@@ -131,24 +137,21 @@ class Handlers:
         """The latest reply to each of the owner's open requests to the wallet service, by session id."""
         self.routers: list[bytes] = []
         """The coordinators that have greeted this node and carry messages for oracles and channels."""
-        self.listeners: dict[Kind, Callable[[Message, Turn], None]] = {}
-        """Who takes the messages for oracles and channels, by kind. Those that nobody takes are ignored."""
-        self.timers: list[Callable[[Turn], None]] = []
-        """What optional features do periodically, at least at each greeting."""
-        self.oracles: OracleHandler | None = None
-        self.channels: ChannelHandler | None = None
-        self._handlers = self._by_kind()
+        self.parts: Parts[Any] = Parts(self, features, guard)
         self.complaints = Complaints(roster)
         self.head = Head()
         self._hello_at_ms: int | None = None
         self._last: Now | None = None
         self._rest = HandlerScheduler()
         self._connect()
+        self._route()
+        self.parts.load_needed()
         self._replay()
 
     def _connect(self) -> None:
         """Give handlers what they need of those that are built after them."""
         self.members.check, self.freezes.peers = self.dealing.check, self.beats.peers
+        self.heads.lacks_code = self.parts.lacks
         self.keygen.fitness = lambda: Fitness(
             self.members.counts_delays,
             not self.heads.anchor_fault,
@@ -173,57 +176,10 @@ class Handlers:
             if key in previous.beats.peers:
                 peer.fresh_ms = previous.beats.peers[key].fresh_ms
 
-    def _load_oracles(self) -> None:
-        """Create `oracles` once a wallet's profile names any."""
-        wallets, judge = self.keygen.wallets, self._judge
-        profiles = map(judge.profiles.profile_for, wallets)
-        if (
-            self.asks_oracles
-            and self.oracles is None
-            and any(profile is not None and profile.oracles for profile in profiles)
-        ):
-            from cluster.node.oracles.handler import OracleHandler
-
-            self.oracles = OracleHandler(
-                self.roster,
-                self.me,
-                judge,
-                wallets,
-                self.signing.tickets,
-                self.beats,
-                self.chain,
-                self.routers,
-            )
-            self.listeners[Kind.COINS_ANSWER] = self.oracles.receive
-            judge.use_oracles(self.oracles.facts)
-
-    def _join_channels(self, wallet_id: bytes) -> None:
-        """Create `channels` for the first channel wallet, and make this node a member of each."""
-        charter = self.keygen.wallets[wallet_id].charter
-        if channel_spec(charter) is None or charter.participant(self.me) is None:
-            return
-        from cluster.node.channels.changes import ChannelChanges
-        from cluster.node.channels.handler import ChannelHandler
-
-        if self.channels is None:
-            self.channels = ChannelHandler(
-                self.roster,
-                self.identity,
-                self._vault,
-                self._judge,
-                self.keygen,
-                self.heads,
-                self.chain,
-                self.signing,
-                self.routers,
-                self._log,
-            )
-            self.listeners[Kind.CHANNEL_ADDRESSES] = self.channels.addresses.receive
-            self.dealing.channels = ChannelChanges(self.members.board, self.channels)
-            self.chain.is_claim, self.chain.may_be_claim = self.channels.is_claim, self.channels.may_be_claim
-        self.channels.join(wallet_id, is_new=self._last is not None)
-        if self.dealing.channels is not None:
-            self.dealing.channels.follow(wallet_id)
+    @property
+    def has_started(self) -> bool:
+        """False while the stored records are replayed."""
+        return self._last is not None
 
     def _wallet_proofs(self) -> Iterator[WalletProof]:
         for plan in self.keygen.plans.values():
@@ -232,23 +188,61 @@ class Handlers:
 
     def _is_rescue_only(self, coordinator: bytes) -> bool:
         """Return True for a rescuer, and for a suspended coordinator unless all others are suspended too."""
-        suspended = self._judge.suspensions.keys
+        suspended = self.judge.suspensions.keys
         if coordinator in suspended and any(
             entry.identity not in suspended for entry in self.roster.coordinators
         ):
             return True
         return coordinator in self._rescuers
 
-    def _by_kind(self) -> dict[int, _Handler]:
-        return {
-            **dict.fromkeys(range(Kind.KEYGEN_REQUEST, Kind.KEYGEN_FINAL + 1), self.keygen),
-            **dict.fromkeys(range(Kind.DRILL_REQUEST, Kind.DRILL_FINAL + 1), self.drills),
-            Kind.CLOCK_RELAY: self.clocks,
-            Kind.HEAD_RELAY: self.heads,
-            Kind.POLICY_RELAY: self.policies,
-            Kind.SWAPS_RELAY: self._swaps,
-            Kind.TRIAL_RELAY: self._trials,
-        }
+    def _route(self) -> None:
+        """Give each kind of message that the core reads its handler."""
+        route = self.parts.route
+        route([Kind.HELLO], self._greeted)
+        route([Kind.PROPOSE], self._propose)
+        route(_SESSION_KINDS, self.signing.receive)
+        route(KEYGEN_KINDS, self.keygen.receive)
+        route(DRILL_KINDS, self.drills.receive)
+        route([Kind.CLOCK_RELAY], self.clocks.receive)
+        route([Kind.HEAD_RELAY], self.heads.receive)
+        route([Kind.POLICY_RELAY], self.policies.receive)
+        route([Kind.SWAPS_RELAY], self._swaps.receive)
+        route([Kind.TRIAL_RELAY], self._trials.receive)
+        route([Kind.MEMBERS], self.members.sync.carry)
+        route([Kind.FREEZE_RELAY], self._frozen)
+        route([Kind.HELD_ASK, Kind.BEATS, Kind.BUNDLE_TOLD, Kind.WALLET_RELAY_REPLY], self._take_body)
+
+    def _greeted(self, message: Message, turn: Turn) -> None:
+        hello, coordinator = message.body, message.header.sender
+        assert isinstance(hello, Hello)
+        if hello.protocol != PROTOCOL_VERSION or hello.schemes != SCHEMES:
+            raise BadMessage(
+                "version-mismatch", "the coordinator uses a different protocol version or signature schemes"
+            )
+        if not self._is_rescue_only(coordinator):
+            self.routers.append(coordinator)
+        if self.channel_duties is not None:
+            self.channel_duties.greeted(coordinator)
+        self.policies.greeted(message, turn)
+
+    def _propose(self, message: Message, turn: Turn) -> None:
+        if self.signing.has_early_final(message) or not self.chain.defers(message, turn):
+            self.signing.receive(message, turn)
+
+    def _frozen(self, message: Message, turn: Turn) -> None:
+        if self.freezes.receive(message, turn):
+            self.signing.verdicts.judge_all(turn)
+
+    def _take_body(self, message: Message, turn: Turn) -> None:
+        match body := message.body:
+            case HeldAsk():
+                self._holding.asked(message, body, turn)
+            case Beats():
+                self.beats.receive(body, turn)
+            case BundleReply():
+                self.courier.receive(message, body)
+            case WalletRelayReply() if message.header.session_id in self.wallet_calls:
+                self.wallet_calls[message.header.session_id] = body
 
     def _needs(self, entry: Entry, wallet_id: bytes) -> bool:
         """Return True if this log record cannot be archived, because start-up needs it to rebuild the node's state."""
@@ -258,26 +252,25 @@ class Handlers:
             case ChainSeen() | UnrequestedSpend():
                 return self.chain.needs(entry)
             case SwapRecord() | SwapLocked():
-                return self._judge.swaps.needs(entry, wallet_id)
-            case ChannelRecord():
-                return self.channels is None or self.channels.needs(entry, wallet_id)
+                return self.judge.swaps.needs(entry, wallet_id)
             case PaymentRecord():
-                return self._judge.with_payments().needs(entry, wallet_id, self.signing.tickets.keeps)
+                return self.judge.with_payments().needs(entry, wallet_id, self.signing.tickets.keeps)
             case PeerHeads():
                 return self.beats.needs(entry)
             case PolicyListsRecord(version=version):
                 return version == self.policies.profiles.kept[wallet_id].version
             case ChangeListsProposed():
                 return self.policies.own.needs(entry)
-            case SignedRecord() if self._judge.needs(entry, wallet_id):
+            case SignedRecord() if self.judge.needs(entry, wallet_id):
                 return True
             case _:
-                return self.signing.tickets.needs(entry) and self.members.needs(entry)
+                core = self.signing.tickets.needs(entry) and self.members.needs(entry)
+                return core and self.parts.needs(entry, wallet_id)
 
     def _replay(self) -> None:
         """Rebuild the node's in-memory state from its stored log records."""
         newest_ms = 0
-        for record, head in self._log.standing():
+        for record, head in self.log.standing():
             with replaying(record, head.height - 1):
                 entry = read(record)
                 self._apply(entry, record.wallet_id)
@@ -293,8 +286,8 @@ class Handlers:
         self.keygen.apply(entry, wallet_id)
         self.signing.tickets.apply(entry, wallet_id)
         if isinstance(entry, SignedRecord):
-            self._judge.book(entry, wallet_id)
-        self._judge.apply(entry, wallet_id)
+            self.judge.book(entry, wallet_id)
+        self.judge.apply(entry, wallet_id)
         self.policies.apply(entry, wallet_id)
         self.freezes.apply(entry, wallet_id)
         self.beats.apply(entry)
@@ -305,6 +298,5 @@ class Handlers:
         self.dealing.book.apply(entry)
         self._lies.apply(entry)
         if isinstance(entry, WalletRecord):
-            self._join_channels(wallet_id)
-        if self.channels is not None:
-            self.channels.apply(entry, wallet_id)
+            self.parts.load_needed([wallet_id])
+        self.parts.apply(entry, wallet_id)

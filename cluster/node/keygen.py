@@ -9,9 +9,11 @@ twice.
 from __future__ import annotations
 
 from collections.abc import Callable
+from typing import TYPE_CHECKING
 
 from cluster.judge.judgement import Judge
 from cluster.judge.suspensions import NOT_A_MEMBER, SUSPENDED
+from cluster.machine.parts import RESTART_NEEDED
 from cluster.machine.step import ApprovalPrompt
 from cluster.machine.turn import Turn
 from cluster.messages.codec import BadMessage, Message, open_inner
@@ -52,6 +54,11 @@ from cluster.wallets.scheme import KeygenError
 from cluster.wallets.wallet import Wallet, known_keys
 from taproot import check_own_descriptor
 
+if TYPE_CHECKING:
+    from cluster.node.channel_rules import ChannelKeygen
+
+_NO_RULES = ("Do not approve yet: this node cannot load the code for channel wallets. Restart it first.",)
+
 
 class KeygenHandler:
     """Handles a node's key generation, and owns its wallets."""
@@ -69,6 +76,8 @@ class KeygenHandler:
             stays_on=True, has_anchor=True, has_backend=True
         )
         """Returns what this node has of the things that a member of a channel wallet needs."""
+        self.load_channel_rules: Callable[[], ChannelKeygen | None] = lambda: None
+        """Returns the same rules at each call once they have been loaded, and None if they cannot be."""
 
     def apply(self, entry: Body, wallet_id: bytes) -> None:
         """Update the proposed wallets and their key generation progress from a new or replayed log record."""
@@ -130,10 +139,14 @@ class KeygenHandler:
 
     def _check_channels(self, charter: Charter) -> None:
         if (spec := channel_spec(charter)) is not None:
-            from cluster.node.channel_keygen import check_proposal, check_view
+            rules = self._channel_rules()
+            rules.check_proposal(charter, spec, self._roster, self.fitness())
+            rules.check_view(charter, self._roster, self._me, self.fitness(), self._profiles)
 
-            check_proposal(charter, spec, self._roster, self.fitness())
-            check_view(charter, self._roster, self._me, self.fitness(), self._profiles)
+    def _channel_rules(self) -> ChannelKeygen:
+        if (rules := self.load_channel_rules()) is None:
+            raise BadMessage(RESTART_NEEDED, "this node cannot load the code for channel wallets; restart it")
+        return rules
 
     def _repeat(self, plan: WalletProposal, coordinator: bytes, turn: Turn) -> None:
         """Send this node's latest answer to a wallet proposal, such as its consent, to a coordinator."""
@@ -249,6 +262,7 @@ class KeygenHandler:
         if plan.stage is not Stage.UNDECIDED:
             self._repeat(plan, message.header.sender, turn)
             return
+        rules = self._channel_rules() if is_channel_wallet(plan.charter) else None
         try:
             wallet, recovery_data = self._finish(plan, message.header.session_id, body)
         except KeygenError as trouble:
@@ -257,10 +271,8 @@ class KeygenHandler:
         sealed = self._vault.seal(plan.charter.wallet_id, recovery_data, turn.random())
         self._plans.just_made = wallet
         turn.store(WalletRecord(turn.now.wall_ms, plan.exact, sealed), plan.charter.wallet_id)
-        if is_channel_wallet(plan.charter):
-            from cluster.node.channel_keygen import store_first_policy
-
-            store_first_policy(plan, self._roster, self._profiles, turn)
+        if rules is not None:
+            rules.store_first_policy(plan, self._roster, self._profiles, turn)
         turn.ask(self.question(plan))
 
     def _finish(
@@ -345,9 +357,8 @@ class KeygenHandler:
         """Return the owner's prompt for a wallet proposal: approve it or, once the key exists, back it up."""
         policy: tuple[str, ...] = ()
         if is_channel_wallet(plan.charter):
-            from cluster.node.channel_keygen import policy_lines
-
-            policy = policy_lines(plan, self._roster, self._profiles)
+            rules = self.load_channel_rules()
+            policy = _NO_RULES if rules is None else rules.policy_lines(plan, self._roster, self._profiles)
         return prompt_for(plan, self._roster, self.wallets, self._suspensions.keys, policy)
 
     @property

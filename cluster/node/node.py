@@ -15,15 +15,15 @@ from cluster.judge.chain_report import ChainReport
 from cluster.judge.profiles import Texts
 from cluster.judge.shadow import SetShadow
 from cluster.machine.complaints import proof_in
+from cluster.machine.parts import Pace
 from cluster.machine.scheduler import SIGNING
 from cluster.machine.step import ApprovalPrompt, Now, Step
 from cluster.machine.turn import Turn
 from cluster.members.exchange import accept
 from cluster.messages.codec import BadMessage, Message, open_message
 from cluster.messages.hello import REVISION
-from cluster.messages.kinds import KINDS, PROTOCOL_VERSION, Beats, HeldAsk, Hello, Kind
-from cluster.messages.offline import BundleAsk, BundleReply, Reserve
-from cluster.messages.wallet_relay import WalletRelayReply
+from cluster.messages.kinds import KINDS, OPTIONAL_KINDS, PROTOCOL_VERSION, Hello, Kind
+from cluster.messages.offline import BundleAsk
 from cluster.node.granting import apply_grant_command
 from cluster.node.handlers import Handlers
 from cluster.node.owner_commands import (
@@ -50,7 +50,7 @@ from cluster.records.standing import snapshot_of
 from cluster.wallets.scheme_table import SCHEMES
 
 if TYPE_CHECKING:
-    from cluster.node.channels.fellows import Fellows
+    from cluster.node.channel_rules import FellowMessages
 
 HELLO_EVERY_MS = 5_000
 """The interval between a node's Hello messages."""
@@ -101,7 +101,7 @@ class Node(Handlers):
                 self.freezes.send(answer, turn)
                 self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, GrantGiven | GrantEnded):
-                apply_grant_command(answer, self._judge.grants, self.keygen, turn)
+                apply_grant_command(answer, self.judge.grants, self.keygen, turn)
                 self.signing.verdicts.judge_all(turn)
             elif isinstance(answer, MemberCommand):
                 self.members.obey(answer, turn)
@@ -132,7 +132,7 @@ class Node(Handlers):
         turn = self._turn(now, entropy)
         self.signing.copied(turn)
         self.drills.forget_nonces()
-        self._vault.forget_channels()
+        self.vault.forget_channels()
         return self._end(turn)
 
     def on_vault_locked(self, now: Now, entropy: bytes) -> Step:
@@ -140,19 +140,21 @@ class Node(Handlers):
         turn = self._turn(now, entropy)
         self.signing.forget_nonces()
         self.drills.forget_nonces()
-        self._vault.forget_channels()
+        self.vault.forget_channels()
         self.signing.verdicts.judge_all(turn)
         return self._end(turn)
 
     def snapshot(self, now: Now, entropy: bytes) -> Step:
         """Archive old log records, so that ended requests no longer use memory or slow down start-up."""
         turn, tickets = self._turn(now, entropy), self.signing.tickets
+        if self.parts.failed:  # only the missing feature knows which records it needs
+            return self._end(turn)
         tickets.choose(now.wall_ms)
-        ended, deeds, booked = tickets.archived_counts(), self.heads.deeds, self._judge.choose(now)
-        rollups = [] if self._judge.paid is None else self._judge.paid.rollups(now.wall_ms)
+        ended, deeds, booked = tickets.archived_counts(), self.heads.deeds, self.judge.choose(now)
+        rollups = [] if self.judge.paid is None else self.judge.paid.rollups(now.wall_ms)
         turn.store(
             snapshot_of(
-                self._log.standing(),
+                self.log.standing(),
                 turn.head,
                 self._needs,
                 at_ms=now.wall_ms,
@@ -164,7 +166,7 @@ class Node(Handlers):
         for rollup, wallet_id in rollups:
             turn.store(rollup, wallet_id)
         # The latest stored policy time may be in a signature record that was just archived.
-        turn.store(ClockRecord(now.wall_ms, self._judge.budget_time(now)))
+        turn.store(ClockRecord(now.wall_ms, self.judge.budget_time(now)))
         # Judge nothing in this step, because archived records can be looked up only once the snapshot is
         # committed.
         self.heads.grow(turn.stored)
@@ -232,9 +234,9 @@ class Node(Handlers):
             raise ValueError("this node has no such wallet")
         if command.text:
             texts = Texts(command.text, command.base, command.payees)
-            self._judge.profiles.weigh(texts, command.wallet_id)
+            self.judge.profiles.weigh(texts, command.wallet_id)
             command = SetShadow(
-                command.text, command.base, command.wallet_id, self._judge.profiles.lists_of(texts)
+                command.text, command.base, command.wallet_id, self.judge.profiles.lists_of(texts)
             )
         turn.store(command.entry(turn.now.wall_ms), command.wallet_id)
 
@@ -261,9 +263,9 @@ class Node(Handlers):
         if max(abs(jumped_ms), now.asleep_ms - last.asleep_ms) > MAX_CLOCK_JUMP_MS:
             self.signing.forget_nonces()
             self.drills.forget_nonces()
-            self._vault.forget_channels()
+            self.vault.forget_channels()
             self._rest.disturb()
-        self._judge.see_clock(now)
+        self.judge.see_clock(now)
 
     def _end(self, turn: Turn) -> Step:
         """Finish handling an event: run every handler's timers, then return the records and messages produced."""
@@ -272,15 +274,14 @@ class Node(Handlers):
 
     def _step(self, turn: Turn) -> Step:
         now = turn.now
-        if self._judge.clock_in_doubt:  # spends signed under an untrusted clock are marked in the same commit
+        if self.judge.clock_in_doubt:  # spends signed under an untrusted clock are marked in the same commit
             self._rest.disturb()
         rest_due = self._rest.tick(self._wake_handlers, turn)
-        if self.oracles is not None and (changed := self.oracles.tick(turn)):
-            self.signing.verdicts.judge_all(turn, quietly=True, only=changed)
-        due = self.signing.verdicts.tick(turn)
-        wakes = [rest_due, None if due is None else now.monotonic_ms + max(0, due - now.wall_ms)]
-        wakes.append(None if self.oracles is None else self.oracles.due(now))
-        is_urgent = self.channels is not None and self.channels.is_heartbeat_due()
+        wakes = [rest_due, *self.parts.tick(Pace.EARLY, turn)]
+        if (due := self.signing.verdicts.tick(turn)) is not None:
+            wakes.append(now.monotonic_ms + max(0, due - now.wall_ms))
+        wakes += self.parts.tick(Pace.LATE, turn)
+        is_urgent = self.channel_duties is not None and self.channel_duties.is_heartbeat_due()
         if is_urgent or self._hello_at_ms is None or self._hello_at_ms <= now.monotonic_ms:
             for coordinator in self._coordinators:
                 turn.send(Kind.HELLO, coordinator, self._hello(turn), session_id=REVISION)
@@ -307,27 +308,22 @@ class Node(Handlers):
         self.clocks.keep(turn)
         self._holding.tick(turn)
         members_due = self.members.tick(turn)
-        self.dealing.tick(turn)
+        if not self.parts.failed:  # a feature may have rules for dealing
+            self.dealing.tick(turn)
         self._lies.tick(turn)
         self.members.sync.send(turn)
         if self.policies.tick(turn):
             self.signing.verdicts.judge_all(turn)
-        self._tick_channels(turn)
-        self._load_oracles()
-        for timer in self.timers:
-            timer(turn)
+        self.parts.load_needed(self.keygen.wallets)
+        parts_due = self.parts.tick(Pace.DUE, turn)
         return (
             self.policies.due(turn),
             self.clocks.due(),
             self.freezes.due(turn),
             self.heads.due(),
             members_due,
-            None if self.channels is None else self.channels.due(),
+            *parts_due,
         )
-
-    def _tick_channels(self, turn: Turn) -> None:
-        if self.channels is not None and self.channels.tick(turn):
-            self.signing.verdicts.judge_all(turn, quietly=True)
 
     def _hello(self, turn: Turn) -> Hello:
         return Hello(
@@ -343,8 +339,8 @@ class Node(Handlers):
     def handle(self, sender: bytes, message: bytes, signature: bytes, turn: Turn) -> None:
         """Verify a message and pass it to its handler. Raises BadMessage if it is invalid."""
         if sender not in self._coordinators:
-            if self.channels is not None and self.channels.fellows.is_node(sender):
-                return self._hear_fellow(self.channels.fellows, sender, message, signature, turn)
+            if self.fellows is not None and self.fellows.is_node(sender):
+                return self._hear_fellow(self.fellows, sender, message, signature, turn)
             raise BadMessage("letter-stranger", "a node accepts messages only from its coordinators")
         opened = open_message(message, signature, sender)
         if "coordinator" not in KINDS[opened.header.kind].senders:
@@ -361,15 +357,10 @@ class Node(Handlers):
         else:
             self._holding.heard(opened, turn)
         self.beats.note_coordinator_contact(turn)
-        if opened.header.kind is Kind.CHANNEL_ORDERS and self.channels is not None:
-            self.channels.receive(opened, turn)
-            self._tick_channels(turn)  # as in a signing session, the other handlers wait for their timers
-        else:
-            self._handle(opened, turn)
-        return None
+        return self._dispatch(opened, turn)
 
     def _hear_fellow(
-        self, fellows: Fellows, sender: bytes, message: bytes, signature: bytes, turn: Turn
+        self, fellows: FellowMessages, sender: bytes, message: bytes, signature: bytes, turn: Turn
     ) -> None:
         if fellows.admits(sender, len(message), turn.now.monotonic_ms):
             opened = open_message(message, signature, sender)
@@ -377,51 +368,11 @@ class Node(Handlers):
             self._rest.disturb()
             fellows.receive(opened, turn)
 
-    def _greeted(self, message: Message, hello: Hello, turn: Turn) -> None:
-        if hello.protocol != PROTOCOL_VERSION or hello.schemes != SCHEMES:
-            raise BadMessage(
-                "version-mismatch", "the coordinator uses a different protocol version or signature schemes"
-            )
-        coordinator = message.header.sender
-        if not self._is_rescue_only(coordinator):
-            self.routers.append(coordinator)
-        if self.channels is not None:
-            self.channels.greeted(coordinator)
-        self.policies.greeted(message, turn)
-
-    def _handle(self, message: Message, turn: Turn) -> None:
+    def _dispatch(self, message: Message, turn: Turn) -> None:
         kind = message.header.kind
-        if kind not in SIGNING:
+        if kind not in SIGNING and kind not in self.parts.quiet:
             self._rest.disturb()
-        if isinstance(message.body, Hello):
-            self._greeted(message, message.body, turn)
-        elif kind >= Kind.ORACLE_OFFER:
-            self.listeners.get(kind, _ignore)(message, turn)
-        elif kind in self._handlers:
-            self._handlers[kind].receive(message, turn)
-        elif kind is Kind.MEMBERS:
-            self.members.sync.carry(message, turn)
-        elif kind is Kind.FREEZE_RELAY:
-            if self.freezes.receive(message, turn):
-                self.signing.verdicts.judge_all(turn)
-        elif isinstance(message.body, HeldAsk):
-            self._holding.asked(message, message.body, turn)
-        elif isinstance(message.body, Beats):
-            self.beats.receive(message.body, turn)
-        elif isinstance(message.body, Reserve):
-            self._reserving.receive(message, message.body, turn)
-        elif isinstance(message.body, BundleReply):
-            self.courier.receive(message, message.body)
-        elif isinstance(message.body, WalletRelayReply):
-            if message.header.session_id in self.wallet_calls:
-                self.wallet_calls[message.header.session_id] = message.body
-        elif (
-            kind is not Kind.PROPOSE
-            or self.signing.has_early_final(message)
-            or not self.chain.defers(message, turn)
-        ):
-            self.signing.receive(message, turn)
-
-
-def _ignore(message: Message, turn: Turn) -> None:
-    """Drop a message for oracles or channels that nothing here awaits, as after a restart or a change of policy."""
+        if (receive := self.parts.receivers.get(kind)) is not None:
+            receive(message, turn)
+        elif kind not in OPTIONAL_KINDS:
+            raise BadMessage("letter-kind", f"a node does not accept {kind.name} messages")

@@ -6,6 +6,7 @@ signer: the newest log record that the signer reported, and the signer's pending
 
 from __future__ import annotations
 
+from cluster.machine.parts import Part
 from cluster.machine.turn import Topic, Turn
 from cluster.messages.codec import BadMessage, Message
 from cluster.messages.kinds import Kind, OrderEntry, PolicyConsent
@@ -19,20 +20,24 @@ MAX_RESERVED = 64
 """The most requests per client and coordinator for which nonces are reserved."""
 
 
-class ReserveHandler:
+class ReserveHandler(Part):
     """Supplies this node's approval and nonces for the file that is carried to an air-gapped signer."""
+
+    kinds = frozenset({Kind.RESERVE})
 
     def __init__(self, signing: SigningHandler, beats: BeatHandler, changes: PeerChanges) -> None:
         self._signing = signing
         self._beats = beats
         self._changes = changes
 
-    def receive(self, message: Message, reserve: Reserve, turn: Turn) -> None:
+    def receive(self, message: Message, turn: Turn) -> None:
         """Send a coordinator this node's contribution to an air-gapped signer's file, such as approval and
         nonces.
 
         Raises BadMessage if that signer is not in the roster.
         """
+        reserve = message.body
+        assert isinstance(reserve, Reserve)
         peer = self._beats.peers.get(reserve.node)
         if peer is None:
             raise BadMessage("reserve-stranger", "the bundle is not for another node in the roster")

@@ -17,6 +17,7 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from cluster.judge.judgement import Judge, Judgement
+from cluster.machine.parts import RESTART_NEEDED
 from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
 from cluster.members.history import History
@@ -112,6 +113,8 @@ class HeadHandler:
         self._wallets = wallets
         self._beats = beats
         self._anchored = anchored
+        self.lacks_code: Callable[[bytes], bool] = lambda wallet_id: False
+        """Returns True for a wallet that needs a feature which the node could not load."""
         self._log = chain
         self._history = history
         self._query = _QueryState()
@@ -187,9 +190,11 @@ class HeadHandler:
     # Effects on signing.
 
     def held(self, wallet_id: bytes) -> Judgement | None:
-        """Return a "wait" or "refuse" judgement while this node's log may be an outdated copy, and otherwise None."""
+        """Return a "wait" or "refuse" judgement while this node must not sign for a wallet, and otherwise None."""
         if self.quarantine is not None:
             return Judgement.refusal((ROLLBACK,), NO_ID)
+        if self.lacks_code(wallet_id):
+            return Judgement(Decision.WAIT, (RESTART_NEEDED,), NO_ID)
         if self._rebuilt or not self._proven([self._wallets[wallet_id]]):
             return Judgement(Decision.WAIT, (UNPROVEN,), NO_ID)
         return None

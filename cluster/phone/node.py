@@ -9,8 +9,11 @@ from typing import TypeVar
 from msgspec import Struct, to_builtins
 
 from cluster.admin.answered import Answered
+from cluster.admin.bundles import AIR_GAP
+from cluster.admin.channel_feature import CHANNEL_KEYGEN, CHANNELS
 from cluster.admin.facts import called
 from cluster.admin.node_handler import NodeHandler
+from cluster.admin.oracle_feature import ORACLES
 from cluster.admin.proofs import proof_of
 from cluster.admin.request_fields import text_of
 from cluster.admin.requests import ConfirmCopy, Decide, GetBackup, GetChallenge, Request
@@ -52,6 +55,9 @@ HELD_MS = 2 * 60_000
 ADDRESSES_AT_ONCE = 5
 
 ANCHOR = "anchor"
+
+FEATURES = (AIR_GAP, ORACLES, CHANNEL_KEYGEN, CHANNELS)
+"""A phone refuses to join a channel wallet. It lacks their code, so it would sign nothing for one."""
 
 _MAKING = frozenset({Stage.AGREED, Stage.RUNNING, Stage.UNDECIDED})
 
@@ -120,6 +126,7 @@ class PhoneNode:
             vault=self._vault,
             judge=judge,
             records=records,
+            features=FEATURES,
             anchored=_anchored(journal),
         )
         if self._previous is not None:

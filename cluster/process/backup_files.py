@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from pathlib import Path
 
-from cluster.admin.node_facts import backup_file_of
+from cluster.admin.node_facts import backup_file_of, channel_items
 from cluster.errors import ConfigError, StateError
 from cluster.judge.judgement import Judge
 from cluster.members.copies import history_of, joint_history, open_backup, with_history
@@ -67,7 +67,7 @@ def _refresh(file: Path, party: Party, node: Node, judge: Judge, plan: WalletPro
         backup_of(party.roster_exact, wallet, plan.exact, plan.acks, wallets.values()), history
     )
     thresholds = {plan.charter.t, wallet.charter.t}
-    channels = [] if node.channels is None else node.channels.backup_items(wallet.wallet_id)
+    channels = channel_items(node, wallet.wallet_id)
     is_own = old is not None and old.recovery_data == own.recovery_data
     has_old_channels = is_own and channels_in(stored) != (channels, 0)
     if old is not None and not has_old_channels and not _is_outdated(old, own, history, thresholds):

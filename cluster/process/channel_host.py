@@ -12,11 +12,14 @@ from typing import TYPE_CHECKING
 
 from cluster.coordinator.coordinator import Coordinator
 from cluster.keys.seed import Keys
-from cluster.machine.step import Notice, Now, Step
+from cluster.machine.parts import Feature, Part
+from cluster.machine.step import Notice
 from cluster.machine.turn import Turn
 from cluster.messages.kinds import NO_ID
+from cluster.process.driver import Do
 from cluster.process.party import Party
 from cluster.transport import Arrived
+from cluster.wallets.channel_wallet import is_channel_wallet
 
 if TYPE_CHECKING:
     from cluster.host.ports import PeerEvent, PeerSide
@@ -24,7 +27,16 @@ if TYPE_CHECKING:
     from cluster.process.peer_links import PeerLinks
     from lightning.node_key import NodeKey
 
-Do = Callable[[Callable[[Now, bytes], Step]], object]
+
+def _load_host(coordinator: Coordinator) -> Part:
+    from cluster.coordinator.hosting import Hosting
+
+    return Hosting(coordinator)
+
+
+HOSTING = Feature[Coordinator](
+    "channels", _load_host, lambda it, wallet_id: is_channel_wallet(it.keygen.wallets[wallet_id].charter)
+)
 
 
 class ChannelHost:
@@ -47,7 +59,7 @@ class ChannelHost:
 
     def deliver(self, do: Do) -> None:
         """Tell the host what has happened on its connections. Call this at every turn. `do` is `Driver.do`."""
-        host: PeerSide | None = self._coordinator.host
+        host = self._host()
         if host is None:
             return
         key = self._key_of(host)
@@ -66,7 +78,7 @@ class ChannelHost:
 
     def carry_out(self) -> None:
         """Do what the host has queued. Call this only when the records of all steps so far are committed."""
-        host: PeerSide | None = self._coordinator.host
+        host = self._host()
         if host is not None and self._links is not None:
             self._links.carry_out(host.take_actions())
             self._links.want(host.wanted())
@@ -88,6 +100,13 @@ class ChannelHost:
         for part in (self._links, self._gossip):
             if part is not None:
                 part.close()
+
+    def _host(self) -> PeerSide | None:
+        if HOSTING.name not in self._coordinator.parts.loaded:
+            return None
+        from cluster.coordinator.hosting import host_of
+
+        return host_of(self._coordinator)
 
     def _key_of(self, host: PeerSide) -> NodeKey | None:
         if not self._has_given_key:

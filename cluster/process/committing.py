@@ -21,7 +21,8 @@ def anchor_updater(anchor: Anchor | None, node: Node) -> Callable[[Head], None]:
     """
 
     def move(head: Head) -> None:
-        if anchor is not None and (node.heads.settled or (node.channels and node.channels.needs_anchor)):
+        duties = node.channel_duties
+        if anchor is not None and (node.heads.settled or (duties is not None and duties.needs_anchor)):
             anchor.write(head, node.heads.lineage)
 
     return move

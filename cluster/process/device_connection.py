@@ -233,15 +233,21 @@ class ClientConnection(_Connection):
         self._records.leave(after_s)
 
 
+Carry = Callable[[Party, ConnectionKeys], "frozenset[Held] | None"]
+"""Exchanges changes of members with a coordinator outside the roster, and returns what that one holds."""
+
+
 class PersonConnection(_Connection):
     """An approver's state machine and its connections. Each approval or rejection is stored before it is sent."""
 
-    def __init__(self, party: Party, keys: ConnectionKeys, gatherer: CoordinatorEntry | None = None) -> None:
+    def __init__(
+        self, party: Party, keys: ConnectionKeys, carry: Carry, gatherer: CoordinatorEntry | None = None
+    ) -> None:
         """Start connecting to the coordinators. Raise StateError if a stored record is invalid.
 
         During an emergency sweep, `gatherer` is the sweep's temporary coordinator, and only it is contacted.
         """
-        self._party, self.datadir, self._keys = party, party.datadir, keys
+        self._party, self.datadir, self._keys, self._carry = party, party.datadir, keys, carry
         carried = self._carried() if gatherer is None else None
         entries = _coordinators(party, "") if gatherer is None else [gatherer]
         try:
@@ -261,11 +267,7 @@ class PersonConnection(_Connection):
             self.person.members.carried = self._carried()
 
     def _carried(self) -> frozenset[Held] | None:
-        if not self.datadir.carrier_file.exists():
-            return None
-        from cluster.process.carrier import carry
-
-        return carry(self._party, self._keys)
+        return self._carry(self._party, self._keys) if self.datadir.carrier_file.exists() else None
 
     def rounds(self) -> Iterator[None]:
         """Yield once per reachable coordinator, after switching to it. Asking only one would let it hide requests."""

@@ -52,6 +52,9 @@ HELD_BYTES = 8 * 1024 * 1024
 HELD_MS = 20_000
 """The limits on unsent messages queued for one unreachable peer: count, bytes and age."""
 
+Do = Callable[[Callable[[Now, bytes], Step]], object]
+"""The type of `Driver.do`, which runs one step of the machine and commits it."""
+
 
 class Machine(Protocol):
     """A protocol state machine that does no I/O, such as a node, a coordinator or a client."""

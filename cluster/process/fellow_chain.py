@@ -13,6 +13,7 @@ from chain.forks import Fork
 from chain.source import Source
 from cluster.channels.chain import ChainOffer, ChainTalk, talk
 from cluster.errors import StateError
+from cluster.machine.parts import Part
 from cluster.machine.turn import Turn
 from cluster.messages.blocks import ChainQuery
 from cluster.node.channels.fellows import Fellow
@@ -31,8 +32,8 @@ from taproot import Network
 _ITEMS_PER_S = 20
 
 
-class FellowChain:
-    """Makes itself one of the node's timers. `offer` says what `connect`, the node's own backend, can serve."""
+class FellowChain(Part):
+    """Makes itself a part of the node. `offer` says what `connect`, the node's own backend, can serve."""
 
     def __init__(
         self,
@@ -47,7 +48,7 @@ class FellowChain:
         self._prover = FellowProverThread(connect)
         channels.fellows.on(ChainTalk, self._receive, per_s=_ITEMS_PER_S)
         channels.fellows.on_link.append(self._linked)
-        node.timers.append(self._tick)
+        node.parts.add(self)
 
     @classmethod
     def of(cls, node: Node, channels: ChannelHandler, datadir: DataDir, config: Config) -> FellowChain:
@@ -70,7 +71,8 @@ class FellowChain:
     def _shared(self) -> list[SharedChain]:
         return [member.chain for member in self._channels.members.values() if member.chain is not None]
 
-    def _tick(self, turn: Turn) -> None:
+    def tick(self, turn: Turn) -> None:
+        """Send the answers that are ready, and let each member's view of the chain do a step."""
         while self.has_answers:
             asked, answer = self._prover.answered.get()
             to = Fellow(asked.wallet.wallet_id, asked.fellow)

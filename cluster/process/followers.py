@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from functools import partial
 
+from cluster.machine.parts import Part
 from cluster.machine.turn import Turn
 from cluster.messages.codec import Message
 from cluster.messages.kinds import Kind
@@ -13,8 +15,7 @@ from cluster.process.follower import Follower
 from cluster.storage.datadir import DataDir
 from policy.profile.oracles import OracleRule
 
-if TYPE_CHECKING:
-    from cluster.node.channels.member import Member
+NewFollower = Callable[[OracleRule], Follower]
 
 _ANSWERS = (
     Kind.ATTESTATIONS_ANSWER,
@@ -28,15 +29,27 @@ _BACKEND_WAIT_MS = 60_000
 """How long a node waits for the first report of its own backend before it turns to proofs."""
 
 
-class Followers:
-    """Follows the wallets for which the node has no trusted backend of its own. `tick` must be one of its timers."""
+class Followers(Part):
+    """Follows the wallets for which the node has no trusted backend of its own.
 
-    def __init__(self, node: Node, oracles: OracleHandler, datadir: DataDir, *, has_backend: bool) -> None:
-        self._node, self._oracles, self._datadir = node, oracles, datadir
+    `special` returns what makes a wallet's follower, or None if an ordinary one will do.
+    """
+
+    kinds = frozenset(_ANSWERS)
+
+    def __init__(
+        self,
+        node: Node,
+        oracles: OracleHandler,
+        datadir: DataDir,
+        special: Callable[[bytes], NewFollower | None],
+        *,
+        has_backend: bool,
+    ) -> None:
+        self._node, self._oracles, self._datadir, self._special = node, oracles, datadir, special
         self._wait_ms = _BACKEND_WAIT_MS if has_backend else 0
         self._from_ms: int | None = None
         self._followers: dict[bytes, Follower] = {}
-        node.listeners.update(dict.fromkeys(_ANSWERS, self._receive))
 
     def tick(self, turn: Turn) -> None:
         """Start and stop followers as the profiles and the node's backend require, and let each do one step."""
@@ -47,7 +60,7 @@ class Followers:
         followed = self._oracles.followed() if now_ms >= self._from_ms else {}
         rules = {wallet_id: rule for wallet_id, rule in followed.items() if wallet_id not in own}
         for wallet_id, follower in list(self._followers.items()):
-            has_joined = type(follower) is Follower and self._member(wallet_id) is not None
+            has_joined = type(follower) is Follower and self._special(wallet_id) is not None
             if rules.get(wallet_id) != follower.rule or has_joined:
                 self._followers.pop(wallet_id).leave()
         self._oracles.is_busy = False
@@ -61,18 +74,13 @@ class Followers:
         for follower in self._followers.values():
             follower.close()
 
-    def _member(self, wallet_id: bytes) -> Member | None:
-        channels = self._node.channels
-        return None if channels is None else channels.members.get(wallet_id)
-
     def _new_follower(self, wallet_id: bytes, rule: OracleRule) -> Follower:
-        node = self._node
-        if (member := self._member(wallet_id)) is None:
-            return Follower(node, self._oracles, self._datadir, wallet_id, rule)
-        from cluster.process.channel_follower import ChannelFollower
+        new = self._special(wallet_id) or partial(
+            Follower, self._node, self._oracles, self._datadir, wallet_id
+        )
+        return new(rule)
 
-        return ChannelFollower(node, self._oracles, self._datadir, member, rule)
-
-    def _receive(self, message: Message, turn: Turn) -> None:
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Pass an answer to every follower."""
         for follower in self._followers.values():
             follower.receive(message, turn)

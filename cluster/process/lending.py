@@ -5,24 +5,22 @@ from __future__ import annotations
 import os
 import sys
 import time
-from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
 from cluster.admin.requests import GetClientSecret, R, Request, SignAsClient
-from cluster.admin.sessions import LONGEST_MS, SESSION_VERBS, Sessions, token_digest
+from cluster.admin.sessions import LONGEST_MS, Sessions, token_digest
 from cluster.errors import AuthenticationError, StateError
 from cluster.keys.seed import Keys, TransportKey
 from cluster.messages.codec import Identity
 from cluster.messages.kinds import NO_ID
-from cluster.process.control_socket import Reply, control_call
-from cluster.process.driver import system_clock
+from cluster.process.control_socket import control_call
 from cluster.process.party import Party
 from cluster.process.shells import current_shell, is_shell_running
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private
 
-__all__ = ["LentKeys", "store_token", "stored_token", "lending", "lent_keys", "terminals", "token_file"]
+__all__ = ["LentKeys", "store_token", "stored_token", "lent_keys", "terminals", "token_file"]
 
 TOKEN_BYTES = 32
 
@@ -36,15 +34,6 @@ def terminals(party: Party, keys: Keys) -> Sessions:
     if party.need_roster().client(client.identity().public) is None:
         return Sessions(party.part.identity, is_running=is_shell_running)
     return Sessions(party.part.identity, client.identity(), client.transport().secret, is_shell_running)
-
-
-def lending(sessions: Sessions) -> dict[str, Callable[[Mapping[str, object]], Reply]]:
-    """Return the control socket handlers that issue, revoke and accept `assent unlock` tokens, by request name."""
-
-    def handle(request: Mapping[str, object]) -> Reply:
-        return sessions.handle(request, system_clock(), os.urandom(32))
-
-    return dict.fromkeys(SESSION_VERBS, handle)
 
 
 class LentKeys:

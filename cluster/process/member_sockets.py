@@ -10,6 +10,7 @@ from cluster.errors import ConfigError
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Turn
 from cluster.node.channels.addresses import AddressHandler, LinkState, Listening
+from cluster.node.channels.part import channels_of
 from cluster.node.node import Node
 from cluster.process.config import Config
 from cluster.roster.roster import Reachable
@@ -35,10 +36,11 @@ class MemberSockets:
         do: Callable[[Callable[[Now, bytes], Step]], object],
         clock: Callable[[], float] = time.monotonic,
     ) -> None:
-        assert node.channels is not None
+        channels = channels_of(node)
+        assert channels is not None
         self.links = MemberLinks(secret_key, config.socks, clock)
         self._node, self._config, self._do, self._clock = node, config, do, clock
-        self._addresses: AddressHandler = node.channels.addresses
+        self._addresses: AddressHandler = channels.addresses
         entries = (*node.roster.former, *node.roster.reachable)
         self._entries = {entry.identity: entry for entry in entries if isinstance(entry, Reachable)}
         self._endpoints: dict[bytes, str] = {}

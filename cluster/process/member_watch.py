@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
-from cluster.machine.step import Now, Step
+from cluster.errors import StateError
+from cluster.machine.parts import RESTART_NEEDED
+from cluster.process.driver import Do
 from cluster.process.party import Party
 from cluster.transport import Arrived, Pollable
 
 if TYPE_CHECKING:
+    from cluster.node.channels.handler import ChannelHandler
     from cluster.node.node import Node
     from cluster.process.channel_watch import ChannelWatch
     from cluster.process.fellow_chain import FellowChain
@@ -27,11 +30,13 @@ class MemberWatch:
         party: Party,
         node: Node,
         secret_key: bytes,
-        do: Callable[[Callable[[Now, bytes], Step]], object],
+        do: Do,
         stack: ExitStack,
     ) -> None:
         self._party, self._node, self._do, self._stack = party, node, do, stack
         self._secret_key = secret_key
+        self._unloaded = ""
+        self._channels: ChannelHandler | None = None
         self._watch: ChannelWatch | None = None
         self._shared: FellowChain | None = None
         self._sockets: MemberSockets | None = None
@@ -39,7 +44,7 @@ class MemberWatch:
     @property
     def trouble(self) -> str:
         """Why the thread cannot see the chain or broadcast, or ""."""
-        return "" if self._watch is None else self._watch.trouble
+        return self._unloaded if self._watch is None else self._watch.trouble
 
     def pollables(self) -> Iterable[Pollable]:
         """Return the sockets to poll for reading."""
@@ -55,36 +60,37 @@ class MemberWatch:
 
     def look(self) -> None:
         """Call this between steps, so that nothing is broadcast before it is stored."""
-        if self._node.channels is None:
+        if self._node.channel_duties is None or self._unloaded:
             return
-        if self._sockets is None:
-            from cluster.process import member_sockets
-
-            self._sockets = member_sockets.MemberSockets(
-                self._node, self._party.config, self._secret_key, self._do
-            )
-            self._stack.callback(self._sockets.links.close)
+        if self._channels is None:
+            try:
+                with self._node.parts.guard():
+                    self._start()
+            except StateError as error:
+                if error.code != RESTART_NEEDED:
+                    raise
+                self._unloaded = "the code that watches channels did not load; restart this node"
+                return
+        if self._channels is None or self._sockets is None or self._shared is None:
+            return
         self._sockets.look()
-        if self._shared is None:
-            from cluster.process import fellow_chain
-
-            party = self._party
-            self._shared = fellow_chain.FellowChain.of(
-                self._node, self._node.channels, party.datadir, party.config
-            )
-            self._stack.callback(self._shared.close)
         if self._shared.has_answers:
             self._do(self._node.tick)
-        self._watch_chain()
-
-    def _watch_chain(self) -> None:
-        if self._node.channels is None or not self._party.config.chain:
-            return
-        if self._watch is None:
-            from cluster.process import channel_watch
-
-            self._watch = channel_watch.ChannelWatch(self._party.datadir, self._party.config)
-            self._stack.callback(self._watch.close)
-        members = self._node.channels.members.values()
-        if self._watch.exchange([(member.membership.wallet, member.claiming) for member in members]):
+        members = [(member.membership.wallet, member.claiming) for member in self._channels.members.values()]
+        if self._watch is not None and self._watch.exchange(members):
             self._do(self._node.tick)
+
+    def _start(self) -> None:
+        from cluster.node.channels.part import channels_of
+        from cluster.process import channel_watch, fellow_chain, member_sockets
+
+        node, party, stack = self._node, self._party, self._stack
+        self._channels = channels_of(node)
+        assert self._channels is not None
+        self._sockets = member_sockets.MemberSockets(node, party.config, self._secret_key, self._do)
+        stack.callback(self._sockets.links.close)
+        self._shared = fellow_chain.FellowChain.of(node, self._channels, party.datadir, party.config)
+        stack.callback(self._shared.close)
+        if party.config.chain:
+            self._watch = channel_watch.ChannelWatch(party.datadir, party.config)
+            stack.callback(self._watch.close)

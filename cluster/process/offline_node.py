@@ -15,9 +15,9 @@ from cluster.node.vault import Vault
 from cluster.offline.judge import OfflineJudge
 from cluster.offline.round_trip import RunContext
 from cluster.process.committing import CommitPipeline, anchor_updater
+from cluster.process.loading_node import anchor_of, node_of
 from cluster.process.party import Party
 from cluster.process.serving import check_backend
-from cluster.process.serving_node import anchor_of, node_of
 from cluster.settings.files import profile_of_texts
 from cluster.storage.archive import Archive
 from cluster.storage.files import read_private, write_private

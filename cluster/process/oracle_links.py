@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from chain.connector import Connector
 from cluster.coordinator.coordinator import Coordinator
+from cluster.coordinator.oracles import router_of
 from cluster.machine.step import Now, Step
 from cluster.machine.turn import Topic
 from cluster.messages.oracles import AttestationsAnswer, AttestationsQuery
@@ -79,7 +80,7 @@ class OracleLinks:
     def deliver(self, coordinator: Coordinator, do: Callable[[Callable[[Now, bytes], Step]], object]) -> None:
         """Have the coordinator pass each new answer to its asker. `do` is `Driver.do`."""
         for answer in self.answers():
-            do(partial(coordinator.visited, partial(coordinator.oracles.deliver, Topic(), answer)))
+            do(partial(coordinator.visited, partial(router_of(coordinator).deliver, Topic(), answer)))
 
     def status(self) -> list[dict[str, object]]:
         """Return the field `oracle_links` of the coordinator's status."""

@@ -56,7 +56,7 @@ class NodeOracle:
             return
         connect = partial(connect_backends, datadir.headers_file, config.network, config.chain, config.socks)
         stack.callback(AttestThread(self._attester, connect, report, self._since_s).close)
-        node.listeners[Kind.ATTESTATIONS_QUERY] = self._answer
+        node.parts.route([Kind.ATTESTATIONS_QUERY], self._answer)
         node.attester = self._attester.key, self._attest
 
     def status(self) -> dict[str, object]:

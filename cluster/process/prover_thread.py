@@ -9,7 +9,7 @@ from threading import Condition, Thread
 from typing import TYPE_CHECKING
 
 from cluster.coordinator.coordinator import Coordinator
-from cluster.coordinator.oracles import answer_chain_query
+from cluster.coordinator.oracles import answer_chain_query, router_of
 from cluster.machine.step import Now, Step
 from cluster.messages.blocks import ChainAnswer, ChainQuery, ChainUnavailable
 from cluster.messages.codec import Message
@@ -29,7 +29,7 @@ class ProverThread:
         self._answered = SimpleQueue[tuple[Message, ChainAnswer]]()
         self._changed, self._is_closed = Condition(), False
         self._thread = Thread(target=self._run, name="prover", daemon=True)
-        coordinator.oracles.prove = self._queue
+        router_of(coordinator).prove = self._queue
 
     def deliver(self, do: Callable[[Callable[[Now, bytes], Step]], object]) -> None:
         """Have the coordinator send the answers that are ready. `do` is `Driver.do`."""

@@ -13,6 +13,7 @@ from cluster.coordinator.rescue import RescueCoordinator
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.keys.seed import Keys
 from cluster.messages.kinds import NO_ID
+from cluster.process.coordinator_features import COORDINATOR_FEATURES
 from cluster.process.driver import Driver, system_clock
 from cluster.records.log import Record
 from cluster.requests.subject import Subject
@@ -45,6 +46,7 @@ class RescueConnection:
             identity=keys.identity(),
             boot_id=os.urandom(16),
             wallet=wallet,
+            features=COORDINATOR_FEATURES,
             links=backup.links,
         )
         connecting = (*roster.nodes, *roster.people)

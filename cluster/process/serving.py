@@ -18,15 +18,14 @@ from msgspec import to_builtins
 from cluster.errors import ConfigError, StateError
 from cluster.process.control_socket import ControlServer, Reply
 from cluster.process.driver import Driver, NoTranscript, Transcript, system_clock
-from cluster.process.late_imports import LateImports
-from cluster.process.ownership import HOME, PACKAGES
 from cluster.process.party import Party
 from cluster.requests.request_store import HasQuota
 from cluster.wallets.wallet import Wallet
 from taproot import BackendMissing, require_c_backend
 
 if TYPE_CHECKING:
-    from cluster.admin.node_handler import Handler
+    from cluster.admin.verbs import VerbTable
+    from cluster.machine.parts import Guard
 
 __all__ = [
     "Assembled",
@@ -117,20 +116,13 @@ def run_until_stopped(party: Party, assemble: Callable[[ExitStack], Assembled], 
 
 
 def answers(
-    driver: Driver,
-    handler: Handler,
-    links: Callable[[], dict[str, object]],
-    others: Mapping[str, Callable[[Mapping[str, object]], Reply]],
+    driver: Driver, verbs: VerbTable, links: Callable[[], dict[str, object]], guard: Guard
 ) -> Callable[[Mapping[str, object]], Reply]:
     """Build the function that answers control socket requests. It stores any resulting records before replying."""
-    imports = LateImports(HOME, PACKAGES)
 
     def handle(request: Mapping[str, object]) -> Reply:
-        other = others.get(str(request.get("do")))
-        with imports.guarded():
-            if other is not None:
-                return other(request)
-            reply, step = handler.handle(request, system_clock(), os.urandom(32))
+        with guard():
+            reply, step = verbs.handle(request, system_clock(), os.urandom(32))
         if step is not None:
             done = step
             driver.do(lambda now, entropy: done)

@@ -3,23 +3,36 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import AbstractContextManager, ExitStack, closing
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Protocol
+from typing import TYPE_CHECKING
 
+from cluster.admin.coordinator_handler import CoordinatorHandler
 from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
+from cluster.admin.verbs import query
+from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.keygens import Stage
+from cluster.coordinator.oracles import router_of
 from cluster.errors import StateError
 from cluster.keys.seed import Keys
+from cluster.machine.parts import RESTART_NEEDED
 from cluster.machine.step import Notice
-from cluster.messages.kinds import NO_ID, SignedMessage
+from cluster.messages.kinds import NO_ID
+from cluster.process.channel_host import ChannelHost
 from cluster.process.committing import CommitPipeline
-from cluster.process.driver import Driver, system_clock
+from cluster.process.coordinator_features import COORDINATOR_FEATURES
+from cluster.process.coordinator_watches import OpenPhones, notifying, reach_watch
+from cluster.process.driver import Driver
 from cluster.process.idle import index_or_snapshot, verify_rest
+from cluster.process.late_imports import LateImports
+from cluster.process.ownership import HOME, PACKAGES
 from cluster.process.party import Party
+from cluster.process.prover_thread import ProverThread
+from cluster.process.relay import Relay, RelayingLinks
+from cluster.process.service_calls import ServiceCalls, call_service
 from cluster.process.serving import (
     Assembled,
     Ready,
@@ -42,39 +55,10 @@ from cluster.transport import (
 )
 from cluster.wallets.backup import backup_of
 
-if TYPE_CHECKING:  # imported late, so that a process loads neither another role's machine nor unused features
-    from cluster.coordinator.coordinator import Coordinator
+if TYPE_CHECKING:  # imported late, so that a coordinator loads no unused feature
     from cluster.process.oracle_links import OracleLinks
 
-__all__ = ["OpenPhones", "PhoneServices", "PhoneLinks", "serve_coordinator"]
-
-
-LOOK_MS = 1_000
-"""How often the coordinator checks which members still have to reply to a request, in order to notify them."""
-
-
-class PhoneLinks(Links, Protocol):
-    """The interface through which a coordinator talks to phones, defined here to avoid importing `cluster.gateway`."""
-
-    where: str
-
-    def show(self, messages_for: Callable[[bytes], Sequence[SignedMessage]]) -> None:
-        """Send each connected phone the signed messages that `messages_for` returns for its identity key."""
-
-    def facts(self) -> dict[str, object]:
-        """Return the gateway's status for `assent status`."""
-
-
-@dataclass(frozen=True, slots=True)
-class PhoneServices:
-    """A coordinator's support for phones: the gateway, if any, and `ring`, which notifies awaited approvers."""
-
-    phones: PhoneLinks | None
-    ring: Callable[[Mapping[bytes, frozenset[bytes]]], None]
-
-
-OpenPhones = Callable[[Callable[[bytes], bytes | None]], AbstractContextManager[PhoneServices]]
-"""Opens the services for phones. Its argument answers an invited phone's encrypted message (`Relay.answer_phone`)."""
+__all__ = ["serve_coordinator"]
 
 
 def serve_coordinator(
@@ -93,43 +77,102 @@ def serve_coordinator(
     If `transcript` is given, every message sent or received is appended to that file. `beside` opens the
     optional gateway and notifier.
     """
-    from cluster.admin.coordinator_handler import CoordinatorHandler
-    from cluster.process.channel_host import ChannelHost
-    from cluster.process.prover_thread import ProverThread
-    from cluster.process.relay import Relay, RelayingLinks
-    from cluster.process.service_calls import ServiceCalls, call_service
+    process = _CoordinatorProcess(party, keys, _Reports(on_record, on_reach, on_notice), transcript, beside)
+    return run_until_stopped(party, process.assemble, ready)
 
-    relay = Relay()  # invitations outlast a change of the roster
 
-    def assemble(stack: ExitStack) -> Assembled:
-        roster = party.need_roster()
+@dataclass(frozen=True, slots=True)
+class _Reports:
+    record: Callable[[Sequence[Record]], None]
+    reach: Callable[[str, str], None]
+    notice: Callable[[Notice], None]
+
+
+class _CoordinatorProcess:
+    """Assembles a coordinator and its connections: at the start, and after each change of the roster."""
+
+    def __init__(
+        self, party: Party, keys: Keys, reports: _Reports, transcript: Path | None, beside: OpenPhones | None
+    ) -> None:
+        self._party, self._keys, self._reports = party, keys, reports
+        self._transcript, self._beside = transcript, beside
+        self._guard = LateImports(HOME, PACKAGES).guarded
+        self._relay = Relay()  # invitations outlast a change of the roster
+
+    def assemble(self, stack: ExitStack) -> Assembled:
+        """Build everything for the current roster. Closing `stack` releases it."""
+        party = self._party
+        archive = stack.enter_context(closing(Archive(party.store)))
+        coordinator = self._coordinator(archive)
+        endpoint = stack.enter_context(closing(self._endpoint()))
+        services = (
+            None if self._beside is None else stack.enter_context(self._beside(self._relay.answer_phone))
+        )
+        gateway = None if services is None else services.phones
+        links: Links = RelayingLinks(endpoint, coordinator.board, self._relay)
+        links = links if gateway is None else BothLinks(gateway, links)
+        oracles = _standalone_oracles(party, coordinator, stack)
+        looks = [] if services is None else [notifying(coordinator, services)]
+        looks.append(reach_watch(coordinator, self._reports.reach))
+        driver = self._driver(coordinator, archive, links, oracles, looks, stack)
+
+        def counters() -> dict[str, object]:
+            traffic = {name: getattr(endpoint.counters, name) for name in endpoint.counters.__slots__}
+            asked = {} if oracles is None else {"oracle_links": oracles.status()}
+            return {"traffic": traffic, **asked, **({} if gateway is None else {"door": gateway.facts()})}
+
+        verbs = CoordinatorHandler(coordinator, coordinator.me, party.roster_exact)
+        evidence = _evidence_of_coordinator(party, coordinator)
+        verbs.add([query("evidence", lambda request, now: evidence.handle(request))])
+        where = (endpoint.address, *(() if gateway is None else (gateway.where,)))
+        started = Ready("coordinator", party.config.name, coordinator.roster.network, where)
+        handler = answers(driver, verbs, counters, self._guard)
+        return Assembled(driver, handler, started, lambda: coordinator.next_roster is not None)
+
+    def _coordinator(self, archive: Archive) -> Coordinator:
+        party = self._party
+        with checked_replay(party):
+            coordinator = Coordinator(
+                roster=party.need_roster(),
+                roster_digest=party.roster_digest,
+                identity=self._keys.identity(),
+                boot_id=os.urandom(16),
+                records=archive,
+                features=COORDINATOR_FEATURES,
+                guard=self._guard,
+            )
+        set_quota(coordinator.signing.jobs, party)
+        return coordinator
+
+    def _endpoint(self) -> CoordinatorEndpoint:
+        party, roster = self._party, self._party.need_roster()
         entry = roster.coordinator(party.part.identity)
         assert entry is not None  # own_entry() checked this when the roster was loaded
-        peers = {peer.identity: peer for peer in roster.reachable if peer not in roster.coordinators}
-        archive = stack.enter_context(closing(Archive(party.store)))
-        coordinator = _coordinator(party, keys, archive)
-        set_quota(coordinator.signing.jobs, party)
-        admin = CoordinatorHandler(coordinator, entry.identity, party.roster_exact)
-        endpoint = CoordinatorEndpoint(
+        return CoordinatorEndpoint(
             party.config.bind or listening_at(entry.endpoint),
-            keys.transport().secret,
-            {peer.transport: peer.name for peer in peers.values()},
+            self._keys.transport().secret,
+            {peer.transport: peer.name for peer in roster.reachable if peer not in roster.coordinators},
             endpoint=entry.endpoint,
             shared=[client.transport for client in (*roster.clients, *roster.viewers)],
         )
-        stack.callback(endpoint.close)
-        links: Links = RelayingLinks(endpoint, coordinator.board, relay)
-        services = None if beside is None else stack.enter_context(beside(relay.answer_phone))
-        gateway = None if services is None else services.phones
-        if gateway is not None:
-            links = BothLinks(gateway, links)
-        oracles = _standalone_oracles(party, coordinator, stack)
-        memory = CommitPipeline(party.store, on_record)
+
+    def _driver(
+        self,
+        coordinator: Coordinator,
+        archive: Archive,
+        links: Links,
+        oracles: OracleLinks | None,
+        looks: Sequence[Callable[[], None]],
+        stack: ExitStack,
+    ) -> Driver:
+        """Start the threads and the connections to Lightning peers, and return the event loop that serves them."""
+        party, on_notice = self._party, self._reports.notice
+        memory = CommitPipeline(party.store, self._reports.record)
         calls = stack.enter_context(closing(ServiceCalls(coordinator, partial(call_service, party.datadir))))
         prover = stack.enter_context(closing(ProverThread(coordinator, party.datadir, calls.wake)))
-        channels = stack.enter_context(closing(ChannelHost(coordinator, party, keys, calls.wake, on_notice)))
-        notify: Callable[[], None] = (lambda: None) if services is None else _notifying(coordinator, services)
-        look_at_nodes = _reach_watch(coordinator, on_reach)
+        channels = stack.enter_context(
+            closing(ChannelHost(coordinator, party, self._keys, calls.wake, on_notice))
+        )
 
         def on_carried() -> None:
             memory.tell()
@@ -137,13 +180,14 @@ def serve_coordinator(
             channels.carry_out()
 
         def on_turn() -> None:
+            _require_features(coordinator)
             calls.deliver(driver.do)
             prover.deliver(driver.do)
             if oracles is not None:
                 oracles.deliver(coordinator, driver.do)
             channels.deliver(driver.do)
-            notify()
-            look_at_nodes()
+            for look in looks:
+                look()
 
         driver = Driver(
             coordinator,
@@ -157,21 +201,18 @@ def serve_coordinator(
                 lambda: index_or_snapshot(archive, coordinator, driver),
                 lambda: verify_rest(party.store, _stop),
             ),
-            transcript=transcript_at(transcript, entry.identity, stack),
+            transcript=transcript_at(self._transcript, coordinator.me, stack),
         )
+        return driver
 
-        def counters() -> dict[str, object]:
-            traffic = {name: getattr(endpoint.counters, name) for name in endpoint.counters.__slots__}
-            asked = {} if oracles is None else {"oracle_links": oracles.status()}
-            return {"traffic": traffic, **asked, **({} if gateway is None else {"door": gateway.facts()})}
 
-        others = {"evidence": _evidence_of_coordinator(party, coordinator).handle}
-        handler = answers(driver, admin, counters, others)
-        where = (endpoint.address, *(() if gateway is None else (gateway.where,)))
-        started = Ready("coordinator", party.config.name, roster.network, where)
-        return Assembled(driver, handler, started, lambda: coordinator.next_roster is not None)
-
-    return run_until_stopped(party, assemble, ready)
+def _require_features(coordinator: Coordinator) -> None:
+    """Stop a coordinator that lacks a feature's code, since it would otherwise leave that feature's peers waiting."""
+    for feature in coordinator.parts.failed:
+        raise StateError(
+            f"the code for {feature.name} did not load; Assent may have been upgraded, so start it again",
+            code=RESTART_NEEDED,
+        )
 
 
 def _standalone_oracles(party: Party, coordinator: Coordinator, stack: ExitStack) -> OracleLinks | None:
@@ -181,58 +222,8 @@ def _standalone_oracles(party: Party, coordinator: Coordinator, stack: ExitStack
     from cluster.process.oracle_links import OracleLinks
 
     oracles = stack.enter_context(closing(OracleLinks(party.config.oracles, party.config.socks)))
-    coordinator.oracles.ask_outside = oracles.ask
+    router_of(coordinator).ask_outside = oracles.ask
     return oracles
-
-
-def _notifying(coordinator: Coordinator, beside: PhoneServices) -> Callable[[], None]:
-    """Return a periodic callback that notifies awaited approvers and forwards nodes' verdicts to phones."""
-    from cluster.coordinator.awaited import awaited, peer_verdicts
-
-    due_ms = 0
-
-    def look() -> None:
-        nonlocal due_ms
-        now = system_clock()
-        if now.monotonic_ms >= due_ms:
-            due_ms = now.monotonic_ms + LOOK_MS
-            beside.ring(awaited(coordinator, now))
-            if beside.phones is not None:
-                beside.phones.show(lambda phone: peer_verdicts(coordinator, phone))
-
-    return look
-
-
-def _reach_watch(coordinator: Coordinator, report: Callable[[str, str], None]) -> Callable[[], None]:
-    """Return a periodic callback that reports the name and the new state of each node that has come or gone."""
-    reported, due_ms = dict.fromkeys(coordinator.roster.nodes, "unreachable"), 0
-
-    def look() -> None:
-        nonlocal due_ms
-        now = system_clock()
-        if now.monotonic_ms < due_ms:
-            return
-        due_ms = now.monotonic_ms + LOOK_MS
-        for node, before in reported.items():
-            if (reach := coordinator.reach(node.identity, now)) != before:
-                reported[node] = reach
-                report(node.name, reach)
-
-    return look
-
-
-def _coordinator(party: Party, keys: Keys, archive: Archive) -> Coordinator:
-    """Create the coordinator machine and replay its records."""
-    from cluster.coordinator.coordinator import Coordinator
-
-    with checked_replay(party):
-        return Coordinator(
-            roster=party.need_roster(),
-            roster_digest=party.roster_digest,
-            identity=keys.identity(),
-            boot_id=os.urandom(16),
-            records=archive,
-        )
 
 
 def _stop(reason: str) -> None:

@@ -3,25 +3,30 @@
 from __future__ import annotations
 
 import os
-import time
-from collections.abc import Callable, Iterable, Mapping, Sequence
-from contextlib import ExitStack, closing, suppress
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.errors import StateError
+from cluster.admin.member_requests import OpenFurtherInvitation, OpenInvitation
+from cluster.admin.node_handler import NodeHandler
+from cluster.admin.verbs import Proof, Result, Verb, VerbTable, query
 from cluster.keys.seed import Keys
 from cluster.machine.step import ApprovalPrompt, Notice, Now, Step
-from cluster.machine.turn import Turn
 from cluster.messages.kinds import NO_ID
+from cluster.node.node import Node
+from cluster.process.backup_files import refresh_backups
 from cluster.process.committing import CommitPipeline, NoMirror, anchor_updater
-from cluster.process.control_socket import Reply
 from cluster.process.driver import Driver
 from cluster.process.idle import index_or_snapshot, verify_rest
 from cluster.process.late_imports import LateImports
+from cluster.process.lending import terminals
+from cluster.process.loading_node import anchor_of, node_of, policy_judge
 from cluster.process.machine_copies import CopyWatch
 from cluster.process.member_watch import MemberWatch
+from cluster.process.node_watches import FollowWhenAsked, carrier_watch, link_watch, polling_watches
 from cluster.process.ownership import HOME, PACKAGES
 from cluster.process.party import Party, active_policies
 from cluster.process.serving import (
@@ -30,48 +35,31 @@ from cluster.process.serving import (
     Serving,
     address_lookahead,
     answers,
-    checked_replay,
     first_of,
     run_until_stopped,
     set_quota,
     transcript_at,
 )
-from cluster.records.log import Anchored, Record
+from cluster.records.log import Record
 from cluster.roster.roster import Roster
-from cluster.settings.files import profile_of_texts
-from cluster.storage.anchor import Anchor
 from cluster.storage.archive import Archive
-from cluster.storage.datadir import DataDir
 from cluster.transport import BothLinks, NodeEndpoint, NodeLinks
 from cluster.wallets.backup import backup_of
 from curve import blind
 
-if TYPE_CHECKING:  # imported late, so that a process loads neither another role's machine nor unused features
+if TYPE_CHECKING:  # imported late, so that a node loads no unused feature
     from cluster.admin.evidence import EvidenceHandler
     from cluster.judge.judgement import Judge
-    from cluster.judge.policy_judge import PolicyJudge
-    from cluster.node.node import Node
-    from cluster.node.vault import Vault
-    from cluster.process.carrier import NodeCarrier
     from cluster.process.chain_watch import ChainWatch
     from cluster.records.past import RecordLog
     from cluster.state_store.mirror import Mirror
 
     JudgeOf = Callable[[Roster, bytes, RecordLog], Judge]
 
-__all__ = ["anchor_of", "follow_when_asked", "node_of", "policy_judge", "serve_node"]
-
-CARRIER_LOOK_S = 0.3
+__all__ = ["serve_node"]
 
 NOBODY: Mapping[bytes, str] = {}
 """The default for `rescuers`: no member of the roster is coordinating an emergency sweep."""
-
-
-def policy_judge(roster: Roster, me: bytes, chain: RecordLog) -> PolicyJudge:
-    """Return the default evaluator of signing requests, which applies the node's stored policy."""
-    from cluster.judge.policy_judge import PolicyJudge
-
-    return PolicyJudge(roster, me, profile_of_texts, chain)
 
 
 def serve_node(
@@ -96,225 +84,149 @@ def serve_node(
     identity key of each member that coordinates an emergency sweep to that member's endpoint. `judge_of`
     creates the object that evaluates requests against the policy, and tests may replace it.
     """
-    from cluster.admin.node_handler import NodeHandler
-    from cluster.process.backup_files import refresh_backups
-    from cluster.process.lending import lending, terminals
-
     blind(os.urandom(32))
     party.need_roster()
-    anchor = anchor_of(party, keys)
+    reports = _Reports(on_question, on_notice, on_record, on_store, on_link, on_backup, on_oracle)
+    process = _NodeProcess(party, keys, judge_of, rescuers, reports, transcript)
+    return run_until_stopped(party, process.assemble, ready)
 
-    previous: Node | None = None
 
-    def assemble(stack: ExitStack) -> Assembled:
-        nonlocal previous
-        roster = party.need_roster()
+@dataclass(frozen=True, slots=True)
+class _Reports:
+    question: Callable[[ApprovalPrompt], None]
+    notice: Callable[[Notice], None]
+    record: Callable[[Sequence[Record]], None]
+    store: Callable[[str], None]
+    link: Callable[[str, str], None]
+    backup: Callable[[str, str], None]
+    oracle: Callable[[str], None]
+
+
+class _NodeProcess:
+    """Assembles a node, its storage and its connections: at the start, and after each change of the roster."""
+
+    _driver: Driver
+
+    def __init__(
+        self,
+        party: Party,
+        keys: Keys,
+        judge_of: JudgeOf,
+        rescuers: Mapping[bytes, str],
+        reports: _Reports,
+        transcript: Path | None,
+    ) -> None:
+        self._party, self._keys, self._judge_of, self._rescuers = party, keys, judge_of, rescuers
+        self._reports, self._transcript = reports, transcript
+        self._anchor = anchor_of(party, keys)
+        self._guard = LateImports(HOME, PACKAGES).guarded
+        self._previous: Node | None = None
+
+    def assemble(self, stack: ExitStack) -> Assembled:
+        """Build everything for the current roster. Closing `stack` releases it."""
+        party, keys, reports = self._party, self._keys, self._reports
         archive = stack.enter_context(closing(Archive(party.store)))
-        judge = judge_of(roster, party.part.identity, archive)
-        node = node_of(party, keys, judge, rescuers, anchor, archive)
-        if previous is not None:
-            node.take_over(previous)
-        previous = node
-        set_quota(node.signing.tickets, party)
-        sessions = terminals(party, keys)
-        admin = NodeHandler(node, party.roster_exact, judge, lambda: party.records, sessions)
-        endpoints = _connected(party, rescuers, keys, stack)
-        links = NodeLinks(endpoints)
-        mirror = _mirror(party, keys, stack, on_store)
-        refresh_backups(party, node, judge, on_backup)
-
-        def on_committed(records: Sequence[Record]) -> None:
-            on_record(records)
-            if any(record.kind in {"wallet-complete", "roster-link", "channel-notes"} for record in records):
-                refresh_backups(party, node, judge, on_backup)
-
-        memory = CommitPipeline(party.store, on_committed, mirror, anchor_updater(anchor, node))
-        idle = first_of(
-            lambda: mirror.fill(party.store),
-            address_lookahead(node.keygen.wallets),
-            lambda: index_or_snapshot(archive, node, driver),
-            lambda: verify_rest(party.store, lambda what: driver.do(partial(node.damaged, what))),
-        )
-        watch = CopyWatch()
-        stack.callback(watch.close)
-
-        follow_when_asked(node, party.datadir, stack, has_backend=bool(party.config.chain))
+        node = self._node(archive)
+        endpoints = _connected(party, self._rescuers, keys, stack)
+        links, mirror = NodeLinks(endpoints), _mirror(party, keys, stack, reports.store)
+        memory = self._memory(node, mirror)
+        copies = stack.enter_context(closing(CopyWatch()))
+        node.parts.add(FollowWhenAsked(node, party.datadir, stack, has_backend=bool(party.config.chain)))
         chain = _watch(party, node, stack)
-        oracle_status = _oracle(party, keys, node, chain, stack, on_oracle)
-
-        def do(act: Callable[[Now, bytes], Step]) -> None:
-            driver.do(act)
-
-        channels = MemberWatch(party, node, keys.transport().secret, do, stack)
+        oracle_status = _oracle(party, keys, node, chain, stack, reports.oracle)
+        channels = MemberWatch(party, node, keys.transport().secret, self._do, stack)
         looks = (
-            _link_watch(roster, endpoints, on_link),
-            _carrier_watch(party, node, keys, do, stack),
+            link_watch(node.roster, endpoints, reports.link),
+            carrier_watch(party, node, keys, self._do, stack),
             channels.look,
         )
-
-        driver = Driver(
+        self._driver = Driver(
             node,
             memory,
             BothLinks(links, channels),
-            on_turn=_polling_watches(watch, chain, node, do, looks),
-            on_question=on_question,
-            on_notice=on_notice,
+            on_turn=polling_watches(copies, chain, node, self._do, looks),
+            on_question=reports.question,
+            on_notice=reports.notice,
             on_carried=memory.tell,
-            idle=idle,
-            transcript=transcript_at(transcript, node.me, stack),
+            idle=self._idle_work(node, archive, mirror),
+            transcript=transcript_at(self._transcript, node.me, stack),
         )
 
-        def connections() -> dict[str, object]:
-            states = {roster.name_of(identity): end.state.value for identity, end in endpoints.items()}
-            store = {"state_store": mirror.facts(party.store.height), **oracle_status()}
+        def status() -> dict[str, object]:
             return {
-                "links": states,
-                **store,
-                "machine_copies_heard": watch.listens,
+                "links": {node.roster.name_of(key): end.state.value for key, end in endpoints.items()},
+                "state_store": mirror.facts(party.store.height),
+                **oracle_status(),
+                "machine_copies_heard": copies.listens,
                 **_trouble(chain, channels),
             }
 
-        others: dict[str, Callable[[Mapping[str, object]], Reply]] = {
-            "evidence": lambda request: _evidence_of_node(party, node).handle(request),
-            "open-invitation": partial(_open_invitation, node, links),
-            "open-further-invitation": partial(_open_invitation, node, links),
-            **lending(sessions),
-        }
-        handler = answers(driver, admin, connections, others)
-        where = (*(entry.endpoint for entry in party.coordinators), *rescuers.values())
-        started = Ready("node", party.config.name, roster.network, where, bool(active_policies(party)))
-        return Assembled(driver, handler, started, lambda: node.next_roster is not None)
+        handler = answers(self._driver, self._verbs(node, links), status, self._guard)
+        where = (*(entry.endpoint for entry in party.coordinators), *self._rescuers.values())
+        started = Ready("node", party.config.name, node.roster.network, where, bool(active_policies(party)))
+        return Assembled(self._driver, handler, started, lambda: node.next_roster is not None)
 
-    return run_until_stopped(party, assemble, ready)
+    def _do(self, act: Callable[[Now, bytes], Step]) -> None:
+        self._driver.do(act)
 
+    def _node(self, archive: Archive) -> Node:
+        party = self._party
+        judge = self._judge_of(party.need_roster(), party.part.identity, archive)
+        node = node_of(party, self._keys, judge, self._rescuers, self._anchor, archive, guard=self._guard)
+        if self._previous is not None:
+            node.take_over(self._previous)
+        self._previous = node
+        set_quota(node.signing.tickets, party)
+        return node
 
-def _polling_watches(
-    watch: CopyWatch,
-    chain: ChainWatch | None,
-    node: Node,
-    do: Callable[[Callable[[Now, bytes], Step]], object],
-    looks: Sequence[Callable[[], None]],
-) -> Callable[[], None]:
-    """Return a callback that calls `looks`, and tells the node of a VM clone and of new blocks."""
+    def _memory(self, node: Node, mirror: Mirror | NoMirror) -> CommitPipeline:
+        """Bring the backup files up to date, and return the pipeline that commits records and keeps them so."""
+        refresh = partial(refresh_backups, self._party, node, node.judge, self._reports.backup)
+        refresh()
 
-    def look() -> None:
-        for other in looks:
-            other()
-        if watch.copied():
-            do(node.copied)
-        news = None if chain is None else chain.news()
-        if news is not None:
-            do(partial(node.receive_chain, news))
+        def on_committed(records: Sequence[Record]) -> None:
+            self._reports.record(records)
+            if any(record.kind in {"wallet-complete", "roster-link", "channel-notes"} for record in records):
+                refresh()
 
-    return look
+        return CommitPipeline(self._party.store, on_committed, mirror, anchor_updater(self._anchor, node))
 
+    def _idle_work(self, node: Node, archive: Archive, mirror: Mirror | NoMirror) -> Callable[[], bool]:
+        store = self._party.store
+        return first_of(
+            lambda: mirror.fill(store),
+            address_lookahead(node.keygen.wallets),
+            lambda: not node.parts.failed and index_or_snapshot(archive, node, self._driver),
+            lambda: verify_rest(store, lambda what: self._do(partial(node.damaged, what))),
+        )
 
-def _link_watch(
-    roster: Roster, endpoints: Mapping[bytes, NodeEndpoint], report: Callable[[str, str], None]
-) -> Callable[[], None]:
-    """Return a callback that reports each connection's new state, but not each retry of one that is refused."""
-    reported = dict.fromkeys(endpoints, "connecting")
-
-    def look() -> None:
-        for identity, before in reported.items():
-            state = endpoints[identity].state.value
-            if state != before and (before, state) != ("refused", "connecting"):
-                reported[identity] = state
-                report(roster.name_of(identity), state)
-
-    return look
-
-
-def _carrier_watch(
-    party: Party,
-    node: Node,
-    keys: Keys,
-    do: Callable[[Callable[[Now, bytes], Step]], object],
-    stack: ExitStack,
-) -> Callable[[], None]:
-    """Return a callback that exchanges roster changes with a new coordinator, once the owner has named one."""
-    carrier: NodeCarrier | None = None
-    due_s, imports = 0.0, LateImports(HOME, PACKAGES)
-
-    def look() -> None:
-        nonlocal carrier, due_s
-        if time.monotonic() < due_s:
-            return
-        due_s = time.monotonic() + CARRIER_LOOK_S
-        if carrier is None and party.datadir.carrier_file.exists():
-            with suppress(StateError), imports.guarded():  # after an upgrade on disk, this needs a restart
-                from cluster.process import carrier as late
-
-                carrier = late.NodeCarrier(party.datadir, node, keys.transport().secret, party.config.socks)
-                stack.callback(carrier.close)
-        if carrier is not None:
-            carrier.look(do)
-
-    return look
+    def _verbs(self, node: Node, links: NodeLinks) -> VerbTable:
+        party, invite = self._party, partial(_open_invitation, node, links)
+        verbs = NodeHandler(
+            node, party.roster_exact, node.judge, lambda: party.records, terminals(party, self._keys)
+        )
+        verbs.add(
+            [
+                query("evidence", lambda request, now: _evidence_of_node(party, node).handle(request)),
+                Verb(OpenInvitation, Proof.NONE, invite),
+                Verb(OpenFurtherInvitation, Proof.NONE, invite),
+            ]
+        )
+        return verbs
 
 
-def follow_when_asked(node: Node, datadir: DataDir, stack: ExitStack, *, has_backend: bool) -> None:
-    """Load the follower of block proofs once a profile says `use: filters`."""
-    imports, is_loaded = LateImports(HOME, PACKAGES), False
-
-    def look(turn: Turn) -> None:
-        nonlocal is_loaded
-        if not is_loaded and node.oracles is not None and node.oracles.followed():
-            with suppress(StateError), imports.guarded():  # after an upgrade on disk, this needs a restart
-                from cluster.process.followers import Followers
-
-                followers, is_loaded = Followers(node, node.oracles, datadir, has_backend=has_backend), True
-                node.timers.append(stack.enter_context(closing(followers)).tick)
-
-    node.timers.append(look)
-
-
-def _open_invitation(node: Node, links: NodeLinks, request: Mapping[str, object]) -> Reply:
+def _open_invitation(
+    node: Node, links: NodeLinks, request: OpenInvitation, now: Now, entropy: bytes
+) -> Result:
     from cluster.process.inviting import open_invitation
 
-    return open_invitation(node.members.sync, links, request)
+    return open_invitation(node.members.sync, links, request), None
 
 
 def _trouble(chain: ChainWatch | None, channels: MemberWatch) -> dict[str, object]:
     """Return the `chain_trouble` status field if the chain backend is failing."""
-    trouble = "" if chain is None else chain.trouble or channels.trouble
+    trouble = ("" if chain is None else chain.trouble) or channels.trouble
     return {"chain_trouble": trouble} if trouble else {}
-
-
-def anchor_of(party: Party, keys: Keys) -> Anchor | None:
-    """Open the rollback-detection (anchor) file, if configured. Raise ConfigError if the file is something else."""
-    if not party.config.anchor:
-        return None
-    anchor = Anchor(Path(party.config.anchor), keys.anchor_key())
-    anchor.check_file()
-    return anchor
-
-
-def node_of(
-    party: Party,
-    keys: Keys,
-    judge: Judge,
-    rescuers: Iterable[bytes],
-    anchor: Anchor | None,
-    archive: Archive,
-    vault: Vault | None = None,
-) -> Node:
-    """Create the node's state machine and replay its stored records."""
-    from cluster.node.node import Node
-    from cluster.node.vault import Vault
-
-    with checked_replay(party):
-        return Node(
-            roster=party.need_roster(),
-            roster_digest=party.roster_digest,
-            identity=keys.identity(),
-            boot_id=os.urandom(16),
-            vault=vault or Vault(keys.secrets, keys.sealing_key()),
-            judge=judge,
-            records=archive,
-            rescuers=rescuers,
-            anchored=Anchored() if anchor is None else anchor.read(),
-        )
 
 
 def _connected(

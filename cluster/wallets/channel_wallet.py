@@ -51,6 +51,11 @@ def is_channel_wallet(charter: Charter) -> bool:
     return channel_spec(charter) is not None
 
 
+def is_channel_member(charter: Charter, node: bytes) -> bool:
+    """Return True if this is the charter of a channel wallet of which the node is a member."""
+    return is_channel_wallet(charter) and charter.participant(node) is not None
+
+
 def is_channel_scheme(text: str) -> bool:
     """Return True if this text ends with the `spec` of a channel wallet."""
     return _SUFFIX.fullmatch(text) is not None

@@ -22,11 +22,11 @@ from worlds.world import World
 from assent.cli.commands import run
 from assent.node import Coordinator, Node
 from cluster.admin import channel_requests, member_requests, requests
-from cluster.admin.coordinator_handler import COORDINATOR_VERBS
+from cluster.admin.coordinator_handler import CoordinatorHandler
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_message
 from cluster.admin.replies import BundleJobStatus
-from cluster.admin.sessions import SESSION_VERBS
+from cluster.admin.sessions import Sessions
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.judge.profiles import Texts
 from cluster.members.statements import Edits, NodeEdits
@@ -64,16 +64,18 @@ def datadir_of(root: Path, role: str) -> DataDir:
     return datadir
 
 
+def typed_verbs(table):
+    return {name: row.request for name, row in table.rows.items() if not isinstance(row.request, str)}
+
+
 @pytest.fixture(scope="module")
 def node_verbs() -> dict[str, type[requests.Request]]:
     world = World()
-    handler = NodeHandler(world.node("node0"), b"", world.watch.judges["node0"])
-    return (
-        handler.verbs
-        | SESSION_VERBS
-        | requests.by_verb(
-            requests.GetEvidence, member_requests.OpenInvitation, member_requests.OpenFurtherInvitation
-        )
+    node = world.node("node0")
+    return typed_verbs(
+        NodeHandler(node, b"", world.watch.judges["node0"], sessions=Sessions(node.me))
+    ) | requests.by_verb(
+        requests.GetEvidence, member_requests.OpenInvitation, member_requests.OpenFurtherInvitation
     )
 
 
@@ -165,7 +167,8 @@ def sent(tmp_path, monkeypatch) -> list[dict[str, object]]:
 
 def test_each_verb_has_a_struct_a_handler_and_a_typed_call(node_verbs, sent):
     assert {struct.verb() for struct in STRUCTS} == node_verbs.keys() == {request["do"] for request in sent}
-    assert set(STRUCTS) == {*node_verbs.values(), *COORDINATOR_VERBS.values(), requests.ListEvidence}
+    coordinator = typed_verbs(CoordinatorHandler(World().coordinator, bytes(32), b""))
+    assert set(STRUCTS) == {*node_verbs.values(), *coordinator.values(), requests.ListEvidence}
 
 
 def test_a_typed_call_carries_a_proof_exactly_where_the_handler_needs_one(node_verbs, sent):

@@ -26,6 +26,7 @@ from assent.events import ignore
 from assent.phone.channels import channels_shown
 from assent.service.devices import DeviceRequests
 from cluster.channels.requests import MAX_SHOWN, Phase
+from cluster.coordinator.hosting import host_of
 from cluster.messages.codec import decode, encode
 from cluster.process.control_socket import ControlServer
 from cluster.requests.channel_payloads import MAX_CHANNELS_SHOWN, ChannelsShown
@@ -218,7 +219,7 @@ def test_a_client_without_a_channel_wallet_shows_none_and_loads_no_channel_code(
 
 
 def test_a_real_host_answers_with_its_members(home, pocket):
-    home.world.seats["coord"].machine.host.attach(NODE_KEY, "127.0.0.1:9735", Shelf(), Graph())
+    host_of(home.world.seats["coord"].machine).attach(NODE_KEY, "127.0.0.1:9735", Shelf(), Graph())
     home.world.run(ms=2_000)
     [listed] = assent.Wallet.open("client", passphrase=SECRET).channels()
     assert (listed.node_id, listed.listens, listed.channels) == (NODE_ID.hex(), "127.0.0.1:9735", ())

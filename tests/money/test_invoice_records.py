@@ -185,7 +185,7 @@ def test_a_redrafted_lockup_keeps_its_proof(pocket, provider):
     attempts = pocket("pay", text, fails=5)["payment"]["attempts"]
     assert [attempt["broadcast"] for attempt in attempts] == [False, True]
     assert pocket("bump", "--fee", "20sat/vB")["payment"]["invoice"]["stage"] == "lockup_broadcast"
-    open_swaps = pocket.home.world.node("node0")._judge.swaps.open_of(pocket.wallet.wallet_id)
+    open_swaps = pocket.home.world.node("node0").judge.swaps.open_of(pocket.wallet.wallet_id)
     assert pocket("invoice", "show", text)["payment_hash"] in {
         payment_hash.hex() for payment_hash in open_swaps
     }

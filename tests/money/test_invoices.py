@@ -221,7 +221,7 @@ def test_the_next_proof_shows_that_a_swap_was_paid(pocket, provider):
     first = fresh()
     pocket("pay", first, "--provider", provider.url, fails=5)
     pocket.node.confirm(ChainTx.read(provider.claim(mined(pocket), shop)))
-    swaps = pocket.home.world.node("node0")._judge.swaps
+    swaps = pocket.home.world.node("node0").judge.swaps
     assert read_invoice(first).payment_hash in swaps.open_of(pocket.wallet.wallet_id)
     pocket("pay", fresh(), fails=5)
     pocket.home.world.run(ms=100)

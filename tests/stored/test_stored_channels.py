@@ -9,6 +9,7 @@ from stored.stored_channels import Reopened
 from worlds.channel_members import HOST, OTHER
 
 from cluster.channels.payments import AskInvoices, PayInvoices, Progress
+from cluster.node.channels.part import channels_of
 from cluster.node.owner_commands import Answer
 from lightning.invoices import read_payable
 from lightning.log.certificates import state_hash
@@ -80,7 +81,7 @@ def test_ended_payments_keep_their_receipts_and_open_ones_end(release):
     cluster.peer.pay(sample.invoices[1], cluster.blocks.tip + 147, RECEIVED_MSAT[1] // 2)
     cluster.wait(lambda: cluster.peer.is_quiet)
     assert cluster.peer.balances.theirs_msat == PUSH_MSAT - sum(SENT_MSAT) + sum(RECEIVED_MSAT)
-    books = (cluster.node(name)._judge.book_of(cluster.wallet.wallet_id) for name in cluster.node_names)
+    books = (cluster.node(name).judge.book_of(cluster.wallet.wallet_id) for name in cluster.node_names)
     assert {book.usage(EVER_MS, WALLET).count for book in books} == {2}
 
 
@@ -92,7 +93,7 @@ def test_members_keep_their_addresses_and_notes_and_a_restored_one_stays_back(re
     cluster.stop(HOST)
     for name in cluster.node_names:
         cluster.restart(name)
-        endpoints = cluster.node(name).channels.addresses.endpoints()
+        endpoints = channels_of(cluster.node(name)).addresses.endpoints()
         assert {key: endpoint for key, endpoint in endpoints.items() if endpoint} == {
             keys[other]: f"tcp://{other}.example:7715" for other in LISTENERS if other != name
         }

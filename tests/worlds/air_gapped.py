@@ -19,6 +19,7 @@ from cluster.offline.errors import bundle_error
 from cluster.offline.judge import OfflineJudge
 from cluster.offline.members import follow_links
 from cluster.offline.round_trip import OfflineRun, RunContext, VerifiedBundle
+from cluster.process.loading_node import NODE_FEATURES
 from cluster.records.journal import SignedRecord, note, read
 from cluster.records.listed import MemoryLog
 from cluster.requests.subject import request_number
@@ -152,6 +153,7 @@ class SafeWorld(PolicedWorld):
         node = Node(
             roster=roster, roster_digest=self.roster_digest, identity=seat.identity, boot_id=self.entropy()[:16],
             vault=vault, judge=judge, records=chain, rescuers=rescuers, anchored=seat.anchor,
+            features=NODE_FEATURES,
         )  # fmt: skip
 
         def commit(records):

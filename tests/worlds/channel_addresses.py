@@ -7,6 +7,7 @@ from functools import partial
 from worlds.channels import Cluster
 
 from cluster.node.channels.addresses import LinkState, Listening
+from cluster.node.channels.part import channels_of
 
 
 class Addressed(Cluster):
@@ -25,7 +26,7 @@ class Addressed(Cluster):
         return self
 
     def addresses(self, name):
-        return self.node(name).channels.addresses
+        return channels_of(self.node(name)).addresses
 
     def standing(self, name):
         return self.addresses(name).standing(self.wallet.wallet_id)

@@ -22,6 +22,7 @@ from cluster.judge.profiles import Texts
 from cluster.members.nodes import Exit
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.kinds import Kind
+from cluster.node.channels.part import channels_of
 from cluster.node.channels.secrets import ChannelSecrets
 from cluster.records.journal import note
 from curve import SecretScalar
@@ -52,10 +53,10 @@ class Changing(Cluster, NodeWorld):
             self.group = self.hosted().parts.group
 
     def _running_nodes(self):
-        return [name for name in super()._running_nodes() if self.node(name).channels is not None]
+        return [name for name in super()._running_nodes() if channels_of(self.node(name)) is not None]
 
     def _look(self, name):
-        if self.node(name).channels is not None:
+        if channels_of(self.node(name)) is not None:
             super()._look(name)
 
     @property
@@ -99,7 +100,7 @@ class Changing(Cluster, NodeWorld):
         if (
             self.is_built
             and name in self.node_names
-            and self.node(name).channels is None
+            and channels_of(self.node(name)) is None
             and self.has_backend
         ):
             self.see_chain(name)

@@ -19,6 +19,7 @@ from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import NO_ID, Decision, Kind, OrderEntry
 from cluster.messages.kinds import Request as Spending
+from cluster.node.channels.part import channels_of
 from cluster.node.owner_commands import Answer
 from cluster.records.journal import note
 from cluster.records.log import Anchored
@@ -74,7 +75,7 @@ class GateWorld(PolicedWorld):
         super().restart(name)
 
     def member(self, name):
-        return self.node(name).channels.members[self.id]
+        return channels_of(self.node(name)).members[self.id]
 
     def set_policy(self, old, new):
         """Edit the channel wallet's policy at every node, without the delay of a looser one."""

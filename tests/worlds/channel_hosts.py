@@ -16,6 +16,7 @@ from cluster.channels.host_requests import AskHost, NameHost
 from cluster.channels.hosts import HostChange
 from cluster.channels.orders import Orders
 from cluster.channels.requests import Request
+from cluster.coordinator.hosting import host_of
 from cluster.host import ports
 from cluster.host.troubles import Trouble
 from cluster.members.copies import history_of, open_backup
@@ -96,7 +97,7 @@ class Hosts(Hosted):
 
     def tell_host(self, event):
         coordinator = self.seats[self.caller or self.host].machine
-        handle = partial(coordinator.host.handle, event)
+        handle = partial(host_of(coordinator).handle, event)
         self.perform(self.caller or self.host, coordinator.visited(handle, self.now, self.entropy()))
 
     def connect(self, name=None):

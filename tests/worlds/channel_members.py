@@ -20,6 +20,7 @@ from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import MessageSigner, open_message
 from cluster.messages.hello import REVISION
 from cluster.messages.kinds import PROTOCOL_VERSION, Hello, Kind
+from cluster.node.channels.part import channels_of
 from cluster.node.node import Node
 from cluster.peers.heads import OBJECTION_MS
 from cluster.process.committing import anchor_updater
@@ -142,7 +143,7 @@ class Remote:
 
     @property
     def member(self):
-        return self.node.channels.members[self.world.wallet.wallet_id]
+        return channels_of(self.node).members[self.world.wallet.wallet_id]
 
     def restart(self):
         self.world.nodes.start(self.name)

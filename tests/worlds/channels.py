@@ -29,6 +29,7 @@ from cluster.channels.requests import (
     Request,
     Status,
 )
+from cluster.coordinator.hosting import host_of
 from cluster.host import ports
 from cluster.host.records import Proposed, Stored
 from cluster.host.troubles import Trouble
@@ -37,6 +38,7 @@ from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import open_message, seal_message
 from cluster.messages.kinds import NO_ID, Kind
 from cluster.messages.kinds import Request as Spending
+from cluster.node.channels.part import channels_of
 from cluster.records.channels import ChannelHostRecord
 from cluster.records.journal import read
 from cluster.requests.payment_orders import PaymentOrder, write_order
@@ -190,10 +192,10 @@ class Cluster(Nodes):
     # The processes.
 
     def hosted(self, name=HOST):
-        return self.seats[name].machine.host.wallets[self.wallet.wallet_id]
+        return host_of(self.seats[name].machine).wallets[self.wallet.wallet_id]
 
     def member(self, name):
-        return self.node(name).channels.members[self.wallet.wallet_id]
+        return channels_of(self.node(name)).members[self.wallet.wallet_id]
 
     def stop(self, name):
         """Kill a machine, and lose the messages that it has not yet sent or read."""
@@ -225,7 +227,7 @@ class Cluster(Nodes):
         pairs = [(name, other) for other in self.listening] if name in self.node_names else []
         pairs += [(other, name) for other in self._running_nodes() if name in self.listening]
         for dialler, listener in pairs:
-            if dialler != listener and (channels := self.node(dialler).channels) is not None:
+            if dialler != listener and (channels := channels_of(self.node(dialler))) is not None:
                 channels.fellows.link(self.seats[listener].identity.public)
 
     def _is_carried(self, envelope):
@@ -258,7 +260,7 @@ class Cluster(Nodes):
     def tell_host(self, event):
         coordinator = self.coordinator
         self.perform(
-            HOST, coordinator.visited(partial(coordinator.host.handle, event), self.now, self.entropy())
+            HOST, coordinator.visited(partial(host_of(coordinator).handle, event), self.now, self.entropy())
         )
 
     def connect(self):

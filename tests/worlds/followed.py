@@ -9,10 +9,12 @@ from worlds.oracles import DEEP, chain_section, oracle_key, oracle_secret
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER
 
+from cluster.coordinator.oracles import router_of
 from cluster.messages.oracles import AttestationsAnswer
+from cluster.node.oracles.part import oracles_of
 from cluster.oracles.attestations import Attestation, attest, hash256
+from cluster.process.node_watches import FollowWhenAsked
 from cluster.process.prover import Prover
-from cluster.process.serving_node import follow_when_asked
 from cluster.storage.datadir import DataDir
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
@@ -84,9 +86,11 @@ class FollowedWorld(PolicedWorld):
         super().restart(name)
         if name == ASKER:
             self.close()
-            follow_when_asked(self.node(name), self.datadir, self._stack, has_backend=self.has_backend)
+            self.node(name).parts.add(
+                FollowWhenAsked(self.node(name), self.datadir, self._stack, has_backend=self.has_backend)
+            )
         elif name in self.relays:
-            router = self.seats[name].machine.oracles
+            router = router_of(self.seats[name].machine)
             router.prove, router.ask = partial(self._prove, name), partial(self._attest, name, router)
 
     def _prove(self, name, message):
@@ -114,7 +118,7 @@ class FollowedWorld(PolicedWorld):
     @property
     def view(self):
         """The last `ProvenView` that the node was shown, or None."""
-        oracles = self.node(ASKER).oracles
+        oracles = oracles_of(self.node(ASKER))
         watched = None if oracles is None else oracles._watched.get(self.wallet.wallet_id)
         return None if watched is None else watched.proven
 
@@ -129,7 +133,7 @@ class FollowedWorld(PolicedWorld):
     @property
     def tag(self):
         """The tag of the demand that the node's view fails, or ""."""
-        fault = next(self.node(ASKER).oracles.status(self.now)).fault
+        fault = next(oracles_of(self.node(ASKER)).status(self.now)).fault
         return "" if fault is None else fault.tag
 
     def is_at(self, chain):

@@ -16,7 +16,7 @@ from worlds.policed import PolicedWorld
 
 from assent.cli.commands import run
 from cluster.admin.node_handler import NodeHandler
-from cluster.admin.sessions import SESSION_VERBS, Sessions
+from cluster.admin.sessions import Sessions
 from cluster.keys.seed import Keys, Secrets
 from cluster.machine.step import Now
 from cluster.messages.codec import encode
@@ -111,8 +111,6 @@ class Home:
             if request.get("do") == "evidence":  # served from the database that `lay_down` wrote
                 with opened(self.datadir, "node") as party:
                     return _evidence_of_node(party, self.world.node("node0")).handle(request)
-            if request.get("do") in SESSION_VERBS:
-                return sessions.handle(request, self.world.now, os.urandom(32))
             facts, step = handler.handle(request, self.world.now, os.urandom(32))
             if step is not None:
                 self.world.perform("node0", step)

@@ -230,7 +230,7 @@ class LyingStorm:
             self.world.answer("node2", Thaw(self.wallet.wallet_id))
         wallet_id, nodes = self.wallet.wallet_id, [self.world.node(name) for name in self.world.node_names]
         # Each message about the time postpones the expiry by a few minutes.
-        self.world.run(lambda: not any(node._judge.frozen(wallet_id) for node in nodes), ms=24 * 3_600_000)
+        self.world.run(lambda: not any(node.judge.frozen(wallet_id) for node in nodes), ms=24 * 3_600_000)
 
     # Attacks.
 

@@ -173,7 +173,7 @@ class NodeOwners:
             node = world.node(name)
             if node.heads.quarantine is not None:
                 self.tell(name, QuarantineEnded())
-            if node._judge.clock_in_doubt and self._needs_owner(name):
+            if node.judge.clock_in_doubt and self._needs_owner(name):
                 self.tell(name, ClockConfirmed())
             for key in [key for key, peer in node.beats.peers.items() if peer.doubt is not None]:
                 self.tell(name, QuarantineEnded(key))

@@ -16,12 +16,15 @@ from worlds.oracles import chain_section, oracle_key
 from bench.blocks import Transaction
 from chain.headers import Headers
 from cluster.channels.chain import ChainOffer
+from cluster.coordinator.oracles import router_of
 from cluster.judge.channel_policy import first_channel_texts
 from cluster.judge.profiles import Texts
+from cluster.node.channels.part import channels_of
+from cluster.node.oracles.part import oracles_of
 from cluster.process.fellow_chain import FellowChain
 from cluster.process.fellow_prover import FellowProver
+from cluster.process.node_watches import FollowWhenAsked
 from cluster.process.prover import Prover
-from cluster.process.serving_node import follow_when_asked
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import create_private
 from policy.judging.facts import CoinFacts
@@ -116,11 +119,11 @@ class OracleCluster(Cluster):
 
     @property
     def trouble(self):
-        return next(self.node(SMALL).oracles.status(self.now)).fault, self.followers_trouble
+        return next(oracles_of(self.node(SMALL)).status(self.now)).fault, self.followers_trouble
 
     @property
     def followers_trouble(self):
-        proven = self.node(SMALL).oracles._watched[self.wallet.wallet_id].proven
+        proven = oracles_of(self.node(SMALL))._watched[self.wallet.wallet_id].proven
         return proven and proven.trouble
 
     def datadir(self, name):
@@ -141,7 +144,7 @@ class OracleCluster(Cluster):
 
     def _wire_up(self, name):
         if name == HOST:
-            router = self.seats[name].machine.oracles
+            router = router_of(self.seats[name].machine)
             router.prove, router.ask = self._prove_as_host, partial(self._relay, router)
         if name not in self.node_names:
             return
@@ -150,10 +153,10 @@ class OracleCluster(Cluster):
         stack = self._stacks[name] = ExitStack()
         if name in ORACLES:
             node.attester = oracle_key(name), partial(self._attest, name)
-        follow_when_asked(node, self.datadir(name), stack, has_backend=has_backend)
+        node.parts.add(FollowWhenAsked(node, self.datadir(name), stack, has_backend=has_backend))
         offer = ChainOffer(0, has_backend, has_backend)
         shared = stack.enter_context(
-            closing(FellowChain(node, node.channels, self.datadir(name), offer, None))
+            closing(FellowChain(node, channels_of(node), self.datadir(name), offer, None))
         )
         shared._prover.ask = partial(self._prove_as_fellow, name, shared._prover.answered)
 

@@ -5,6 +5,7 @@ from worlds.spends import STRANGER, payment
 
 from cluster.judge.chain_report import ChainReport, WalletOnChain
 from cluster.node.coin_oracle import CoinOracle
+from cluster.node.oracles.part import oracles_of
 from cluster.oracles.statements import backend_tag
 from curve import SecretScalar, tagged_hash
 from policy.judging.facts import CoinFacts
@@ -121,4 +122,4 @@ class OracleWorld(PolicedWorld):
 
     def status(self):
         """Return the asker's `ViewStatus`."""
-        return next(self.node(self.asker).oracles.status(self.clock(self.asker)))
+        return next(oracles_of(self.node(self.asker)).status(self.clock(self.asker)))

@@ -14,6 +14,7 @@ from cluster.coordinator.job import Job
 from cluster.coordinator.jobs import JobTrace
 from cluster.coordinator.keygens import Keygen
 from cluster.machine.step import Step
+from cluster.process.coordinator_features import COORDINATOR_FEATURES
 from cluster.requests.request_store import FAILED_WINDOW_MS
 
 _BOUND = {"second", "made", "complete"}
@@ -88,6 +89,7 @@ def compared() -> Iterator[None]:
                 identity=world.seats[name].identity,
                 boot_id=bytes(16),
                 records=world.chain(name),
+                features=COORDINATOR_FEATURES,
             )
             now_ms = world.clock(name).wall_ms
             before, after = outliving(machine, now_ms), outliving(again, now_ms)

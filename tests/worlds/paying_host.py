@@ -65,7 +65,7 @@ class Payers(Cluster):
 
     def booked(self):
         """Return the numbers of invoices that the running members have booked."""
-        books = (self.node(name)._judge.book_of(self.wallet.wallet_id) for name in self._running_nodes())
+        books = (self.node(name).judge.book_of(self.wallet.wallet_id) for name in self._running_nodes())
         return {book.usage(EVER_MS, WALLET).count for book in books}
 
     def owners_say(self, order, yes, names=None):

@@ -156,5 +156,5 @@ class Payers(channel_members.World):
 
     def used(self, index=0, scope=WALLET):
         """Return the sats, number and fees of all that a member has booked."""
-        usage = self.members[index].node._judge.book_of(self.wallet_id).usage(EVER_MS, scope)
+        usage = self.members[index].node.judge.book_of(self.wallet_id).usage(EVER_MS, scope)
         return usage.sum_sats, usage.count, usage.fees_sats

@@ -19,6 +19,8 @@ from cluster.messages.kinds import (
 )
 from cluster.node.node import Node
 from cluster.node.owner_commands import Answer, Freeze, QuarantineEnded
+from cluster.process.coordinator_features import COORDINATOR_FEATURES
+from cluster.process.loading_node import NODE_FEATURES
 from cluster.wallets.wallet import Wallet
 
 POLICY = f"""\
@@ -62,7 +64,7 @@ class RescueWorld(PolicedWorld):
             seat.machine = Node(
                 roster=seat.machine.roster, roster_digest=self.roster_digest, identity=seat.identity,
                 boot_id=boot_id, vault=vault, judge=judge, records=seat.chain, anchored=seat.anchor,
-                rescuers=(self.seats[self.gatherer].identity.public,),
+                rescuers=(self.seats[self.gatherer].identity.public,), features=NODE_FEATURES,
             )  # fmt: skip
             self.perform(name, seat.machine.start(self.now, self.entropy()))
 
@@ -79,6 +81,7 @@ class Rescue:
             roster=board.roster if board else world.roster, roster_digest=world.roster_digest,
             links=board.history.all_links() if board else (),
             identity=world.seats[world.gatherer].identity, boot_id=world.entropy()[:16], wallet=wallet,
+            features=COORDINATOR_FEATURES,
         )  # fmt: skip
         self.carry(self.machine.start(world.now, world.entropy()))
         self.subject, step = self.machine.ask(psbt, world.now, world.entropy(), life_ms=24 * HOUR_MS)

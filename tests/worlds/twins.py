@@ -11,6 +11,7 @@ from cluster.judge.policy_judge import PolicyJudge
 from cluster.node.node import Node
 from cluster.node.ticket import trace_of
 from cluster.node.vault import Vault
+from cluster.process.loading_node import NODE_FEATURES
 from cluster.requests.request_store import FAILED_WINDOW_MS
 from curve import tagged_hash
 from policy.budget.bookings import Booked
@@ -23,7 +24,7 @@ def unlike(world: World) -> str:
         if isinstance(node, Node):
             twin = twin_of(world, name)
             now_ms = world.clock(name).wall_ms
-            twin._judge.inner._clock = node._judge.inner._clock
+            twin.judge.inner._clock = node.judge.inner._clock
             lived, read = lasting(node, now_ms), lasting(twin, now_ms)
             # The running node may have dropped old failures while its clock was ahead; the twin reads them
             # again.
@@ -49,6 +50,7 @@ def twin_of(world: World, name: str) -> Node:
         judge=WatchedJudge(world.judge(name)),
         records=world.chain(name),
         anchored=seat.anchor,
+        features=NODE_FEATURES,
     )
 
 
@@ -60,7 +62,7 @@ def counted(judge: PolicyJudge, wallet_id: bytes) -> tuple[Booked, ...]:
 
 def lasting(node: Node, now_ms: int) -> dict[str, Any]:
     """Return the state that must survive a restart, without volatile state such as nonces and connections."""
-    tickets, judge, policies = node.signing.tickets, node._judge.inner, node.policies
+    tickets, judge, policies = node.signing.tickets, node.judge.inner, node.policies
     return {
         "head": node.head,
         "lineage": (node.heads.lineage, node.heads.deeds, node.heads._rebuilt),

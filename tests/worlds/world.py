@@ -39,6 +39,8 @@ from cluster.messages.kinds import Decision, SignedMessage
 from cluster.node.node import Node
 from cluster.node.owner_commands import Answer, BackupShown, OwnerCommand
 from cluster.node.vault import Vault
+from cluster.process.coordinator_features import COORDINATOR_FEATURES
+from cluster.process.loading_node import NODE_FEATURES
 from cluster.records.clocks import RecoveredRecord
 from cluster.records.journal import SignedRecord, read
 from cluster.records.listed import MemoryLog
@@ -386,12 +388,17 @@ class World:
             seat.vault = self.new_vault(name)
             watched = self.watch.judges[name] = WatchedJudge(self.judge(name))
             seat.machine = Node(
-                vault=seat.vault, judge=watched, records=seat.chain, anchored=seat.anchor, **common
+                vault=seat.vault,
+                judge=watched,
+                records=seat.chain,
+                anchored=seat.anchor,
+                features=NODE_FEATURES,
+                **common,
             )
             if self.vouched:
                 seat.machine.heads._vouched, seat.machine.heads._rebuilt = True, False
         elif name in self.coordinator_names:
-            seat.machine = Coordinator(records=seat.chain, **common)
+            seat.machine = Coordinator(records=seat.chain, features=COORDINATOR_FEATURES, **common)
         elif name in self.people:
             seat.machine = Person(
                 book=ApproverRecords.of(seat.disk),

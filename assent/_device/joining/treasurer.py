@@ -18,6 +18,7 @@ from cluster.errors import PeerError
 from cluster.joining.keygen import first_address
 from cluster.joining.plan import CheckedPlan
 from cluster.joining.retries import tries
+from cluster.process.carrier import carry
 from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import opened
 
@@ -41,7 +42,7 @@ def _await_address(device: Device, plan: CheckedPlan) -> str:
     deadline = time.monotonic() + PATIENCE_S
     with (
         opened(device.datadir, "person") as party,
-        PersonConnection(party, party.keys(device.seed_of("person"))) as connection,
+        PersonConnection(party, party.keys(device.seed_of("person")), carry) as connection,
     ):
         while time.monotonic() < deadline:
             connection.send(connection.person.look((), now(), os.urandom(32)))

@@ -5,19 +5,20 @@ For each export or import it asks the online nodes for nonces, waits briefly for
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from contextlib import suppress
 
 from msgspec.structs import replace
 
+from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import JobTrace
+from cluster.coordinator.offline.known import OfflineSigners
 from cluster.coordinator.offline.packing import BundleJob, Packer
 from cluster.coordinator.offline.round_trip import RoundTrip
 from cluster.coordinator.offline.statements import StatementPoll
-from cluster.coordinator.oracles import OracleRouter
-from cluster.coordinator.presence import Presence
-from cluster.coordinator.signing import SigningHandler
+from cluster.coordinator.oracles import router_of
+from cluster.machine.parts import Pace, Part
 from cluster.machine.turn import Topic, Turn
 from cluster.members.exchange import Offer, accept
 from cluster.messages.codec import BadMessage, Message, open_inner
@@ -35,6 +36,7 @@ from cluster.messages.offline import (
     Reserved,
 )
 from cluster.messages.oracles import CoinsAnswer
+from cluster.records.log import Body
 from cluster.requests.bundles import read_answer, read_reserved, share_epoch
 from cluster.requests.request_store import max_sessions
 from cluster.roster.roster import Roster
@@ -43,36 +45,42 @@ PATIENCE_MS = 10_000
 """How long to wait for the online nodes' nonces, and the interval between retries after an answer is imported."""
 
 
-class OfflineHandler:
+class OfflineHandler(Part):
     """The part of the coordinator that exports files for air-gapped signers (bundles) and imports their replies."""
 
-    def __init__(
-        self,
-        packer: Packer,
-        presence: Presence,
-        signing: SigningHandler,
-        oracles: OracleRouter,
-        receive: Callable[[Message, Turn], None],
-    ) -> None:
-        """Create the handler. `receive` is called with each message imported from an air-gapped signer."""
-        self._packer = packer
-        self._roster = packer.roster
-        self._presence = presence
-        self._signing = signing
-        self._oracles = oracles
-        self._receive = receive
+    kinds = frozenset({Kind.BUNDLE_ASK, Kind.RESERVED})
+    pace = Pace.EARLY
+
+    def __init__(self, coordinator: Coordinator) -> None:
+        self.known, self._roster = OfflineSigners(coordinator.air_gapped), coordinator.roster
+        self._packer = Packer(
+            self._roster,
+            self.known,
+            coordinator.keygen,
+            coordinator.people,
+            coordinator.policies,
+            coordinator.members,
+        )
+        self._presence = coordinator.presence
+        self._signing = coordinator.signing
+        self._oracles = router_of(coordinator)
+        self._oracles.on_statement = self._stated
+        self._receive = coordinator.dispatch
         self._bundle_jobs: dict[bytes, BundleJob] = {}
         self._round_trips: dict[bytes, RoundTrip] = {}
 
-    def carry(self, message: Message, turn: Turn) -> None:
-        """Handle an export, an import, nonces set aside by an online node, or an oracle's coin statement."""
+    def apply(self, entry: Body, wallet_id: bytes) -> None:
+        """Update the known signers and their pools from a new or replayed record."""
+        self.known.apply(entry, wallet_id)
+
+    def _stated(self, header: Header, answer: CoinsAnswer) -> None:
+        for bundle_job in self._bundle_jobs.values():
+            if bundle_job.poll is not None:
+                bundle_job.poll.receive(header, answer)
+
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Handle an export, an import, or nonces set aside by an online node."""
         body = message.body
-        if isinstance(body, CoinsAnswer):
-            for bundle_job in self._bundle_jobs.values():
-                if bundle_job.poll is not None:
-                    bundle_job.poll.receive(message.header, body)
-            self._oracles.carry(message, turn)
-            return
         if isinstance(body, Reserved):
             self._reserved(message, body, turn)
             return

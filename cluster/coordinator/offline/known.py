@@ -41,8 +41,8 @@ class KnownPool:
 class OfflineSigners:
     """The air-gapped signers, and their nonce pools by (wallet id, node)."""
 
-    def __init__(self) -> None:
-        self.nodes: set[bytes] = set()
+    def __init__(self, nodes: set[bytes]) -> None:
+        self.nodes = nodes
         self.stocks: dict[tuple[bytes, bytes], KnownPool] = {}
         self.wants_statements: dict[bytes, bool] = {}
         """Whether each signer's policy names oracles, if an answer has shown that."""

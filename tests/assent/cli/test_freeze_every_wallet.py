@@ -43,7 +43,7 @@ def home(tmp_path, monkeypatch):
 
 def frozen(world, name="node0"):
     node = world.node(name)
-    return {wallet.charter.name for key, wallet in node.keygen.wallets.items() if node._judge.frozen(key)}
+    return {wallet.charter.name for key, wallet in node.keygen.wallets.items() if node.judge.frozen(key)}
 
 
 def test_the_commands_cover_every_wallet_and_a_name_says_what_it_leaves(home, capsys):
@@ -114,7 +114,7 @@ def world_with_a_phone():
 
 def freeze_as_a_phone(world, name):
     node = world.node(name)
-    handler, request = NodeHandler(node, b"", node._judge), {"do": "freeze", "everywhere_ms": DAY_MS}
+    handler, request = NodeHandler(node, b"", node.judge), {"do": "freeze", "everywhere_ms": DAY_MS}
     world.perform(name, handler.handle(request, world.now, world.entropy())[1])
     world.run(ms=1_000)
 

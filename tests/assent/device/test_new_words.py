@@ -36,8 +36,8 @@ from cluster.members.nodes import Exit
 from cluster.members.predecessors import earlier_keys
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
+from cluster.process.loading_node import node_of, policy_judge
 from cluster.process.party import opened, unseal_seed
-from cluster.process.serving_node import node_of, policy_judge
 from cluster.records.heads import QuarantineRecord
 from cluster.records.journal import GrantRecord, note, read
 from cluster.records.payments import Origin, PaymentKind, PaymentRecord, QueuedRecord

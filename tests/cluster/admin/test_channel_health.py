@@ -41,6 +41,7 @@ from cluster.admin.node_handler import NodeHandler
 from cluster.channels.orders import AskPreimage
 from cluster.messages.codec import encode
 from cluster.node.channels.addresses import Listening
+from cluster.node.channels.part import channels_of
 from cluster.node.owner_commands import QuarantineEnded
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private
@@ -114,8 +115,8 @@ def state_addresses(cluster, *listeners):
         node = cluster.node(name)
 
         def visit(turn, node=node):
-            node.channels.addresses.listen(Listening(endpoints.get(node.me, ""), True), turn)
-            node.channels.addresses.see_links({}, endpoints, ())
+            channels_of(node).addresses.listen(Listening(endpoints.get(node.me, ""), True), turn)
+            channels_of(node).addresses.see_links({}, endpoints, ())
 
         cluster.perform(name, node.visited(visit, cluster.now, cluster.entropy()))
     cluster.run(ms=20_000)

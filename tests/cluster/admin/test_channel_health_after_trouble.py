@@ -21,6 +21,7 @@ from cluster.channels.host_requests import RecoverChannels
 from cluster.channels.orders import AskPreimage
 from cluster.channels.payments import NewInvoice
 from cluster.members.statements import NodeEdits
+from cluster.node.channels.part import channels_of
 from curve import SecretScalar
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.preimages import make_invoice_lock
@@ -93,7 +94,7 @@ def test_a_member_that_slept_through_our_commitment_counts_its_coins():
     cluster.restart("node3")
     asleep = health(cluster, "node3")
     assert (asleep.channels, found(asleep).get("unplaced")) == (1, "warning")
-    assert cluster.node("node3").channels.has_channels(cluster.wallet.wallet_id)
+    assert channels_of(cluster.node("node3")).has_channels(cluster.wallet.wallet_id)
     assert "unplaced" not in found(health(cluster))
 
     sleeper = cluster.member("node3")

@@ -6,6 +6,7 @@ import os
 
 import msgspec
 import pytest
+from worlds.terminals import ask_sessions
 
 from cluster.admin.proofs import proof_of
 from cluster.admin.sessions import LONGEST_MS, SIGNABLE_KINDS, Sessions, token_digest
@@ -25,7 +26,7 @@ def at(minutes: float, apart_ms: int = 0) -> Now:
 
 def unlock(node: Sessions, *, life_ms: int = 15 * MINUTE, owner: IdentityKey = OWNER, **more: str) -> bytes:
     token = os.urandom(32)
-    challenge = node.handle({"do": "session-challenge"}, at(0), os.urandom(32)).challenge
+    challenge = ask_sessions(node, {"do": "session-challenge"}, at(0), os.urandom(32)).challenge
     request = {
         "do": "unlock",
         "digest": token_digest(token).hex(),
@@ -33,7 +34,7 @@ def unlock(node: Sessions, *, life_ms: int = 15 * MINUTE, owner: IdentityKey = O
         "challenge": challenge,
         **more,
     }
-    node.handle(proof_of(request, owner.sign), at(0), b"")
+    ask_sessions(node, proof_of(request, owner.sign), at(0), b"")
     return token
 
 
@@ -53,7 +54,7 @@ def message(kind: Kind, sender: bytes = CLIENT.public, expires_at_ms: int = 1) -
 
 def says(node: Sessions, token: bytes, message: bytes, now: Now) -> bytes:
     request = {"do": "client-says", "token": token.hex(), "message": message.hex()}
-    return bytes.fromhex(str(node.handle(request, now, b"").signature))
+    return bytes.fromhex(str(ask_sessions(node, request, now, b"").signature))
 
 
 @pytest.fixture
@@ -64,7 +65,7 @@ def node() -> Sessions:
 def test_it_asks_for_payments_until_its_time_is_over(node):
     token, exact = unlock(node), message(Kind.REQUEST)
     assert verify_signature(CLIENT.public, exact, says(node, token, SIGNATURE_DOMAIN + exact, at(14.9)))
-    assert node.handle({"do": "client-line", "token": token.hex()}, at(1), b"").secret == b"line".hex()
+    assert ask_sessions(node, {"do": "client-line", "token": token.hex()}, at(1), b"").secret == b"line".hex()
     with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
         says(node, token, SIGNATURE_DOMAIN + exact, at(15))
 
@@ -77,7 +78,7 @@ def test_a_lock_a_restart_and_a_sleep_end_it(node):
     token = unlock(node)
     with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
         says(Sessions(OWNER.public, CLIENT, b"line"), token, exact, at(1))
-    node.handle({"do": "lock"}, at(1), b"")
+    ask_sessions(node, {"do": "lock"}, at(1), b"")
     with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):
         says(node, token, exact, at(1))
 

@@ -8,6 +8,7 @@ import pytest
 from msgspec import to_builtins
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
+from worlds.terminals import ask_sessions
 from worlds.world import TestIdentity
 
 from cluster.admin.node_handler import NodeHandler, proof_of
@@ -39,14 +40,16 @@ class Terminal:
         self.handler = NodeHandler(
             world.node("node0"), b"", world.watch.judges["node0"], sessions=self.sessions
         )
-        challenge = self.sessions.handle({"do": "session-challenge"}, world.now, world.entropy()).challenge
+        challenge = ask_sessions(
+            self.sessions, {"do": "session-challenge"}, world.now, world.entropy()
+        ).challenge
         asked = {
             "do": "unlock",
             "digest": token_digest(self.token).hex(),
             "life_ms": LIFE_MS,
             "challenge": challenge,
         }
-        self.sessions.handle(proof_of(asked, self.owner.sign), world.now, b"")
+        ask_sessions(self.sessions, proof_of(asked, self.owner.sign), world.now, b"")
 
     def send(self, do: str, **more: object) -> object:
         """Send a request that is authenticated only by the session token."""
@@ -137,7 +140,7 @@ def test_a_lock_the_time_and_a_restart_end_it(world: PolicedWorld) -> None:
     wallet = world.make_wallet()
     view = asked(world, wallet, 40_000)
     late, locked, restarted = Terminal(world), Terminal(world), Terminal(world)
-    locked.sessions.handle({"do": "lock"}, world.now, b"")
+    ask_sessions(locked.sessions, {"do": "lock"}, world.now, b"")
     restarted.token = os.urandom(32)
     for handler in (locked, restarted):
         with pytest.raises(AuthenticationError, check=lambda error: error.code == "terminal-locked"):

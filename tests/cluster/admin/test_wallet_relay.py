@@ -6,6 +6,7 @@ from functools import partial
 
 import pytest
 from worlds.older_release import run_older
+from worlds.terminals import ask_sessions
 from worlds.world import World
 
 from cluster.admin.node_handler import NodeHandler, proof_of
@@ -17,7 +18,7 @@ from cluster.messages.codec import encode
 from cluster.messages.kinds import NO_ID
 from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.process.service_calls import ServiceCalls
-from cluster.requests.phone_requests import Pay, PhoneRequest, read_phone_request
+from cluster.requests.phone_requests import PhoneRequest, read_phone_request
 from cluster.requests.wallet_payloads import ConfirmDraft, GetOverview
 
 
@@ -55,7 +56,7 @@ class Relay:
         self.world.run(ms=200)
 
     def unlock(self, token):
-        ask = partial(self.sessions.handle, now=self.world.now, entropy=self.world.entropy())
+        ask = partial(ask_sessions, self.sessions, now=self.world.now, entropy=self.world.entropy())
         request = {
             **Unlock(token_digest(token), 60_000).to_json(),
             "challenge": ask({"do": "session-challenge"}).challenge,
@@ -118,9 +119,8 @@ def test_a_failure_of_the_service_is_reported(relay, outcome, state):
     assert at.state(call).state == state
 
 
-@pytest.mark.parametrize("wish", [ConfirmDraft(bytes(16)), Pay(bytes(16))])
-def test_only_the_owner_has_an_instruction_signed(relay, wish):
-    at = relay()
+def test_only_the_owner_has_an_instruction_signed(relay):
+    at, wish = relay(), ConfirmDraft(bytes(16))
     for wrong in ({}, {"token": b"guess"}, {"signer": at.world.seats["node0"].identity.sign}):
         with pytest.raises(AuthenticationError):
             at.start(wish, **wrong)

@@ -185,7 +185,7 @@ def test_no_part_of_a_session_is_waited_for_where_nobody_signs_last() -> None:
     node = MessageSigner(world.seats["node1"].identity, world.roster.cluster_id, b"evil" * 4)
     subject, signers = view.subject, []
     for i in (0, 1):  # its own part is genuine, in a session that it made up
-        vault = world.node(f"node{i}")._vault
+        vault = world.node(f"node{i}").vault
         asked = (wallet, subject.route.name, subject.request_id, subject.count, subject.fixed_tasks)
         signers.append(Signer(i, vault.nonces(*asked, world.entropy())))
     psigs = vault.sign(wallet, subject.request_id, signers, subject.tasks(frozenset((0, 1))))
@@ -399,12 +399,12 @@ def test_of_all_the_sessions_that_a_node_tells_the_newest_few_are_kept(
 
     def nonces(i: int) -> Signer:
         asked = (wallet, subject.route.name, subject.request_id, subject.count, subject.fixed_tasks)
-        return Signer(i, world.node(f"node{i}")._vault.nonces(*asked, world.entropy()))
+        return Signer(i, world.node(f"node{i}").vault.nonces(*asked, world.entropy()))
 
     other, told = nonces(0), []
     for _ in range(MAX_HELD_SESSIONS + 3):
         signers = (other, nonces(1), *subject.outside(frozenset((0, 1, 2))))
-        psigs = world.node("node1")._vault.sign(
+        psigs = world.node("node1").vault.sign(
             wallet, subject.request_id, signers, subject.tasks(frozenset((0, 1, 2)))
         )
         parts = tuple(

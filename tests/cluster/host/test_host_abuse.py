@@ -10,6 +10,7 @@ from worlds.policed import FRIENDS
 
 from cluster.channels.orders import Refused
 from cluster.channels.requests import Phase
+from cluster.coordinator.hosting import host_of
 from cluster.host.records import Note, store
 from cluster.node import channel_keygen
 from cluster.node.node import Node
@@ -106,7 +107,7 @@ def test_a_channel_that_a_peer_never_funds_keeps_no_member_in_the_roster_and_bri
     cluster.wait(lambda: cluster.blocks.mempool)
     cluster.run(ms=1_000)
     has_channels = cluster.node("node1").dealing.channels.has_channels
-    assert not has_channels(cluster.wallet.wallet_id) and not cluster.coordinator.host.partners()
+    assert not has_channels(cluster.wallet.wallet_id) and not host_of(cluster.coordinator).partners()
     cluster.mine()
     assert has_channels(cluster.wallet.wallet_id)
-    assert cluster.confirm().coordinator.host.partners() == {cluster.peer.node_id}
+    assert host_of(cluster.confirm().coordinator).partners() == {cluster.peer.node_id}

@@ -10,6 +10,7 @@ from assent._client.channels.listing import channel_list, read_status
 from cluster.channels.handover import AskHandover, AskPastHtlcs, AskRetirements, ShowPastHtlcs
 from cluster.channels.orders import NOT_READY, AskLapsed, AskPayment, Done, Judged, Propose
 from cluster.channels.requests import Phase
+from cluster.coordinator.hosting import host_of
 from cluster.members.nodes import Exit
 from cluster.messages.kinds import Request
 from cluster.node.dealing import Hold
@@ -177,7 +178,7 @@ def test_a_sleeper_a_new_coordinator_and_a_client_follow_two_changes():
     assert past_htlcs(cluster, "newer")[: len(first)] == first
     for name in ("node1", OTHER):
         cluster.restart(name)
-    cluster.wait(lambda: cluster.seats[OTHER].machine.host)
+    cluster.wait(lambda: host_of(cluster.seats[OTHER].machine))
     cluster.wait(lambda: cluster.hosted(OTHER).parts.records.state == cluster.state)
     assert cluster.hosted(OTHER).parts.group == cluster.group
     assert len(cluster.group.sharings) == 3 and len(listed(cluster)) == 4

@@ -11,6 +11,7 @@ from worlds.channels import ADDRESS, NODE_ID, SATS, Cluster
 from worlds.nested import fresh
 
 from cluster.channels.requests import BookPiece, CancelChannel, CloseChannel, FundChannel, OpenChannel, Phase
+from cluster.coordinator.hosting import host_of
 from cluster.host import host as host_module
 from cluster.host import peers, ports
 from cluster.host.records import HostRecords, Note, Stored
@@ -46,7 +47,7 @@ def test_an_untried_address_does_not_replace_that_of_a_connected_peer():
     cluster = Cluster(books=2).open()
     assert cluster.ask(OpenChannel(cluster.peer.node_id, "typo.invalid:1", SATS, 1), fresh()).refused is None
     assert {shown.address for shown in cluster.status().channels} == {ADDRESS}
-    assert cluster.coordinator.host.wanted() == {cluster.peer.node_id: ADDRESS}
+    assert host_of(cluster.coordinator).wanted() == {cluster.peer.node_id: ADDRESS}
 
 
 def test_an_unreachable_peer_is_named_with_the_reason():
@@ -54,7 +55,7 @@ def test_an_unreachable_peer_is_named_with_the_reason():
     cluster.is_peer_up = False
     trouble = failure(cluster)
     assert trouble.tag == "peer-unreachable" and f"{ADDRESS}: connection refused" in trouble.reason
-    assert is_untouched(cluster) and not cluster.coordinator.host.wanted()
+    assert is_untouched(cluster) and not host_of(cluster.coordinator).wanted()
 
 
 @pytest.mark.parametrize(
@@ -164,7 +165,7 @@ def test_a_wallet_reshared_to_a_shape_without_a_quorum_does_not_stop_the_coordin
     cluster.restart(HOST)
     cluster.run(ms=6_000)
     cluster.snapshot(HOST)
-    assert not any(wallet.parts.log.leads for wallet in cluster.coordinator.host.wallets.values())
+    assert not any(wallet.parts.log.leads for wallet in host_of(cluster.coordinator).wallets.values())
 
 
 @pytest.mark.parametrize(
@@ -240,7 +241,7 @@ def test_a_failing_peer_never_makes_us_close_and_the_owner_still_can(misdeed, ta
 
 def test_strangers_get_few_connections_few_messages_and_little_time():
     cluster = Cluster().open()
-    host, dropped = cluster.coordinator.host, set()
+    host, dropped = host_of(cluster.coordinator), set()
     take = host.take_actions
     host.take_actions = partial(_noting, take, dropped)
     for number in range(100, 140):

@@ -11,6 +11,7 @@ from assent._client.channels.events import ClosingPlanned
 from assent._client.channels.health import health_of
 from assent._client.channels.listing import channel_list
 from cluster.channels.requests import PEER_AHEAD, Phase
+from cluster.coordinator.hosting import host_of
 from cluster.host import ports
 from lightning.revocation import STATE_OLD
 from lightning.wire import messages as wire
@@ -154,7 +155,7 @@ def test_a_proof_counts_although_an_error_follows_and_the_connection_ends():
 
     def at_once(turn):
         for event in (*events, ports.Disconnected(number, "closed")):
-            cluster.coordinator.host.handle(event, turn)
+            host_of(cluster.coordinator).handle(event, turn)
 
     cluster.perform(HOST, cluster.coordinator.visited(at_once, cluster.now, cluster.entropy()))
     cluster.wait(lambda: len(cluster.informed()) == 3)

@@ -78,4 +78,4 @@ def test_a_recovery_ends_when_a_clock_that_jumped_is_set_right() -> None:
     world.now = now
     world.run(ms=25_000)
     assert not world.watch.judges["node0"].clock_in_doubt
-    assert node._judge.inner._exhausted_ms <= world.now.wall_ms
+    assert node.judge.inner._exhausted_ms <= world.now.wall_ms

@@ -93,9 +93,9 @@ def test_a_freeze_by_another_ends_after_its_three_days() -> None:
     world.run(ms=20_000)
     world.answer("node1", Thaw(wallet.wallet_id))  # its own; the others' runs out
     world.advance(3 * DAY_MS - 60_000)
-    assert world.node("node0")._judge.frozen(wallet.wallet_id)
+    assert world.node("node0").judge.frozen(wallet.wallet_id)
     world.run(ms=20 * 60_000)
-    frozen = {name: world.node(name)._judge.frozen(wallet.wallet_id) for name in world.node_names}
+    frozen = {name: world.node(name).judge.frozen(wallet.wallet_id) for name in world.node_names}
     assert not any(frozen.values()), frozen
 
 

@@ -55,7 +55,7 @@ def test_a_grant_of_before_a_recovery_stays_void_when_the_hour_is_corrected() ->
     world.make_wallet()
     world.run(ms=25_000)
     node, now = world.node("node0"), world.now
-    judge = node._judge.inner
+    judge = node.judge.inner
     node._apply(RecoveredRecord(now.wall_ms, confirmed=True), NO_WALLET)
     for ahead_ms, by_peers in ((30 * DAY_MS, False), (0, True)):
         then = Now(now.wall_ms + ahead_ms, now.monotonic_ms)

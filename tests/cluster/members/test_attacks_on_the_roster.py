@@ -330,7 +330,7 @@ def test_two_thieves_neither_protect_each_other_nor_suspend_anybody(world):
     change = world.propose_members("node0", world.edits(removed=["ben", "eve"]))
     world.vote(change, "node1")
     world.vote(change, "ben", "eve", yes=False)
-    assert world.key("ann") not in world.node("node0")._judge.suspensions.keys
+    assert world.key("ann") not in world.node("node0").judge.suspensions.keys
     world.wait(14 * DAY_MS)
     assert [person.name for person in world.node("node2").roster.people] == ["ann"]
     assert not world.board("node2").open
@@ -342,7 +342,7 @@ def test_an_old_proposal_to_resume_does_not_end_a_new_suspension(world):
     world.suspend("clerk", "node0")
     world.settle()
     world.vote(change, "node0")
-    assert world.node("node0")._judge.suspensions.keys == {world.key("clerk")}
+    assert world.node("node0").judge.suspensions.keys == {world.key("clerk")}
 
 
 # Rivals.

@@ -165,7 +165,7 @@ def test_a_suspension_is_immediate_and_ending_it_is_a_loosening(world):
     change = world.propose_members("node0", world.edits(resumed=["client"]))
     world.vote(change, "node1", "ann", "ben")
     world.wait(47 * HOUR_MS)
-    assert world.node("node1")._judge.suspensions.keys == {world.key("client")}
+    assert world.node("node1").judge.suspensions.keys == {world.key("client")}
     world.wait(HOUR_MS)
     assert pays(world, "ann", "ben")
     assert world.epochs() == {1}

@@ -221,7 +221,7 @@ def test_an_approver_of_another_wallet_cannot_freeze(divided, who, name):
     world.perform(who, step)
     world.settle()
     assert {receipt.code for receipt in view.receipts.values()} == {"freeze-not-member"}
-    assert not world.node("node2")._judge.frozen(wallet.wallet_id)
+    assert not world.node("node2").judge.frozen(wallet.wallet_id)
 
 
 # Former and suspended parties.

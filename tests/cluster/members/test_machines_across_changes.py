@@ -184,7 +184,7 @@ def test_a_newcomer_obeys_a_freeze_that_began_before_it_had_the_wallet(start):
     world.answer("node0", Freeze(world.wallet.wallet_id, 7 * DAY_MS))
     world.change(world.node_edits("node0", world.new_node("new1", replaces="node1"), node1=Exit.STOLEN))
     world.settle(20_000)
-    assert world.node("new1")._judge.frozen(world.wallet.wallet_id)
+    assert world.node("new1").judge.frozen(world.wallet.wallet_id)
 
 
 def test_a_successor_does_not_prolong_the_freeze_after_a_theft():
@@ -195,15 +195,15 @@ def test_a_successor_does_not_prolong_the_freeze_after_a_theft():
     edits = world.node_edits("node0", world.new_node("new1", replaces="node1"), node1=Exit.STOLEN)
     world.change_nodes(edits, OPEN, "node0", "node2", wait_ms=49 * HOUR_MS)
     world.wait(21 * HOUR_MS)
-    assert world.node("new1")._judge.frozen(world.wallet.wallet_id)
+    assert world.node("new1").judge.frozen(world.wallet.wallet_id)
     world.wait(3 * HOUR_MS)
-    assert not any(world.node(seat)._judge.frozen(world.wallet.wallet_id) for seat in ("new1", "node2"))
+    assert not any(world.node(seat).judge.frozen(world.wallet.wallet_id) for seat in ("new1", "node2"))
 
 
 def test_a_freeze_that_is_over_awaits_no_receipt():
     def silent():
         node = world.node("node0")
-        facts = wallet_of_node(node, node._judge, node.keygen.plan_of(world.wallet.wallet_id), world.now)
+        facts = wallet_of_node(node, node.judge, node.keygen.plan_of(world.wallet.wallet_id), world.now)
         return facts.frozen_everywhere.not_heard_of
 
     world = started()

@@ -70,9 +70,9 @@ class Thief:
     def look(self) -> None:
         """Compare with the time that really passed."""
         now_ms, node = self.world.now.monotonic_ms, self.world.node("node0")
-        heard = node._judge.holds.of(self.wallet.wallet_id)
+        heard = node.judge.holds.of(self.wallet.wallet_id)
         if self.frozen_ms is not None and heard and now_ms < self.frozen_ms + FREEZE_MS:
-            assert node._judge.frozen(self.wallet.wallet_id), "the freeze ended early"
+            assert node.judge.frozen(self.wallet.wallet_id), "the freeze ended early"
         kept = node.policies.profiles.in_force(self.wallet.wallet_id)
         assert kept is not None
         if self.asked_ms is None or now_ms < self.asked_ms + COOLDOWN_MS:
@@ -124,9 +124,9 @@ def test_many_words_of_the_owner_between_those_of_peers_end_nothing() -> None:
     """Peers tolerate two minutes of skew. Owner confirmations between theirs must not accumulate more."""
     one = ((Thief.sets, DAY_MS), (Thief.confirms, 0), (Thief.sets, -50_000), (Thief.sets, 50_000))
     thief = tried((Thief.receives, 0), (Thief.loosens, 0), *one * 10)
-    holds = thief.world.node("node0")._judge.holds
+    holds = thief.world.node("node0").judge.holds
     [hold] = holds.of(thief.wallet.wallet_id)
-    left_ms = hold.left_ms(thief.world.node("node0")._judge.budget_time(thief.world.clock("node0")))
+    left_ms = hold.left_ms(thief.world.node("node0").judge.budget_time(thief.world.clock("node0")))
     assert thief.frozen_ms is not None
     assert left_ms >= FREEZE_MS - (thief.world.now.monotonic_ms - thief.frozen_ms)
 

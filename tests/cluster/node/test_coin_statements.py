@@ -7,11 +7,13 @@ from msgspec.structs import replace
 from worlds.oracles import DEEP, TENTH, OracleWorld, chain_section, oracle_key, oracle_secret, report_of
 from worlds.policed import FRIENDS
 
+from cluster.coordinator.oracles import router_of
 from cluster.machine.step import Now
 from cluster.machine.turn import Topic
 from cluster.messages.codec import open_message
 from cluster.messages.kinds import NO_ID, Decision, Kind, Request
 from cluster.messages.oracles import CoinsQuery
+from cluster.node.oracles.part import oracles_of
 from cluster.node.owner_commands import Answer
 from cluster.oracles.freshness import tip_fault
 from cluster.oracles.statements import sign_statement
@@ -35,7 +37,7 @@ def outcome(world, view):
 
 def meddle(world, change):
     """Make the coordinator send the asker the answers that `change` returns for each real one."""
-    router = world.coordinator.oracles
+    router = router_of(world.coordinator)
     deliver = router.deliver
     router.deliver = lambda about, answer, turn: [deliver(about, other, turn) for other in change(answer)]
 
@@ -270,7 +272,7 @@ def test_a_frozen_feed_ends_in_its_tag_and_the_owner_is_told_once():
     world.run(ms=3 * MINUTE_MS)
     assert outcome(world, view) == (Decision.WAIT, (FRESH,))
     assert all(oracle.age_ms > 10 * MINUTE_MS for oracle in world.status().oracles)
-    handler, told = world.node(world.asker).oracles, world.seats[world.asker].told
+    handler, told = oracles_of(world.node(world.asker)), world.seats[world.asker].told
     assert (handler.alarms(), told) == ((), [])
     world.advance(30 * MINUTE_MS)
     world.run(ms=10_000)
@@ -288,7 +290,7 @@ def test_statements_age_by_every_clock(world, jump):
     assert world.run(lambda: world.status().fault is None)
     now = world.now
     later = Now(now.wall_ms + jump.wall_ms, now.monotonic_ms + jump.monotonic_ms, jump.asleep_ms)
-    assert next(world.node(world.asker).oracles.status(later)).fault is not None
+    assert next(oracles_of(world.node(world.asker)).status(later)).fault is not None
 
 
 @pytest.mark.slow
@@ -358,7 +360,7 @@ def test_an_oracle_limits_its_work_for_one_asker(world):
 
     def flood(turn):
         for _ in range(10):
-            world.coordinator.oracles.ask(Topic(world.wallet.wallet_id), query, turn)
+            router_of(world.coordinator).ask(Topic(world.wallet.wallet_id), query, turn)
 
     world.perform("coord", world.coordinator.visited(flood, world.now, world.entropy()))
     world.run(ms=100)
@@ -368,8 +370,8 @@ def test_an_oracle_limits_its_work_for_one_asker(world):
 
 
 def test_a_node_whose_profile_names_no_oracles_has_no_handler_for_them(world):
-    assert world.node("node0").oracles is None
+    assert oracles_of(world.node("node0")) is None
     world.adopt(world.asker, FRIENDS)
     world.restart(world.asker)
     assert world.ask(world.pay()).final is not None
-    assert world.node(world.asker).oracles is None
+    assert oracles_of(world.node(world.asker)) is None

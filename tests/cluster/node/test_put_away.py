@@ -200,13 +200,13 @@ def test_a_policy_that_takes_force_in_the_step_of_a_snapshot_sees_all_that_was_s
     world.advance(3 * HOUR_MS)
     world.run(ms=5_000)
     assert q.codes("node0", q.psbt(5_000, 2)) != ()  # it waits for its owner
-    digest = world.node("node0")._judge.digest_for(q.wallet.wallet_id)
+    digest = world.node("node0").judge.digest_for(q.wallet.wallet_id)
     # The change is due and the machine is idle: `Driver._poll` does idle work before the due tick.
     world.advance(HOUR_MS)
     if snapshot:
         world.snapshot("node0", kept_ms=HOUR_MS)
     world.run(ms=5_000)
-    assert world.node("node0")._judge.digest_for(q.wallet.wallet_id) != digest
+    assert world.node("node0").judge.digest_for(q.wallet.wallet_id) != digest
     assert "policy-velocity-sum" in q.codes("node0", q.psbt(70_000, 3))
 
 

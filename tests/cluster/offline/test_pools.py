@@ -6,6 +6,7 @@ import pytest
 from worlds.air_gapped import DAY_MS, PowerCut, SafeWorld, needing
 from worlds.codes import has_code
 
+from cluster.coordinator.offline.handler import OfflineHandler
 from cluster.errors import NonceError, StateError, UsageError
 from cluster.messages.codec import decode
 from cluster.messages.offline import Outcome
@@ -65,7 +66,7 @@ def test_without_enough_in_the_pools_there_is_no_bundle(size):
 def with_the_same_numbers(world):
     """Two payments, for which an evil coordinator draws the same nonces."""
     for label in "ab":
-        for stock in world.coordinator._known.stocks.values():
+        for stock in world.coordinator.parts.find(OfflineHandler).known.stocks.values():
             stock.drawn = 0
         yield world.export(world.asks(label=label), *BOTH)
 

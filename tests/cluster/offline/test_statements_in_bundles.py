@@ -15,11 +15,13 @@ from worlds.spends import STRANGER, payment
 
 from assent._client.bundles import export_bundle
 from assent.cli.offline import exporting
+from cluster.coordinator.offline.handler import OfflineHandler
 from cluster.coordinator.offline.statements import MAX_EARLIER_COINS, PATIENCE_MS
 from cluster.errors import UsageError
 from cluster.messages.codec import BadMessage
 from cluster.messages.kinds import Decision, Kind
 from cluster.messages.offline import Outcome
+from cluster.node.oracles.part import oracles_of
 from cluster.node.owner_commands import PolicyProposed
 from cluster.offline.envelope import unwrap
 from cluster.offline.round_trip import OfflineRun, VerifiedBundle
@@ -76,7 +78,7 @@ def test_it_shows_what_the_oracles_said_and_signs(world):
     assert "oracles node0, node1, node2 say, as of block 1,000" in screen
     assert "1_000_000sat" in screen
     assert "unspent: 1 of 1" in screen
-    assert world.keepers[SIGNER].visit.node.oracles is None
+    assert oracles_of(world.keepers[SIGNER].visit.node) is None
     assert world.hand_in(answer).outcome is Outcome.FINAL
     assert world.is_paid(view)
 
@@ -272,7 +274,7 @@ def test_only_a_signer_that_names_oracles_gets_statements():
 
 
 def test_a_signer_that_has_not_answered_since_there_are_oracles_gets_statements(world):
-    world.coordinator._known.wants_statements.clear()
+    world.coordinator.parts.find(OfflineHandler).known.wants_statements.clear()
     assert wrappers(world.export(world.told_and_asked(**RICH)))
 
 
@@ -316,7 +318,7 @@ def test_an_export_names_the_statements_and_warns_of_missing_ones(monkeypatch):
     text = export_text(world, view, monkeypatch)
     assert "these oracles: node1\n" in text
     assert sorted(re.search("no coin statement of (.*)", text)[1].split(", ")) == ["node0", "node2"]
-    world.coordinator._known.wants_statements[world.key(SIGNER)] = False
+    world.coordinator.parts.find(OfflineHandler).known.wants_statements[world.key(SIGNER)] = False
     assert "statement" not in export_text(world, view, monkeypatch)
 
 
@@ -324,7 +326,7 @@ def test_an_export_warns_if_statements_are_wanted_and_no_oracle_is_known(monkeyp
     world = SafeWorld(4, 4).with_wallet()
     view = world.asks()
     assert "statement" not in export_text(world, view, monkeypatch)
-    world.coordinator._known.wants_statements[world.key(SIGNER)] = True
+    world.coordinator.parts.find(OfflineHandler).known.wants_statements[world.key(SIGNER)] = True
     assert "knows of no oracle" in export_text(world, view, monkeypatch)
 
 

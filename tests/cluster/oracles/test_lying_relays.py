@@ -26,6 +26,7 @@ from cluster.messages.blocks import (
 )
 from cluster.messages.codec import SIGNATURE_DOMAIN
 from cluster.messages.kinds import Kind
+from cluster.node.oracles.part import oracles_of
 from cluster.oracles.attestations import conflicts, verify_attested
 from cluster.records.journal import read
 from taproot import Network, OutPoint
@@ -313,7 +314,7 @@ def test_a_liar_cannot_have_the_same_old_blocks_proven_again_and_again(world):
 
 
 def test_attestations_are_not_fresh_after_the_clock_was_set_back(world):
-    oracles = world.node(ASKER).oracles
+    oracles = oracles_of(world.node(ASKER))
     assert world.run(lambda: next(oracles.status(world.now)).fault is None)
     world.now = replace(world.now, wall_ms=world.now.wall_ms - 3_600_000)
     fault = next(oracles.status(world.now)).fault

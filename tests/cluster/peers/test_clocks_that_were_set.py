@@ -181,7 +181,7 @@ def test_no_number_of_confirmations_keeps_a_node_from_freezing_again() -> None:
     world.run(ms=25_000)
     world.answer("node1", Freeze(wallet.wallet_id, everywhere_ms=HOUR_MS))
     world.run(ms=10_000)
-    judge = world.node("node0")._judge
+    judge = world.node("node0").judge
     assert judge.frozen(wallet.wallet_id)
     world.advance(29 * DAY_MS)
     world.run(ms=1_000)

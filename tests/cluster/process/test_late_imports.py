@@ -73,7 +73,7 @@ def test_a_command_whose_import_fails_takes_no_step() -> None:
     driver, handler = Mock(), Mock()
     handler.handle.side_effect = lambda *arguments: import_module("cluster.removed_by_an_upgrade")
     with pytest.raises(StateError, check=lambda error: error.code == "restart-needed"):
-        answers(driver, handler, dict, {})({"do": "approve"})
+        answers(driver, handler, dict, LateImports(Path(), []).guarded)({"do": "approve"})
     driver.do.assert_not_called()
 
 

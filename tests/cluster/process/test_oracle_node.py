@@ -108,7 +108,7 @@ def oracle(tmp_path, monkeypatch: pytest.MonkeyPatch):
         replies = []
         message = SimpleNamespace(body=AttestationsQuery(bytes([asker]) * 32, (bytes(32),), 0, count))
         turn = SimpleNamespace(now=made.now, reply=lambda *reply: replies.append(reply))
-        node.listeners[Kind.ATTESTATIONS_QUERY](message, turn)
+        node.parts.receivers[Kind.ATTESTATIONS_QUERY](message, turn)
         return bool(replies)
 
     made.is_answered, made.silent = is_answered, lambda: running.status()["oracle"]["silent"]

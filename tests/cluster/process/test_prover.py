@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import pytest
 from worlds.mined_chain import GENESIS, MinedChain
 
+from cluster.coordinator.oracles import router_of
 from cluster.messages.blocks import (
     BlockQuery,
     ChainUnavailable,
@@ -102,7 +103,7 @@ def test_the_thread_keeps_one_query_for_each_node_and_outlives_any_error(chain, 
         visited=lambda act: act(turn),
     )
     with closing(ProverThread(coordinator, DataDir(tmp_path, "regtest"), woken.release)) as thread:
-        prove = coordinator.oracles.prove
+        prove = router_of(coordinator).prove
         assert isinstance(prove(query(0, GENESIS)), ChainUnavailable)
         assert prove(query(0)) is None
         began.wait()

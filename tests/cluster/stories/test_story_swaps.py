@@ -43,7 +43,7 @@ class Swapping(PolicedWorld):
         return view
 
     def kept(self, name):
-        return list(self.node(name)._judge.swaps.terms_of(self.wallet.wallet_id))
+        return list(self.node(name).judge.swaps.terms_of(self.wallet.wallet_id))
 
     def again(self, name):
         self.restart(name)

@@ -150,7 +150,7 @@ def test_a_frost_batch_is_bound_to_its_tasks_and_serves_once(change: str) -> Non
     wallet = world.make_wallet()
     psbt = payment(wallet, coins=2)
     tasks = signing_tasks(psbt, read_spend(psbt, wallet.public), wallet.public)
-    vaults = [world.node(name)._vault for name in world.node_names]
+    vaults = [world.node(name).vault for name in world.node_names]
     opened, signers = batches([vault._shares[wallet.wallet_id][""] for vault in vaults], tasks, (0, 1))
     with pytest.raises(ValueError):
         opened[0].sign(*changed(signers, tasks, change))

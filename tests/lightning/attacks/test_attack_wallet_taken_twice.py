@@ -9,6 +9,7 @@ from worlds.channel_members import HOST, World
 
 from cluster.messages.kinds import KeygenCertificate, Kind
 from cluster.node.channels.continuity import RECORDS_LOST
+from cluster.node.channels.part import channels_of
 from cluster.peers.heads import HeadHandler
 from cluster.records.log import Anchored
 
@@ -47,7 +48,7 @@ def test_a_newcomer_that_takes_the_wallet_again_opens_no_revoked_lock():
     cluster.hosted().parts.log.lead(False)
     put_back_without_the_wallet(cluster, "new")
     cluster.start("node2")
-    cluster.wait(lambda: cluster.node("new").channels and cluster.node("new").heads.settled)
+    cluster.wait(lambda: channels_of(cluster.node("new")) and cluster.node("new").heads.settled)
     cluster.stop(HOST)
     cluster.show(certified, "new")
     [openings] = cluster.exit_openings("node2", "new").values()

@@ -14,6 +14,7 @@ from cluster.judge.chain_report import ChainReport, WalletOnChain
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.codec import MessageSigner, SignedMessage, stored_message
 from cluster.messages.kinds import Kind
+from cluster.node.channels.part import channels_of
 from cluster.node.owner_commands import ClockConfirmed, QuarantineEnded
 from cluster.peers.heads import OBJECTION_MS
 from cluster.process.committing import anchor_updater
@@ -48,10 +49,10 @@ class Members(Nodes):
         """The kind of each claim that a member has broadcast, by txid."""
 
     def member(self, i):
-        return self.node(self.node_names[i]).channels.members[self.wallet.wallet_id]
+        return channels_of(self.node(self.node_names[i])).members[self.wallet.wallet_id]
 
     def fellows(self, i):
-        return self.node(self.node_names[i]).channels.fellows
+        return channels_of(self.node(self.node_names[i])).fellows
 
     def signer(self, i):
         return self.seats[self.node_names[i]].identity.sign

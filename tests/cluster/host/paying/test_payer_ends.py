@@ -213,7 +213,7 @@ def test_a_retried_payment_survives_a_restart_at_any_message():
         world.send_orders(order)
         world.on_message = lambda *_, at=at, seen=seen, w=world: next(seen) == at and w.restart(HOST)
         world.wait(
-            lambda w=world, i=order[0]: w.seats[HOST].machine._desk.records.ending(w.wallet.wallet_id, i)
+            lambda w=world, i=order[0]: w.seats[HOST].machine.desk.records.ending(w.wallet.wallet_id, i)
         )
         world.on_message, is_last = lambda *_: None, next(seen) <= at
         assert world.settle_orders(order)[0].sent_msat == 1_000_002, at

@@ -44,7 +44,7 @@ def test_members_that_have_approved_stop_a_payment_that_waits_for_the_last(stop)
     else:
         node = world.node("node0")
         request = {"do": "answer", "id": order[0].hex(), "yes": False}
-        reply, step = NodeHandler(node, b"", node._judge).handle(request, world.now, world.entropy())
+        reply, step = NodeHandler(node, b"", node.judge).handle(request, world.now, world.entropy())
         world.perform("node0", step)
         assert reply.about.id == order[0].hex()
     assert world.failure(order).tag == ("policy-frozen" if stop == "freeze" else PayTrouble.REFUSED)

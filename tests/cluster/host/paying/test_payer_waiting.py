@@ -1,10 +1,7 @@
 """A payment that people must approve is an ordinary job of the coordinator, which never signs."""
 
-from types import SimpleNamespace
-
 import pytest
 from worlds.channel_members import HOST, OTHER
-from worlds.nested import fresh
 from worlds.paying_host import LARGE_MSAT, Payers
 
 from cluster.channels.payments import PayTrouble, Progress
@@ -121,19 +118,6 @@ def test_an_order_is_taken_only_by_the_host_and_never_for_signing(world):
     said = [open_message(each.letter, each.signature, host.identity.public) for each in host.said[-8:]]
     assert [m.body.codes for m in said if m.header.request_id == payment_id] == [(MISPLACED_ORDER,)]
     assert not world.coordinator.signing.jobs.knows(payment_id)
-
-
-def test_a_release_without_channel_payments_is_shown_no_such_request(world):
-    order, reader, coordinator = waiting(world), fresh(), world.coordinator
-
-    def listed(revision):
-        coordinator._presence.note_revision(SimpleNamespace(sender=reader, session_id=revision.to_bytes(32)))
-        shown = [each.request_id for each in coordinator.people._list(reader).requests]
-        return order[0] in shown, order[0] in coordinator._activity._listed(world.wallet.wallet_id, reader)
-
-    assert (listed(6), listed(7)) == ((False, False), (True, True))
-    world.send_orders(order, are_withdrawn=True)
-    world.settle_orders(order)
 
 
 def test_failed_payments_hold_up_payments_but_no_transaction(world, monkeypatch):

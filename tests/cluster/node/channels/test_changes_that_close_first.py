@@ -10,6 +10,7 @@ from cluster.members import channel_changes
 from cluster.members.nodes import Exit
 from cluster.members.statements import Resharing
 from cluster.node.channels.addresses import Listening
+from cluster.node.channels.part import channels_of
 from cluster.node.dealing import Hold
 from cluster.wallets.origin import origin_of
 from lightning.values import MAX_MEMBERS
@@ -103,7 +104,7 @@ def test_a_further_node_joins_the_roster_but_not_the_wallet(cluster):
 
 
 def test_a_member_that_has_not_shown_this_release_holds_the_change_back(cluster, monkeypatch):
-    monkeypatch.setattr(cluster.node("node1").channels.addresses, "own", Listening())
+    monkeypatch.setattr(channels_of(cluster.node("node1")).addresses, "own", Listening())
     assert "older release" in refusal(cluster, change(cluster, ["node3"], node3=Exit.RETIRED))
     assert origins_at(cluster.node("node0")) and not origins_at(cluster.node("node1"))
 

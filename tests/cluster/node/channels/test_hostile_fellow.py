@@ -21,6 +21,7 @@ from cluster.channels.requests import CloseChannel, Request
 from cluster.messages.channels import ChannelPayload
 from cluster.messages.kinds import Kind
 from cluster.node.channels import fellows
+from cluster.node.channels.part import channels_of
 from lightning.htlc_deadlines import GRACE_BLOCKS
 from lightning.log import receiving, validator
 from lightning.log.certificates import certificate_of, sign_ack
@@ -64,7 +65,7 @@ def test_only_a_fellow_is_answered_and_only_about_its_wallet(quiet):
 def test_a_node_that_is_no_member_of_the_wallet_is_not_answered(quiet, monkeypatch):
     membership = quiet.member(VICTIM).membership
     others = (bytes(32), *membership.group.members[1:])
-    monkeypatch.setattr(quiet.node(VICTIM).channels.fellows, "_members_of", lambda wallet_id: others)
+    monkeypatch.setattr(channels_of(quiet.node(VICTIM)).fellows, "_members_of", lambda wallet_id: others)
     assert quiet.say(HOSTILE, VICTIM, asking(quiet)) == []
 
 
@@ -90,7 +91,7 @@ def test_a_flood_is_dropped_holds_up_no_other_fellow_and_stores_nothing(quiet):
     answers = sum(len(quiet.say(HOSTILE, VICTIM, *junk, *[asking(quiet)] * 100)) for _ in range(6))
     assert 300 < answers < 410 and len(quiet.seats[VICTIM].disk) == records
     padding = {"type": "padding", "bytes": bytes(fellows.MAX_PAYLOAD_BYTES - 1_000)}
-    link, key = quiet.node(VICTIM).channels.fellows, quiet.seats[HOSTILE].identity.public
+    link, key = channels_of(quiet.node(VICTIM)).fellows, quiet.seats[HOSTILE].identity.public
     before = link.dropped[key]
     for _ in range(fellows.BURST_S + 2):
         quiet.say(HOSTILE, VICTIM, padding)

@@ -15,6 +15,7 @@ from cluster.messages.kinds import Decision, Kind
 from cluster.node.channels.addresses import Listening
 from cluster.node.channels.coming_back import BACK
 from cluster.node.channels.continuity import RECORDS_LOST
+from cluster.node.channels.part import channels_of
 from cluster.node.channels.payment_failures import FailureCheck
 from cluster.node.owner_commands import ClockConfirmed, QuarantineEnded
 from cluster.records.log import Anchored
@@ -148,7 +149,7 @@ def state_addresses(world, *indexes):
     members, wallet_id = [world.members[i] for i in indexes], world.group.wallet_id
     signed = tuple(sign_address(wallet_id, Address(it.seat.identity.public, 1), it.sign) for it in members)
     for member in members:
-        member.node.channels.addresses.own = Listening()
+        channels_of(member.node).addresses.own = Listening()
         body = ChannelPayload(encode(Addresses(signed)))
         world.nodes.tell(member.name, Kind.CHANNEL_ADDRESSES, body, HOST, wallet_id=wallet_id)
 
@@ -202,7 +203,7 @@ def test_a_member_never_says_that_a_payment_lapsed_which_it_may_have_approved():
     world.commit()
     assert world.members[0].refusal(orders.AskLapsed(order.request)) is None
     assert member.refusal(orders.AskLapsed(order.request)) == tags.PAYMENT_LAPSED
-    failures = FailureCheck(member.member.membership, member.node._judge, member.member.claiming)
+    failures = FailureCheck(member.member.membership, member.node.judge, member.member.claiming)
     assert failures._is_old(order.payment, world.nodes.now)  # so its HTLCs fail only with a view of the chain
     [last] = world.state.returns
     beyond = replace(order.payment, last_height=last.height + MAX_AHEAD)

@@ -17,6 +17,7 @@ from cluster.messages.kinds import NO_ID, Kind
 from cluster.node.channels import batches, following
 from cluster.node.channels.handler import REPORT_EVERY_MS
 from cluster.node.channels.member import NOT_THE_HOST
+from cluster.node.channels.part import channels_of
 from cluster.records.members import Suspended
 from lightning.book import Purpose
 from lightning.log.steps import CertifiedEntry, FactKind
@@ -217,7 +218,7 @@ def test_a_node_without_a_channel_wallet_ignores_orders():
     greeted = nodes.greet("node0")
     step = nodes.tell("node0", Kind.CHANNEL_ORDERS, ChannelPayload(encode(Orders((orders.AskLog(),)))))
     assert nodes.replies("node0", greeted.send + step.send) == [] and step.store == ()
-    assert nodes.node("node0").channels is None and not nodes.node("node0").complaints.counts
+    assert channels_of(nodes.node("node0")) is None and not nodes.node("node0").complaints.counts
 
 
 @pytest.mark.slow

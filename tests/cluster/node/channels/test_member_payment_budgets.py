@@ -92,8 +92,8 @@ def test_a_member_reports_the_rest_of_the_whole_grant():
     world.grant(900)
     assert pay_all(world, [world.order(200)]) == 200
     node = world.members[0].node
-    [grant] = node._judge.grants.of(world.wallet_id)
-    assert node._judge.left_of(grant, node.keygen.wallets[world.wallet_id]).sum_sats == 700
+    [grant] = node.judge.grants.of(world.wallet_id)
+    assert node.judge.left_of(grant, node.keygen.wallets[world.wallet_id]).sum_sats == 700
 
 
 def test_a_velocity_limit_counts_paid_payments_for_its_window_and_open_ones_beyond():

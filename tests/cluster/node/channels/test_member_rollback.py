@@ -7,6 +7,7 @@ from cluster.channels import orders
 from cluster.channels.orders import NOT_READY, Place
 from cluster.messages.kinds import NO_ID
 from cluster.node.channels.continuity import NO_ANCHOR_SET, RECORDS_LOST
+from cluster.node.channels.part import channels_of
 from cluster.node.owner_commands import QuarantineEnded
 from cluster.peers.heads import REBUILT_MS
 from cluster.records.clocks import RecoveredRecord
@@ -162,7 +163,7 @@ def test_a_wallet_that_is_made_after_a_loss_is_not_affected():
     nodes.start("node0")
     new = nodes.make_channel_wallet(1, "new")
     for _ in range(2):
-        members = nodes.node("node0").channels.members
+        members = channels_of(nodes.node("node0")).members
         memberships = [members[wallet.wallet_id].membership for wallet in (old, new)]
         assert [(each.is_ready, len(each.state.returns)) for each in memberships] == [(True, 1), (True, 0)]
         nodes.snapshot("node0")

@@ -6,6 +6,7 @@ from worlds.channel_members import HOST
 
 from cluster.channels.orders import AskExit, Propose, Publish, ShowPreimage
 from cluster.node.channels.exchange import IDLE_MS
+from cluster.node.channels.part import channels_of
 from cluster.node.channels.summaries import HEAD_START_MS, STEP_MS
 from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs
 from lightning.log.promises import listed
@@ -122,7 +123,7 @@ def test_a_sleeper_with_a_settled_htlc_catches_up_in_one_exchange_closes_nothing
     assert member.claiming.is_overdue(cluster.channel_id)
     assert cluster.run(lambda: member.membership.state == cluster.hosted().parts.records.state, ms=3_000)
     assert [(sender, to) for sender, to, _ in cluster.talk] == [(sleeper, "node0"), ("node0", sleeper)]
-    heard = cluster.node("node0").channels.exchanges[cluster.wallet.wallet_id].heard
+    heard = channels_of(cluster.node("node0")).exchanges[cluster.wallet.wallet_id].heard
     assert heard[cluster.seats[sleeper].identity.public].missed > 0
     cluster.dark = set()
     cluster.run(ms=DUTY_MS // 2)

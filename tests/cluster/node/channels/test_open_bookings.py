@@ -32,7 +32,7 @@ def test_a_host_saves_up_at_most_one_days_budget_of_verdicts():
     node = world.members[0].node
     assert 196_020 in {
         budget.used
-        for budget in _budgets(node, node._judge, world.wallet, world.nodes.now).budgets
+        for budget in _budgets(node, node.judge, world.wallet, world.nodes.now).budgets
         if "7" not in budget.window
     }
     for member in world.members:

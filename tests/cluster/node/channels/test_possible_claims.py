@@ -4,6 +4,7 @@ import pytest
 from worlds.channel_members import World
 
 from cluster.judge.chain_report import Spent
+from cluster.node.channels.part import channels_of
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.views import MAX_FEE_COINS
 from taproot import OutPoint
@@ -17,4 +18,4 @@ def test_a_claim_begins_with_a_foreign_input_and_takes_few_coins(foreign, own, m
     tx = Tx(tuple(Input(b"c" * 32, vout, 0) for vout in range(foreign + own)), (Output(1_000, b"\x51"),))
     coins = tuple((OutPoint(*each.outpoint), 2_000, b"") for each in tx.inputs[foreign:])
     spent = Spent(tx.txid(), tx.to_bytes(), coins, 2_000, 1_000, ())
-    assert world.members[0].node.channels.may_be_claim(world.group.wallet_id, spent) is may_wait
+    assert channels_of(world.members[0].node).may_be_claim(world.group.wallet_id, spent) is may_wait
