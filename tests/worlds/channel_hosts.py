@@ -64,7 +64,8 @@ class Hosts(Hosted):
     # The coordinators' processes.
 
     def running_host(self, name):
-        return getattr(self.seats[name].machine, "host", None)
+        machine = self.seats[name].machine
+        return None if machine is None else host_of(machine)
 
     def hosted(self, name=None):
         return super().hosted(name or self.host)

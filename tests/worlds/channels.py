@@ -244,7 +244,8 @@ class Cluster(Nodes):
             assert self.faults is not None, faults
             self.faults += faults
         super().perform(name, step)
-        host = getattr(self.seats[HOST].machine, "host", None)
+        machine = self.seats[HOST].machine
+        host = None if machine is None else host_of(machine)
         if name == HOST and self.is_built and host is not None and host is not self._attached:
             self._attached = host
             host.attach(self.node_key, "", self.books, self.graph)
@@ -302,7 +303,8 @@ class Cluster(Nodes):
         return True
 
     def _dial(self):
-        host = getattr(self.seats[HOST].machine, "host", None)
+        machine = self.seats[HOST].machine
+        host = None if machine is None else host_of(machine)
         if self.connection is not None or host is None or self.now.monotonic_ms < self._dial_at_ms:
             return False
         self._dial_at_ms = self.now.monotonic_ms + REDIAL_MS

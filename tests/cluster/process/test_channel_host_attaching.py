@@ -8,12 +8,17 @@ from unittest.mock import Mock
 from worlds.ports import free_port
 
 from cluster.keys.seed import Seed
-from cluster.process.channel_host import ChannelHost
+from cluster.process.channel_host import HOSTING, ChannelHost
 from cluster.process.config import Config
 from cluster.storage.datadir import DataDir
 from lightning.node_key import NodeKey
 
 KEYS = Seed(bytes(32)).keys("regtest")
+
+
+def hosting(host):
+    """Return a double of a coordinator that has loaded this host."""
+    return Mock(parts=Mock(loaded={HOSTING.name}, find=lambda part_type: Mock(host=host)))
 
 
 def test_an_address_in_use_is_one_notice_and_the_host_runs_without_it(tmp_path):
@@ -22,7 +27,7 @@ def test_an_address_in_use_is_one_notice_and_the_host_runs_without_it(tmp_path):
         address = f"127.0.0.1:{taken.getsockname()[1]}"
         config = Config("coordinator", "a", "regtest", lightning_listen=address)
         party = SimpleNamespace(config=config, datadir=DataDir(tmp_path, "regtest"))
-        with closing(ChannelHost(Mock(host=host), party, KEYS, Mock(), notices.append)) as channels:
+        with closing(ChannelHost(hosting(host), party, KEYS, Mock(), notices.append)) as channels:
             channels.deliver(Mock())
             assert (notices, host.attach.call_count) == ([], 0)
             host.node_key = host.give_key.call_args.args[0]
@@ -37,7 +42,7 @@ def test_a_host_that_steps_down_stops_listening(tmp_path):
     host, port = Mock(node_key=NodeKey(KEYS.lightning_key()), wanted=dict), free_port()
     config = Config("coordinator", "a", "regtest", lightning_listen=f"127.0.0.1:{port}")
     party = SimpleNamespace(config=config, datadir=DataDir(tmp_path, "regtest"))
-    with closing(ChannelHost(Mock(host=host), party, KEYS, Mock(), Mock())) as channels:
+    with closing(ChannelHost(hosting(host), party, KEYS, Mock(), Mock())) as channels:
         channels.deliver(Mock())
         assert channels.pollables()
         host.node_key = None

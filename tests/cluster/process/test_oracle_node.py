@@ -9,6 +9,7 @@ from types import SimpleNamespace
 import pytest
 
 from cluster.keys.seed import Seed
+from cluster.machine.parts import Parts
 from cluster.machine.step import Now
 from cluster.messages.kinds import Kind
 from cluster.messages.oracles import AttestationsQuery
@@ -94,8 +95,7 @@ def oracle(tmp_path, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(oracle_node, "AttestThread", lambda *_: ExitStack())
     monkeypatch.setattr(oracle_node.Attester, "answer", lambda self, query, now: query)
     node = SimpleNamespace(
-        listeners={},
-        timers=[],
+        parts=Parts(None, ()),
         roster=SimpleNamespace(network="regtest", role_of=lambda key: "node" if any(key) else ""),
         chain=SimpleNamespace(fault="", news=SimpleNamespace(tip_ms=0, sixth_ms=0)),
     )

@@ -7,7 +7,8 @@ from types import SimpleNamespace
 import pytest
 from worlds.mined_chain import GENESIS, MinedChain
 
-from cluster.coordinator.oracles import router_of
+from cluster.coordinator.oracles import OracleRouter, router_of
+from cluster.machine.parts import Parts
 from cluster.messages.blocks import (
     BlockQuery,
     ChainUnavailable,
@@ -98,10 +99,11 @@ def test_the_thread_keeps_one_query_for_each_node_and_outlives_any_error(chain, 
     monkeypatch.setattr(proving, "connect_for_proofs", connect)
     turn = SimpleNamespace(reply=lambda message, kind, body: sent.append(body))
     coordinator = SimpleNamespace(
-        oracles=SimpleNamespace(),
+        parts=Parts(None, ()),
         keygen=SimpleNamespace(wallets={WALLET.wallet_id: WALLET}),
         visited=lambda act: act(turn),
     )
+    coordinator.parts.add(OracleRouter(None, None))
     with closing(ProverThread(coordinator, DataDir(tmp_path, "regtest"), woken.release)) as thread:
         prove = router_of(coordinator).prove
         assert isinstance(prove(query(0, GENESIS)), ChainUnavailable)
