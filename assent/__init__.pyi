@@ -42,7 +42,8 @@ from cluster.admin.pending import (
     RequestShown,
     WalletProposed,
 )
-from cluster.admin.replies import FreezeState, NodeStatus
+from cluster.admin.replies import FreezeState
+from cluster.admin.status_replies import NodeStatus
 from cluster.records.payments import Origin, PaymentKind, Role, StopReason
 from cluster.walletdb.states import OnChain
 

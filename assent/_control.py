@@ -9,7 +9,8 @@ from msgspec import Struct
 
 from cluster.admin import member_requests, requests
 from cluster.admin.member_replies import BoardCopy, MembersShown
-from cluster.admin.replies import BackupFile, EvidenceFile, EvidenceShown
+from cluster.admin.replies import BackupFile, EvidenceFile
+from cluster.admin.status_replies import EvidenceShown
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.process.config import read_config
 from cluster.process.control_socket import control_call

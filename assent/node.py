@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, TypeVar
 from msgspec import Struct
 
 from assent._control import Process, Signer
-from cluster.admin import member_requests, replies, reports, requests
+from cluster.admin import member_requests, replies, reports, requests, status_replies
 from cluster.admin.channel_replies import HostApproved, MemberChannel
 from cluster.admin.channel_requests import ApproveExit, ApproveHost
 from cluster.admin.member_replies import MembersProposal, MembersShown
@@ -63,11 +63,11 @@ class Node(Process):
             )
         self._call(requests.GetChallenge())
 
-    def status(self) -> replies.NodeStatus:
+    def status(self) -> status_replies.NodeStatus:
         """Return the state of the node's wallets, policies, peers and record log."""
         return self._call(requests.GetStatus())
 
-    def wallets(self) -> list[replies.NodeWallet]:
+    def wallets(self) -> list[status_replies.NodeWallet]:
         """Return the wallets of which the node holds a share."""
         return self._call(requests.ListWallets()).wallets
 
@@ -195,7 +195,7 @@ class Node(Process):
 
     # Policies.
 
-    def policies(self) -> list[replies.PolicyShown]:
+    def policies(self) -> list[status_replies.PolicyShown]:
         """Return the active policies, with the default policy first."""
         return self._call(requests.ListPolicies()).policies
 
@@ -384,11 +384,11 @@ class Node(Process):
 class Coordinator(Process):
     """The read-only interface to a running coordinator. See `Process` for the errors that every call can raise."""
 
-    def status(self) -> replies.CoordinatorStatus:
+    def status(self) -> status_replies.CoordinatorStatus:
         """Return the state of the coordinator's nodes, wallets, requests and gateway."""
         return self._call(requests.GetCoordinatorStatus())
 
-    def wallets(self) -> list[replies.WalletShown]:
+    def wallets(self) -> list[status_replies.WalletShown]:
         """Return the wallets whose key generation has finished."""
         return self._call(requests.ListCoordinatorWallets()).wallets
 

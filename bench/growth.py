@@ -30,8 +30,9 @@ from cluster.machine.step import Now
 from cluster.messages.kinds import SignedMessage
 from cluster.process.loading_node import node_of, policy_judge
 from cluster.process.party import Party, opened, unseal_seed
-from cluster.records.journal import RequestRecord, SignedRecord, note, read
+from cluster.records.journal import RequestRecord, SignedRecord
 from cluster.records.log import Body, Record
+from cluster.records.table import note, read
 from cluster.storage.archive import Archive
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store

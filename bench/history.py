@@ -15,7 +15,7 @@ from bench.blocks import ANYONE, Outpoint, Output, Transaction, transaction
 from bench.living import FRIEND
 from cluster.messages.codec import SIGNATURE_DOMAIN, Identity
 from cluster.messages.kinds import SignedMessage
-from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord, read
+from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord
 from cluster.records.log import Body, Record
 from cluster.records.payments import (
     AttemptRecord,
@@ -25,6 +25,7 @@ from cluster.records.payments import (
     StopReason,
     StopRecord,
 )
+from cluster.records.table import read
 from taproot import CHANGE, RECEIVE, Network, Payment, PublicWallet, WalletPath
 
 RENT_SATS = 12_345

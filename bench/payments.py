@@ -33,8 +33,9 @@ from bench.table import Table
 from cluster.keys.sealed import passphrase_bytes
 from cluster.process.device_snapshots import NEEDED, records_until_snapshot, write_snapshot
 from cluster.process.party import opened, unseal_seed
-from cluster.records.journal import UsedRecord, note
+from cluster.records.journal import UsedRecord
 from cluster.records.log import Body
+from cluster.records.table import note
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store
 

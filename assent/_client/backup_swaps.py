@@ -13,9 +13,9 @@ from typing import ClassVar
 
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError
-from cluster.records.journal import note
 from cluster.records.log import Record
 from cluster.records.swaps import SwapRecord
+from cluster.records.table import note
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import MAX_FILE_BYTES

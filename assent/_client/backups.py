@@ -25,8 +25,9 @@ from cluster.members.holders import LIMIT
 from cluster.members.share_chain import ShareChain, is_share_link
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
-from cluster.records.journal import WalletCreationTime, note
+from cluster.records.journal import WalletCreationTime
 from cluster.records.log import Body, Record
+from cluster.records.table import note
 from cluster.roster.roster import match_words
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir

@@ -20,8 +20,8 @@ from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import now
 from cluster.process.party import Party, opened, own_identity_beside
-from cluster.records.journal import read
 from cluster.records.log import Body
+from cluster.records.table import read
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 

@@ -12,7 +12,8 @@ from msgspec import Struct
 from assent._client.approver import LOOK_S
 from assent.node import Node
 from cluster.admin.facts import all_called, no_wallet
-from cluster.admin.replies import FreezeState, NodeWallet, Receipt
+from cluster.admin.replies import FreezeState
+from cluster.admin.status_replies import NodeWallet, Receipt
 from cluster.devices.person_freezes import FreezeView
 from cluster.errors import ClusterError, PeerError, StateError, UsageError, Waiting
 from cluster.process.device_connection import PersonConnection, now

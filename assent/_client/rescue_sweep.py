@@ -18,7 +18,7 @@ from assent._client.rescue_events import ChainScanned, CoinsDeferred, CoinsLeftO
 from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent.events import Progress
 from assent.node import Node
-from cluster.admin.replies import NodeWallet
+from cluster.admin.status_replies import NodeWallet
 from cluster.devices.sweep import (
     MATURITY,
     Listed,

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from cluster.admin.replies import WalletShown
+from cluster.admin.status_replies import WalletShown
 from cluster.process.config import read_config
 from cluster.storage.datadir import DataDir
 

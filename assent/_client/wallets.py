@@ -6,7 +6,7 @@ from pathlib import Path
 
 from assent._client.records import wallet_of, wallets_of_client
 from assent.node import process_of
-from cluster.admin.replies import WalletShown
+from cluster.admin.status_replies import WalletShown
 from cluster.errors import ConfigError, Refused, StateError, UsageError
 from cluster.members.copies import newest_roster, open_backup
 from cluster.messages.states import Stage

@@ -31,7 +31,7 @@ from assent._device.service_settings import RESTART_ADVICE, needs_restart, setti
 from assent.events import Progress
 from assent.node import Node
 from chain.source import ChainFault
-from cluster.admin.replies import NodeStatus
+from cluster.admin.status_replies import NodeStatus
 from cluster.errors import ClusterError, ConfigError
 from cluster.members.copies import newest_roster, open_backup
 from cluster.messages.states import Stage

@@ -20,7 +20,8 @@ from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
-from cluster.records.journal import GrantRecord, GrantRevoked, WalletRecord, read
+from cluster.records.journal import GrantRecord, GrantRevoked, WalletRecord
+from cluster.records.table import read
 from cluster.storage.datadir import DataDir
 from cluster.wallets.channel_wallet import meant
 from cluster.wallets.charter import Charter

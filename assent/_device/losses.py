@@ -15,7 +15,7 @@ from assent._device.policies import active_texts, policy_for
 from assent._device.profile_files import profile_of
 from assent.events import Event
 from assent.node import Node
-from cluster.admin.replies import NodeStatus
+from cluster.admin.status_replies import NodeStatus
 from cluster.errors import ClusterError
 from cluster.joining.earlier_policies import EARLIER_POLICIES
 from cluster.joining.set_ups import ready_policy

@@ -18,8 +18,8 @@ from cluster.keys.sealed import KdfCost
 from cluster.keys.seed import Seed
 from cluster.process.config import Config
 from cluster.process.party import public_file
-from cluster.records.journal import note
 from cluster.records.log import Record
+from cluster.records.table import note
 from cluster.roster.roster import MAX_ROLES, NAME
 
 __all__ = ["NewParty", "PartyOptions", "create_party"]

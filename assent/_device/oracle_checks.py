@@ -8,7 +8,7 @@ from assent._device.oracle_words import age, last_answer
 from assent._device.problems import Problem, ProblemCode, Reminder
 from assent.events import Event, Progress
 from cluster.admin.oracle_replies import OracleShown, OracleView, OwnOracle
-from cluster.admin.replies import NodeStatus
+from cluster.admin.status_replies import NodeStatus
 from cluster.errors import one_line
 
 __all__ = ["OracleAnswered", "oracle_problems"]

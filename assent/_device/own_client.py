@@ -24,8 +24,9 @@ from cluster.keys.seed import Seed
 from cluster.members.copies import history_of, joint_history, open_backup, roster_records, verified_history
 from cluster.messages.states import Stage
 from cluster.process.config import Config, read_config
-from cluster.records.journal import WalletCreationTime, note
+from cluster.records.journal import WalletCreationTime
 from cluster.records.log import Record
+from cluster.records.table import note
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import made_ms_in

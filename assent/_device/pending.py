@@ -15,7 +15,7 @@ from assent._device.own_client import wallet_records
 from assent.events import Progress, ignore
 from assent.node import Coordinator, Node
 from cluster.admin.member_files import read_members_file
-from cluster.admin.replies import WalletShown
+from cluster.admin.status_replies import WalletShown
 from cluster.errors import ClusterError, PeerError
 from cluster.joining.admission.plan import Pending
 from cluster.keys.seed import Keys, Seed

@@ -14,16 +14,17 @@ from assent.events import Event, Level, Progress
 from assent.node import Node
 from cluster.admin.facts import no_policy, no_wallet
 from cluster.admin.pending import ChangeShown, Difference, PolicySet
-from cluster.admin.replies import PolicyShown
 from cluster.admin.reports import Simulated
+from cluster.admin.status_replies import PolicyShown
 from cluster.errors import ClusterError, StateError, Waiting, one_line
 from cluster.judge.profiles import ProfileComparison, Profiles, Texts, texts_of
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode
 from cluster.process.config import read_config
 from cluster.process.party import Party, active_policies, opened
-from cluster.records.journal import WalletRecord, read
+from cluster.records.journal import WalletRecord
 from cluster.records.log import NO_WALLET
+from cluster.records.table import read
 from cluster.storage.archive import Archive
 from cluster.storage.datadir import DataDir
 from cluster.wallets.charter import Charter

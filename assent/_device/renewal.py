@@ -33,9 +33,9 @@ from cluster.process.config import read_config, write_config
 from cluster.process.device_connection import now
 from cluster.process.loading_node import node_of, policy_judge
 from cluster.process.party import UNSERVED_LOCK_TIMEOUT_S, Party, opened, own_identity_beside, unseal_seed
-from cluster.records.journal import note
 from cluster.records.log import Record
 from cluster.records.members import NodeJoined, ProposalAnswered
+from cluster.records.table import note
 from cluster.storage.archive import Archive
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import fsync_directory, write_private

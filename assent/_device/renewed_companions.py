@@ -21,8 +21,9 @@ from cluster.messages.codec import header_of
 from cluster.process.config import COMPANION_ROLES
 from cluster.process.device_connection import now
 from cluster.process.party import Party, opened, own_identity_beside, public_file, seal_seed, unseal_seed
-from cluster.records.journal import ClosedRecord, FinalRecord, RequestRecord, note, read
+from cluster.records.journal import ClosedRecord, FinalRecord, RequestRecord
 from cluster.records.log import Body, Record
+from cluster.records.table import note, read
 from cluster.roster.public_part import write_public_part
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_private, write_private, write_public

@@ -12,8 +12,9 @@ from cluster.machine.step import Now
 from cluster.messages.codec import Identity
 from cluster.node.node import Node
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import GrantRecord, GrantRevoked, note
+from cluster.records.journal import GrantRecord, GrantRevoked
 from cluster.records.log import Record
+from cluster.records.table import note
 from cluster.wallets.wallet import Wallet
 from policy.judging.granting import share_of
 from policy.judging.grants import Grant

@@ -15,7 +15,8 @@ from assent.cli.owner import confirm, owner_signer
 from assent.cli.people import as_person
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.replies import FreezeState, Hold, Receipt
+from cluster.admin.replies import FreezeState
+from cluster.admin.status_replies import Hold, Receipt
 from cluster.errors import UsageError
 from cluster.process.config import read_config
 from cluster.wallets.channel_wallet import is_channel_scheme

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from assent._device.oracle_words import age, last_answer
 from cluster.admin.oracle_replies import OracleView, OwnOracle
-from cluster.admin.replies import CoordinatorStatus, NodeStatus
+from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
 from cluster.errors import one_line
 
 __all__ = ["coordinator_lines", "node_lines"]

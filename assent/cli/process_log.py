@@ -11,7 +11,7 @@ import click
 
 from assent.log import FORMAT_VARIABLE, Log
 from cluster.messages.codec import header_of
-from cluster.records import journal
+from cluster.records import journal, table
 from cluster.records.log import Record
 
 if TYPE_CHECKING:
@@ -75,7 +75,7 @@ def log_records(log: Log, records: Sequence[Record]) -> None:
 def _sentence(record: Record) -> str:
     if record.kind not in {*_STEPS, "judged", "answer", "unlocked-answer"}:
         return _SENTENCES.get(record.kind, "")
-    entry, step, codes = journal.read(record), _STEPS.get(record.kind), ""
+    entry, step, codes = table.read(record), _STEPS.get(record.kind), ""
     if isinstance(entry, journal.RequestRecord):
         return f"request {header_of(entry.request.letter).request_id.hex()[:16]} {step}"
     if isinstance(entry, journal.JudgedRecord):

@@ -10,7 +10,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import confirm, owner_signer
 from assent.events import Level
 from assent.node import Node
-from cluster.admin.replies import Heads, PeerShown
+from cluster.admin.status_replies import Heads, PeerShown
 from cluster.machine.clock_skew import format_skew
 from cluster.records.log import NO_ANCHOR
 

@@ -21,7 +21,7 @@ from assent.cli.quarantine import head_lines
 from assent.events import Level
 from assent.node import Coordinator, Node
 from cluster.admin.facts import is_drill_due
-from cluster.admin.replies import CoordinatorStatus, NodeStatus, StoreShown
+from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, StoreShown
 from cluster.errors import ClusterError, one_line
 from cluster.machine.clock_skew import format_skew
 from cluster.messages.hello import UPGRADE_ADVICE

@@ -6,7 +6,7 @@ import click
 
 from assent._client.wallet_list import list_wallets
 from assent.cli.call import Call, common
-from cluster.admin.replies import NodeWallet, WalletShown
+from cluster.admin.status_replies import NodeWallet, WalletShown
 from cluster.process.config import read_config
 
 __all__ = ["wallets"]

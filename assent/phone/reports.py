@@ -24,8 +24,9 @@ from cluster.errors import ClusterError, one_line
 from cluster.messages.codec import encode
 from cluster.messages.types import MAX_NOTE_CHARS
 from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
-from cluster.records.journal import FinalRecord, read
+from cluster.records.journal import FinalRecord
 from cluster.records.payments import Origin, PaymentRecord, Role
+from cluster.records.table import read
 from cluster.requests import wallet_payloads as payloads
 from cluster.requests.phone_requests import MAX_HISTORY
 from cluster.requests.wallet_payloads import MAX_LISTED, Failed, PaymentShown

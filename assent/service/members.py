@@ -23,8 +23,8 @@ from assent.service.events import ServiceTrouble
 from assent.service.retrying import Retry
 from cluster.admin.channel_replies import ChannelHealth
 from cluster.admin.member_replies import MemberChange, MembersShown
-from cluster.admin.replies import Alarm, NodeStatus
 from cluster.admin.resharing_replies import ResharingShown
+from cluster.admin.status_replies import Alarm, NodeStatus
 from cluster.errors import AuthenticationError, PeerError, StateError, one_line
 from cluster.keys.seed import Keys
 from cluster.process.control_socket import process_at

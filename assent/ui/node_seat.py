@@ -20,7 +20,7 @@ from cluster.admin.limit_verbs import EditLimits, GetLimits, ReviewPolicy
 from cluster.admin.member_requests import ListMembers
 from cluster.admin.pending import Approvals, ChangeShown, RequestShown
 from cluster.admin.refusals import ListRefusals, OwnView
-from cluster.admin.replies import CoordinatorStatus, NodeStatus
+from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
 from cluster.errors import AuthenticationError, ClusterError, StateError
 from cluster.messages.states import Stage
 from cluster.process.device_connection import now

@@ -16,9 +16,9 @@ from cluster.records.journal import (
     JudgedRecord,
     RequestRecord,
     SignedRecord,
-    read,
 )
 from cluster.records.log import Body, Record
+from cluster.records.table import read
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.payment_orders import MAGIC
 from cluster.requests.subject import Subject, parse_request

@@ -6,12 +6,7 @@ from collections import deque
 from collections.abc import Iterable
 
 from cluster.admin.facts import called, no_policy
-from cluster.admin.pending import (
-    InvoiceOrdered,
-    InvoicePaid,
-    Payment,
-    PolicyWeighed,
-)
+from cluster.admin.pending import InvoiceOrdered, InvoicePaid, Payment, PolicyWeighed
 from cluster.admin.policies import diff_facts, wallet_named, weighed
 from cluster.admin.replies import AddressShown, PolicyWords, Sentence, SignedHere, SignedSpends
 from cluster.admin.requests import DescribePolicy, GetAddress, ListSigned, WeighPolicy
@@ -19,8 +14,9 @@ from cluster.errors import StateError, UsageError
 from cluster.judge.profiles import Texts
 from cluster.messages.states import Stage
 from cluster.node.node import Node
-from cluster.records.journal import FinalRecord, SignedRecord, read
+from cluster.records.journal import FinalRecord, SignedRecord
 from cluster.records.log import Record
+from cluster.records.table import read
 from cluster.wallets.wallet import Wallet
 from taproot import RECEIVE, Network, Spend, WalletPath, payee_text
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from cluster.admin.channel_health import member_health
 from cluster.admin.channel_replies import MemberChannel, MemberOfChannels
 from cluster.admin.channel_requests import ApproveExit
-from cluster.admin.replies import Alarm
+from cluster.admin.status_replies import Alarm
 from cluster.channels.orders import NOT_READY
 from cluster.errors import StateError, UsageError
 from cluster.judge.judgement import Judge

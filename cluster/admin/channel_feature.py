@@ -7,7 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from cluster.admin.channel_requests import ApproveExit, ApproveHost
-from cluster.admin.replies import Alarm
+from cluster.admin.status_replies import Alarm
 from cluster.admin.verbs import Controlled, Proof, Result, Verb
 from cluster.errors import StateError, UsageError
 from cluster.machine.parts import Feature, Part

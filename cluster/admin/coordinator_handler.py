@@ -6,8 +6,9 @@ from cluster.admin.facts import called, complaints_shown
 from cluster.admin.member_files import board_copy
 from cluster.admin.member_requests import ExportMembers, ListMembers
 from cluster.admin.member_views import members_shown
-from cluster.admin.replies import BackupFile, CoordinatorStatus, CoordinatorWallets, NodeReach, WalletMade
+from cluster.admin.replies import BackupFile, CoordinatorWallets
 from cluster.admin.requests import GetBackup, GetCoordinatorStatus, ListCoordinatorWallets
+from cluster.admin.status_replies import CoordinatorStatus, NodeReach, WalletMade
 from cluster.admin.verbs import VerbTable, controlled, query, with_sections
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.coordinator.coordinator import Coordinator

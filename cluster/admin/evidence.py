@@ -7,9 +7,10 @@ from dataclasses import dataclass
 
 from msgspec.structs import asdict, replace
 
-from cluster.admin.replies import EvidenceFile, EvidenceList, EvidenceShown
+from cluster.admin.replies import EvidenceFile, EvidenceList
 from cluster.admin.request_fields import Json
 from cluster.admin.requests import GetEvidence
+from cluster.admin.status_replies import EvidenceShown
 from cluster.errors import StateError, UsageError
 from cluster.evidence.collecting import Archive, Caught
 from cluster.evidence.file import AnyEvidence, write_evidence
@@ -26,9 +27,10 @@ from cluster.members.history import History
 from cluster.messages.codec import encode, header_of, open_inner
 from cluster.messages.kinds import Kind, SignedMessage
 from cluster.records.heads import PeerDoubted
-from cluster.records.journal import ComplaintRecord, RequestRecord, read
+from cluster.records.journal import ComplaintRecord, RequestRecord
 from cluster.records.log import Record
 from cluster.records.oracles import ORACLE_CONFLICT, OracleConflict
+from cluster.records.table import read
 from cluster.roster.roster import Roster
 from cluster.wallets.backup import Backup
 from cluster.wallets.wallet import Wallet

@@ -5,7 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Protocol, TypeVar
 
-from cluster.admin.replies import AddressWindow, Complaint, GrantLeftHere, GrantShown
+from cluster.admin.replies import AddressWindow, GrantLeftHere, GrantShown
+from cluster.admin.status_replies import Complaint
 from cluster.errors import StateError, UsageError
 from cluster.requests.drills import DRILL_DUE_MS
 from cluster.roster.roster import Roster

@@ -7,13 +7,11 @@ from collections.abc import Iterator
 from msgspec.structs import asdict, replace
 
 from cluster.admin.facts import grant_facts, is_drill_due
-from cluster.admin.replies import (
+from cluster.admin.replies import BackupFile, GrantLeftHere, GrantShown
+from cluster.admin.status_replies import (
     Alarm,
-    BackupFile,
     ChainShown,
     FrozenEverywhere,
-    GrantLeftHere,
-    GrantShown,
     Heads,
     Hold,
     NodeWallet,

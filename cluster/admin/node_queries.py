@@ -8,15 +8,9 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import Struct
 
-from cluster.admin import replies, requests
+from cluster.admin import replies, requests, status_replies
 from cluster.admin.facts import called, complaints_shown
-from cluster.admin.node_facts import (
-    backup_file_of,
-    chain_shown,
-    grants_facts,
-    heads_facts,
-    wallet_of_node,
-)
+from cluster.admin.node_facts import backup_file_of, chain_shown, grants_facts, heads_facts, wallet_of_node
 from cluster.admin.pending import (
     ChangeList,
     CopyAwaited,
@@ -152,10 +146,10 @@ class NodeQueries:
             answered.add(islice(self._records(), answered.count, None), since_ms=now.wall_ms - WATCHED_MS)
         return answered
 
-    def _status(self, request: requests.GetStatus, now: Now) -> replies.NodeStatus:
+    def _status(self, request: requests.GetStatus, now: Now) -> status_replies.NodeStatus:
         node, roster, counts = self._node, self._node.roster, self._node.signing.tickets.counts()
         clocks = node.beats.clocks_apart(now)
-        status = replies.NodeStatus(
+        status = status_replies.NodeStatus(
             role="node",
             name=roster.name_of(node.me),
             network=roster.network,
@@ -181,7 +175,7 @@ class NodeQueries:
         )
         return with_sections(status, node, node.parts, now)
 
-    def _wallets(self, now: Now) -> list[replies.NodeWallet]:
+    def _wallets(self, now: Now) -> list[status_replies.NodeWallet]:
         return [wallet_of_node(self._node, self._judge, plan, now) for plan in self.keyed_plans()]
 
     def _backup(self, request: requests.GetBackup, now: Now) -> replies.BackupFile:

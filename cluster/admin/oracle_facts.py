@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterator
 
 from cluster.admin.oracle_replies import OracleShown, OracleView
-from cluster.admin.replies import Alarm
+from cluster.admin.status_replies import Alarm
 from cluster.machine.step import Now
 from cluster.node.node import Node
 from cluster.node.oracles.part import oracles_of

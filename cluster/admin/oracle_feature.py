@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.admin.replies import Alarm
+from cluster.admin.status_replies import Alarm
 from cluster.admin.verbs import Controlled
 from cluster.machine.parts import Part
 from cluster.machine.step import Now

@@ -9,12 +9,10 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from cluster.admin.facts import no_wallet
-from cluster.admin.pending import (
-    ChangeShown,
-    Difference,
-)
-from cluster.admin.replies import ChangeTexts, PayeeFiles, PolicyShown
+from cluster.admin.pending import ChangeShown, Difference
+from cluster.admin.replies import ChangeTexts, PayeeFiles
 from cluster.admin.requests import SetPolicy, SetShadow, Simulate
+from cluster.admin.status_replies import PolicyShown
 from cluster.errors import StateError, UsageError
 from cluster.judge.profiles import ProfileComparison, Texts, texts_of
 from cluster.messages.kinds import NO_ID

@@ -12,7 +12,7 @@ from typing import Any, ClassVar, Generic, Self, TypeVar, get_args, get_type_hin
 from msgspec import Struct, ValidationError, convert
 from msgspec.structs import asdict
 
-from cluster.admin import pending, replies, reports
+from cluster.admin import pending, replies, reports, status_replies
 from cluster.admin.request_fields import (
     Flag,
     Hex,
@@ -102,7 +102,7 @@ class ListEvidence(Request[replies.EvidenceList], frozen=True, tag="evidence"):
 # Coordinators.
 
 
-class GetCoordinatorStatus(Request[replies.CoordinatorStatus], frozen=True, tag="status"):
+class GetCoordinatorStatus(Request[status_replies.CoordinatorStatus], frozen=True, tag="status"):
     """Get a coordinator's status."""
 
 
@@ -113,7 +113,7 @@ class ListCoordinatorWallets(Request[replies.CoordinatorWallets], frozen=True, t
 # Nodes: status and wallets.
 
 
-class GetStatus(Request[replies.NodeStatus], frozen=True, tag="status"):
+class GetStatus(Request[status_replies.NodeStatus], frozen=True, tag="status"):
     """Get a node's status."""
 
 

@@ -10,9 +10,9 @@ from typing import Any, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from cluster.admin.replies import Alarm
 from cluster.admin.request_fields import Json
 from cluster.admin.requests import Request
+from cluster.admin.status_replies import Alarm
 from cluster.errors import UsageError
 from cluster.machine.parts import Feature, M, Parts
 from cluster.machine.step import Now, Step

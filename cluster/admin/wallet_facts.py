@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.admin.replies import WalletShown
+from cluster.admin.status_replies import WalletShown
 from cluster.messages.states import Stage
 from cluster.wallets.wallet import Wallet
 

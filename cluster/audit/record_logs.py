@@ -7,8 +7,8 @@ from dataclasses import dataclass, field
 from typing import TypeVar
 
 from cluster.records.clocks import BootRecord, RecoveredRecord
-from cluster.records.journal import read
 from cluster.records.log import GENESIS, Body, Head, Record, record_hash
+from cluster.records.table import read
 
 B = TypeVar("B", bound=Body)
 

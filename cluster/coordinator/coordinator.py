@@ -56,10 +56,10 @@ from cluster.messages.kinds import (
 from cluster.messages.members import WalletProof
 from cluster.messages.wallet_relay import WalletRelayReply
 from cluster.records.clocks import BootRecord
-from cluster.records.journal import read
 from cluster.records.log import Body, Head
 from cluster.records.past import RecordLog
 from cluster.records.standing import snapshot_of
+from cluster.records.table import read
 from cluster.roster.roster import Roster
 from cluster.wallets.scheme_table import SCHEMES
 

@@ -18,10 +18,10 @@ from cluster.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
 from cluster.messages.codec import Message
 from cluster.messages.kinds import Decision, SignedMessage
 from cluster.records.channels import HostPaymentRecord
-from cluster.records.journal import read
 from cluster.records.log import Body
 from cluster.records.past import RecordLog, ending_mark
 from cluster.records.snapshots import SnapshotRecord
+from cluster.records.table import read
 from cluster.wallets.wallet import Wallet
 
 

@@ -10,8 +10,9 @@ from cluster.members.board import later_roster
 from cluster.messages.codec import decode, open_inner
 from cluster.messages.kinds import ApproverReply, Kind
 from cluster.records.changes import ChangeAnswered
-from cluster.records.journal import ApproverReplyRecord, WalletRecord, read
+from cluster.records.journal import ApproverReplyRecord, WalletRecord
 from cluster.records.log import Body, Record
+from cluster.records.table import read
 from cluster.roster.roster import Roster
 from cluster.wallets.charter import Charter
 from cluster.wallets.origin import as_in

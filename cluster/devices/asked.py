@@ -12,8 +12,9 @@ from dataclasses import dataclass
 from cluster.machine.restoring import replaying
 from cluster.messages.codec import open_inner
 from cluster.messages.kinds import Kind, Request, SignedMessage, SignerPart
-from cluster.records.journal import ClosedRecord, CosigningRecord, FinalRecord, RequestRecord, read
+from cluster.records.journal import ClosedRecord, CosigningRecord, FinalRecord, RequestRecord
 from cluster.records.log import Body, Record
+from cluster.records.table import read
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import Signed, Subject, read_once
 from cluster.wallets.wallet import Wallet

@@ -9,7 +9,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Unpack
 
-from cluster.devices.activity import ActivitySearch
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import (
     ENDED,
@@ -22,15 +21,9 @@ from cluster.devices.client_views import (
 )
 from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.closing import Closing
-from cluster.devices.device import REPEAT_MS, Device, Enrolled
+from cluster.devices.device import REPEAT_MS, Enrolled
 from cluster.devices.dry_run import DryRunVerdicts
-from cluster.devices.exchanges import Exchange, Exchanges
-from cluster.devices.host_call import HostCall
-from cluster.devices.host_news import HostNews
-from cluster.devices.service_call import ServiceCall
-from cluster.devices.swap_search import SwapSearch
-from cluster.devices.wallet_search import WalletSearch
-from cluster.machine.courier import Courier
+from cluster.devices.inquiries import InquiringDevice
 from cluster.machine.step import Now, Outgoing, Step
 from cluster.machine.turn import Topic, Turn
 from cluster.messages.activity import Activity
@@ -55,12 +48,11 @@ from cluster.messages.kinds import (
     Status,
     WalletShown,
 )
-from cluster.messages.offline import BundleAsk, BundleReply
+from cluster.messages.offline import BundleReply
 from cluster.messages.statements import read_beat
 from cluster.messages.states import StatusState
 from cluster.messages.swaps import SwapsRelay
 from cluster.messages.wallet_relay import WalletRelayReply
-from cluster.records.channels import HostNamed
 from cluster.records.drills import DrillPassed
 from cluster.records.journal import (
     CharterRecord,
@@ -89,7 +81,7 @@ _REPLY_KINDS = frozenset({
 """The replies that name what they answer by their request id. Every process of a client receives all of them."""
 
 
-class Client(Device):
+class Client(InquiringDevice):
     """A client of one cluster. It uses one coordinator at a time, and resends the same request after a failover."""
 
     FAILOVER_CODES = frozenset({"final-invalid", "parts-invalid", "keygen-acks", "status-verdict"})
@@ -103,12 +95,6 @@ class Client(Device):
         self.drills: dict[bytes, DrillView] = {}
         self.trials: dict[bytes, DryRunVerdicts] = {}
         self.cluster = ClusterView()
-        self.courier = Courier()
-        self.search: WalletSearch | None = None
-        self.host_news: HostNews | None = None
-        self._swaps: SwapSearch | None = None
-        self._call: ServiceCall | None = None
-        self._exchanges = Exchanges(self._greetings)
         self._follow_shares()
 
     def start(self, now: Now, entropy: bytes) -> Step:
@@ -218,33 +204,6 @@ class Client(Device):
         trial = self.trials[subject.request_id] = DryRunVerdicts(subject)
         return trial, self._said(turn)
 
-    def look_for_wallets(self, now: Now, entropy: bytes) -> tuple[WalletSearch, Step]:
-        """Ask every coordinator for the cluster's wallets. The returned `WalletSearch` collects the replies."""
-        turn = self._turn(now, entropy)
-        self.search = WalletSearch(self.board, turn.random(), self._turning.all)
-        self.search.ask(turn)
-        return self.search, self._said(turn)
-
-    def look_for_swaps(self, wallet: Wallet, now: Now, entropy: bytes) -> tuple[SwapSearch, Step]:
-        """Ask every node, through every coordinator, for the Lightning swaps of a wallet."""
-        turn = self._turn(now, entropy)
-        self._swaps = SwapSearch(wallet, turn.random())
-        self._swaps.ask(self._turning.all, turn)
-        return self._swaps, self._said(turn)
-
-    def call_service(self, request: bytes, now: Now, entropy: bytes) -> tuple[ServiceCall, Step]:
-        """Send a signed request to the wallet service beside each coordinator. The returned call has the replies."""
-        turn = self._turn(now, entropy)
-        self._call = ServiceCall(turn.random(), request, self._turning.all)
-        self._call.ask(turn)
-        return self._call, self._said(turn)
-
-    def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
-        """Ask a coordinator to export a file for an air-gapped signer, or import its reply. See `self.courier`."""
-        turn = self._turn(now, entropy)
-        self.courier.ask(ask, self._turning.all, turn)
-        return self._said(turn)
-
     def give_up(self, subject: bytes, now: Now, entropy: bytes) -> Step:
         """Record that a request or proposed wallet failed, so that it is not resumed."""
         turn = self._turn(now, entropy)
@@ -274,32 +233,6 @@ class Client(Device):
         """Ask every coordinator to close requests whose closing is already stored. `Closing` tracks the receipts."""
         turn = self._turn(now, entropy)
         return self._begin_closing(wallet_id, request_ids, turn), self._said(turn)
-
-    def look_at_activity(self, wallet_id: bytes, now: Now, entropy: bytes) -> tuple[ActivitySearch, Step]:
-        """Ask every coordinator for the other clients' requests. The returned search collects the replies."""
-        turn = self._turn(now, entropy)
-        search = ActivitySearch(wallet_id, turn.random(), self._turning.all)
-        self._begin(search, turn)
-        return search, self._said(turn)
-
-    def call_host(self, call: HostCall, now: Now, entropy: bytes) -> Step:
-        """Send a request about a channel wallet, and repeat it until `call` has its replies or is ended."""
-        turn = self._turn(now, entropy)
-        self._begin(call, turn)
-        return self._said(turn)
-
-    def note_host(self, wallet_id: bytes, since_ms: int, host: bytes, now: Now, entropy: bytes) -> Step:
-        """Record a verified change of a channel wallet's host."""
-        turn = self._turn(now, entropy)
-        turn.store(HostNamed(now.wall_ms, since_ms, host), wallet_id)
-        return self._said(turn)
-
-    def ask_host_news(self, now: Now, entropy: bytes) -> Step:
-        """Ask for the verdicts that `host_news` follows, without waiting for the next repeat."""
-        turn = self._turn(now, entropy)
-        if self.host_news is not None:
-            self.host_news.ask(turn)
-        return self._said(turn)
 
     def write_order(
         self, read: Subject, host: bytes, life_ms: int, now: Now, entropy: bytes
@@ -340,10 +273,6 @@ class Client(Device):
         self._begin(closing, turn)
         return closing
 
-    def _begin(self, exchange: Exchange, turn: Turn) -> None:
-        for coordinator in self._exchanges.begin(exchange, turn):
-            self._greet(turn, coordinator)
-
     def _stalls(self) -> bool:
         """Return True if any request or drill (test signature) is open, so that a failover might help.
 
@@ -364,16 +293,7 @@ class Client(Device):
     def _repeat(self, turn: Turn) -> list[Outgoing]:
         """Poll the coordinator about open requests. Return the messages that it has not confirmed, for resending."""
         wall_ms = turn.now.wall_ms
-        if self.search is not None:
-            self.search.ask(turn)
-        if self._swaps is not None:
-            self._swaps.ask(self._turning.all, turn)
-        if self._call is not None:
-            self._call.ask(turn)
-        if self.host_news is not None:
-            self.host_news.ask(turn)
-        for coordinator in self._exchanges.repeat(turn):
-            self._greet(turn, coordinator)
+        self._repeat_inquiries(turn)
         unheard: list[SignedMessage] = []
         asked = []
         for request_id, view in self.signing.items():
@@ -445,11 +365,8 @@ class Client(Device):
 
     def _has_asked(self, request_id: bytes) -> bool:
         """Return True if a reply with this request id is meant for this process."""
-        questions = (
-            search.question for search in (self.search, self._swaps, self._call) if search is not None
-        )
         tables = (self.signing, self.keygen, self.drills, self.trials)
-        return request_id in {NO_ID, *questions} or any(request_id in table for table in tables)
+        return request_id in {NO_ID, *self._questions()} or any(request_id in table for table in tables)
 
     def _receive(self, view: SigningView, reply: Status | PartlySigned | Final, turn: Turn) -> None:
         """Handle a coordinator's reply about a request. Signatures are verified, and stored only once."""

@@ -22,11 +22,11 @@ from cluster.records.journal import (
     WalletComplete,
     WalletCreationTime,
     WalletRecord,
-    read,
 )
 from cluster.records.log import Body, Record
 from cluster.records.members import LaneRecord
 from cluster.records.moves import MoveRecord
+from cluster.records.table import read
 from cluster.roster.roster import Roster, digest
 from cluster.wallets.channel_wallet import meant
 from cluster.wallets.charter import Charter

@@ -8,8 +8,9 @@ from collections.abc import Callable, Iterable, Sequence
 from cluster.devices.client_wallets import ClientWallets, full_name
 from cluster.members.board import Board
 from cluster.records.held import WalletHeld
-from cluster.records.journal import CopyConfirmed, UsedRecord, WalletComplete, note
+from cluster.records.journal import CopyConfirmed, UsedRecord, WalletComplete
 from cluster.records.log import Body, Record
+from cluster.records.table import note
 from cluster.wallets.backup import Backup, BackupError, every_wallet
 from cluster.wallets.wallet import Wallet
 

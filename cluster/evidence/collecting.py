@@ -17,9 +17,9 @@ from cluster.members.statements import Proposal, Vote, read_statement, statement
 from cluster.messages.codec import encode
 from cluster.messages.kinds import NO_ID
 from cluster.messages.members import Link
-from cluster.records.journal import read
 from cluster.records.log import Record
 from cluster.records.members import LinkRecord, StatementRecord
+from cluster.records.table import read
 from cluster.roster.roster import Roster
 
 

@@ -7,8 +7,8 @@ from typing import Any, Generic, TypeVar
 
 from cluster.host.context import Context
 from cluster.records.channels import ChannelItemRecord
-from cluster.records.journal import read
 from cluster.records.past import channel_item_mark
+from cluster.records.table import read
 from lightning.values import decode, encode
 
 _T = TypeVar("_T")

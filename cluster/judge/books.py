@@ -14,10 +14,11 @@ from functools import reduce
 from msgspec import structs
 
 from cluster.records.clocks import SpendsMoved
-from cluster.records.journal import SignedRecord, read
+from cluster.records.journal import SignedRecord
 from cluster.records.log import Body
 from cluster.records.past import RecordLog, coin_mark, payee_mark
 from cluster.records.sources import UnrequestedSpend
+from cluster.records.table import read
 from cluster.roster.roster import Holders
 from policy.budget.book import Book
 from policy.budget.bookings import Booking

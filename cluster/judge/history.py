@@ -17,15 +17,9 @@ from cluster.machine.step import Now
 from cluster.messages.codec import Message, open_inner
 from cluster.messages.kinds import Kind
 from cluster.records.channel_payments import PaymentBooked, PaymentsEnded
-from cluster.records.journal import (
-    FrozenRecord,
-    JudgedRecord,
-    RequestRecord,
-    SignedRecord,
-    ThawedRecord,
-    read,
-)
+from cluster.records.journal import FrozenRecord, JudgedRecord, RequestRecord, SignedRecord, ThawedRecord
 from cluster.records.log import Record
+from cluster.records.table import read
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.subject import parse_request
 from cluster.wallets.wallet import Wallet

@@ -14,11 +14,11 @@ from dataclasses import dataclass, field
 from msgspec.structs import astuple, replace
 
 from cluster.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
-from cluster.records.journal import read
 from cluster.records.log import Body
 from cluster.records.members import Suspended
 from cluster.records.past import RecordLog, hash_mark, intent_mark, paid_mark, rollups_mark
 from cluster.records.snapshots import SnapshotRecord
+from cluster.records.table import read
 from cluster.requests.subject import Subject
 from policy.budget.tally import MINUTE_MS, Paid, Tally, rolled_up
 from policy.judging.facts import Facts

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.records.journal import read
 from cluster.records.log import Body
 from cluster.records.past import RecordLog, invoice_mark, swaps_mark
 from cluster.records.snapshots import SnapshotRecord
 from cluster.records.swaps import SwapLocked, SwapRecord
+from cluster.records.table import read
 from policy.judging.facts import Facts
 from policy.judging.swapping import ended_swaps
 from taproot import OutPoint, Spend

@@ -8,9 +8,9 @@ from typing import NamedTuple, Protocol
 from cluster.machine.step import ApprovalPrompt, Notice, Now, Outgoing, Step
 from cluster.messages.codec import Message, MessageSigner
 from cluster.messages.kinds import NO_ID, Body, Kind, SignedMessage
-from cluster.records.journal import note
 from cluster.records.log import NO_WALLET, Head, Record
 from cluster.records.log import Body as Entry
+from cluster.records.table import note
 from curve import tagged_hash
 
 MESSAGE_LIFE_MS = 60_000

@@ -28,9 +28,10 @@ from cluster.members.statements import (
 from cluster.messages.codec import decode, encode
 from cluster.messages.members import Statement
 from cluster.records.held import WalletHeld
-from cluster.records.journal import CharterRecord, RosterRecord, WalletRecord, read
+from cluster.records.journal import CharterRecord, RosterRecord, WalletRecord
 from cluster.records.log import Body, Record
 from cluster.records.members import LinkRecord, SharesKept, StatementRecord
+from cluster.records.table import read
 from cluster.roster.roster import Roster, RosterError, digest
 from cluster.wallets.charter import Charter
 from cluster.wallets.origin import Origin

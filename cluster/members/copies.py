@@ -18,9 +18,10 @@ from cluster.members.statements import NodeEdits
 from cluster.messages.codec import encode
 from cluster.messages.kinds import NO_ID
 from cluster.messages.members import Link
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import RosterRecord
 from cluster.records.log import Record
 from cluster.records.members import LinkRecord
+from cluster.records.table import note
 from cluster.roster.roster import LaterRoster, Reachable, Roster, RosterError, digest
 from cluster.wallets.backup import Backup, BackupError, Sharing, decode_backup, validate_backup
 from cluster.wallets.charter import Charter

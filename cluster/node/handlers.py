@@ -41,13 +41,14 @@ from cluster.records.changes import ChangeListsProposed
 from cluster.records.channel_payments import PaymentRecord
 from cluster.records.clocks import ClockRecord
 from cluster.records.heads import PeerHeads
-from cluster.records.journal import ComplaintRecord, PolicyListsRecord, SignedRecord, WalletRecord, read
+from cluster.records.journal import ComplaintRecord, PolicyListsRecord, SignedRecord, WalletRecord
 from cluster.records.log import NO_ANCHOR, Anchored, Head
 from cluster.records.log import Body as Entry
 from cluster.records.past import RecordLog
 from cluster.records.snapshots import SnapshotRecord
 from cluster.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
 from cluster.records.swaps import SwapLocked, SwapRecord
+from cluster.records.table import read
 from cluster.roster.roster import Roster
 from cluster.wallets.channel_wallet import Fitness
 from cluster.wallets.scheme_table import SCHEMES

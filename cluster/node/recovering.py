@@ -11,8 +11,9 @@ from cluster.members.effective import effective_roster
 from cluster.messages.kinds import NO_ID
 from cluster.node.vault import Vault
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import CopyConfirmed, WalletComplete, WalletRecord, note
+from cluster.records.journal import CopyConfirmed, WalletComplete, WalletRecord
 from cluster.records.log import Body, Record
+from cluster.records.table import note
 from cluster.roster.roster import NodeEntry
 from cluster.wallets.backup import Backup, BackupError, every_wallet
 from cluster.wallets.origin import as_in

@@ -46,11 +46,11 @@ from cluster.records.journal import (
     SignedRecord,
     UnlockedAnswerRecord,
     WaitRecord,
-    read,
 )
 from cluster.records.log import Body
 from cluster.records.past import RecordLog, coin_mark, request_mark, spend_mark, transfer_mark, transfer_of
 from cluster.records.snapshots import SnapshotRecord
+from cluster.records.table import read
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.payment_orders import carries_order
 from cluster.requests.request_store import FAILED_WINDOW_MS, RequestStore

@@ -14,8 +14,9 @@ from cluster.node.oracles.stated_facts import stated_facts
 from cluster.oracles.bundled import answers_in
 from cluster.oracles.freshness import tip_fault
 from cluster.oracles.statements import agreement, is_authentic
-from cluster.records.journal import SignedRecord, read
+from cluster.records.journal import SignedRecord
 from cluster.records.past import RecordLog
+from cluster.records.table import read
 from cluster.requests.subject import Subject
 from policy.budget.book import Book
 from policy.budget.bookings import Booking

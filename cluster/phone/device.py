@@ -14,7 +14,8 @@ from cluster.keys.sealed import NONCE_BYTES, seal_with_key, unseal_with_key
 from cluster.keys.seed import Seed
 from cluster.messages.codec import decode, encode
 from cluster.phone.host import Journal, PhoneHost
-from cluster.records.journal import RosterRecord, read
+from cluster.records.journal import RosterRecord
+from cluster.records.table import read
 from cluster.roster.public_part import write_public_part
 from cluster.roster.roster import Name, NameOrNone, Roster
 from curve import tagged_hash

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct, to_builtins
 
-from cluster.admin.replies import FrozenEverywhere, Receipt
+from cluster.admin.status_replies import FrozenEverywhere, Receipt
 from cluster.devices.person import Person
 from cluster.devices.person_freezes import FreezeView
 from cluster.messages.codec import decode, encode

@@ -10,8 +10,9 @@ from cluster.admin.draft_facts import MAX_PAYEES
 from cluster.messages.codec import decode, encode
 from cluster.messages.types import Bytes32
 from cluster.phone.host import Journal
-from cluster.records.journal import SignedRecord, read
+from cluster.records.journal import SignedRecord
 from cluster.records.swaps import SwapLocked
+from cluster.records.table import read
 from taproot import Spend, SpendOutput
 
 __all__ = ["OwnPayments"]

@@ -33,8 +33,9 @@ from cluster.keys.sealed import NONCE_BYTES
 from cluster.messages.codec import decode, encode
 from cluster.phone.device import ADMISSION, stored_roster
 from cluster.phone.host import Journal, PhoneHost
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import RosterRecord
 from cluster.records.log import NO_WALLET, Record
+from cluster.records.table import note
 from cluster.settings.files import profile_of_text, profile_of_texts
 
 __all__ = [

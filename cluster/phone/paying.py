@@ -24,8 +24,9 @@ from cluster.phone.node import PhoneNode
 from cluster.phone.own_approvals import OwnApprovals
 from cluster.phone.own_requests import OwnRequests
 from cluster.phone.person import PhonePerson
-from cluster.records.journal import RequestRecord, read
+from cluster.records.journal import RequestRecord
 from cluster.records.log import Record
+from cluster.records.table import read
 from cluster.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.requests.phone_requests import Wanted, Wish
 from cluster.requests.psbt_id import psbt_id

@@ -7,13 +7,7 @@ from contextlib import suppress
 from cluster.errors import ConfigError
 from cluster.judge.profiles import Profiles, Texts
 from cluster.keys.seed import Seed
-from cluster.members.copies import (
-    history_of,
-    open_backup,
-    removed_error,
-    roster_records,
-    verified_history,
-)
+from cluster.members.copies import history_of, open_backup, removed_error, roster_records, verified_history
 from cluster.members.effective import effective_roster
 from cluster.messages.codec import decode
 from cluster.messages.kinds import NO_ID
@@ -22,8 +16,9 @@ from cluster.phone.backup import Papers
 from cluster.phone.device import DEVICE_VERSION, DeviceRecord, sealed
 from cluster.phone.host import PhoneHost
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import UsedRecord, note
+from cluster.records.journal import UsedRecord
 from cluster.records.log import Record
+from cluster.records.table import note
 from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.backup import BackupError

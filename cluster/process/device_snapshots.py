@@ -13,7 +13,6 @@ from cluster.records.journal import (
     CosigningRecord,
     FinalRecord,
     RequestRecord,
-    note,
 )
 from cluster.records.log import Body
 from cluster.records.payments import (
@@ -29,6 +28,7 @@ from cluster.records.payments import (
 )
 from cluster.records.snapshots import EVERY, SnapshotRecord
 from cluster.records.standing import Needs, snapshot_of
+from cluster.records.table import note
 from cluster.storage.store import Store
 
 LATER_EVERY = 50

@@ -19,9 +19,10 @@ from cluster.messages.codec import encode
 from cluster.messages.kinds import NO_ID
 from cluster.process.config import Config, read_config
 from cluster.process.control_socket import process_at
-from cluster.records.journal import PolicyRecord, note, read
+from cluster.records.journal import PolicyRecord
 from cluster.records.log import NO_WALLET, Body, Head, Record
 from cluster.records.snapshots import EVERY
+from cluster.records.table import note, read
 from cluster.roster.public_part import PublicPart, own_entry, read_public_part
 from cluster.roster.roster import CoordinatorEntry, Roster, RosterError, check_roster, digest
 from cluster.storage.datadir import DataDir, DataDirLock

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
-from cluster.records.journal import read
 from cluster.records.log import Head, Record
 from cluster.records.past import Placed, marks_of
 from cluster.records.snapshots import SnapshotRecord, unpacked
+from cluster.records.table import read
 
 
 class MemoryLog:

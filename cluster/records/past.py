@@ -20,10 +20,10 @@ from cluster.records.journal import (
     JudgedRecord,
     RequestRecord,
     SignedRecord,
-    read,
 )
 from cluster.records.log import Body, Head, Record
 from cluster.records.swaps import SwapLocked, SwapRecord
+from cluster.records.table import read
 from curve import tagged_hash
 from taproot import PsbtRefused
 from taproot.framing import transfer_id_in

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 
-from cluster.records.journal import AddressRecord, FinalRecord, RequestRecord, SignedRecord, UsedRecord, read
+from cluster.records.journal import AddressRecord, FinalRecord, RequestRecord, SignedRecord, UsedRecord
 from cluster.records.log import Body, Head, Record
 from cluster.records.past import Placed
 from cluster.records.snapshots import SnapshotRecord, digest_of, packed
+from cluster.records.table import read
 
 NONE_ENDED: Mapping[str, int] = {}
 """The default `ended` argument of `snapshot_of`, for a machine that does not count ended requests."""

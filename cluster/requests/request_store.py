@@ -15,10 +15,10 @@ from typing import Generic, Protocol, TypeVar
 
 from cluster.messages.kinds import SignedMessage
 from cluster.messages.states import StatusState
-from cluster.records.journal import read
 from cluster.records.log import Body
 from cluster.records.past import RecordLog, request_mark
 from cluster.records.snapshots import SnapshotRecord
+from cluster.records.table import read
 from cluster.requests.subject import Subject
 from cluster.wallets.charter import Charter
 

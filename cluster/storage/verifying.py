@@ -11,9 +11,9 @@ from msgspec import Struct
 
 from cluster.errors import StateError
 from cluster.messages.tails import UnknownField
-from cluster.records.journal import read
 from cluster.records.log import GENESIS, Head, Record, record_hash
 from cluster.records.snapshots import SnapshotRecord, digest_of, unpacked
+from cluster.records.table import read
 
 Row = tuple[int, bytes, str, bytes, bytes, bytes]
 """A database row: height, wallet id, kind, body, the previous record's hash, and this record's hash."""

@@ -32,8 +32,8 @@ from assent._client.psbt_text import decode_psbt
 from cluster.errors import StateError, WrongPassphrase
 from cluster.keys import sealed
 from cluster.messages.codec import SIGNATURE_DOMAIN, BadMessage, encode, open_message
-from cluster.records.journal import read
 from cluster.records.log import Head, Record
+from cluster.records.table import read
 from cluster.roster.file import read_roster_file, write_roster_file
 from cluster.roster.public_part import read_public_part
 from cluster.roster.roster import RosterError

@@ -30,9 +30,9 @@ from cluster.records.journal import (
     RequestRecord,
     SignedRecord,
     WalletComplete,
-    read,
 )
 from cluster.records.log import Body
+from cluster.records.table import read
 from cluster.roster.public_part import read_public_part
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store

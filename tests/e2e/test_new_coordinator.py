@@ -16,7 +16,8 @@ from worlds.waiting import eventually
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.messages.codec import open_inner
 from cluster.messages.kinds import Kind
-from cluster.records.journal import RequestRecord, read
+from cluster.records.journal import RequestRecord
+from cluster.records.table import read
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store
 

@@ -13,8 +13,9 @@ from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.records.journal import ComplaintRecord, note
+from cluster.records.journal import ComplaintRecord
 from cluster.records.snapshots import EVERY
+from cluster.records.table import note
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store
 

@@ -12,7 +12,9 @@ from assent._client.addresses import new_address
 from assent._client.records import wallet_of, wallets_of_client
 from cluster.messages.codec import encode
 from cluster.process.party import opened
-from cluster.records.journal import RosterRecord, WalletComplete, WalletHeld, note
+from cluster.records.held import WalletHeld
+from cluster.records.journal import RosterRecord, WalletComplete
+from cluster.records.table import note
 from cluster.roster.roster import ClientEntry
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store

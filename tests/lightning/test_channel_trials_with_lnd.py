@@ -11,7 +11,7 @@ from worlds.lnd import Lnd, LndError
 from assent.demo.local_cluster import COORDINATOR, NETWORK
 from cluster.host.records import HostRecords
 from cluster.records.channels import ChannelHostRecord
-from cluster.records.journal import read
+from cluster.records.table import read
 from cluster.storage.datadir import DataDir
 from cluster.storage.store import Store
 

@@ -30,8 +30,8 @@ from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import NoQuorum
 from cluster.messages.codec import encode
 from cluster.node.owner_commands import Answer
-from cluster.records.journal import read
 from cluster.records.payments import PaymentKind
+from cluster.records.table import read
 from cluster.records.tokens import Scope
 from cluster.requests.request_store import Quota
 from cluster.walletdb.sqlite_file import SqliteFile

@@ -19,7 +19,8 @@ from cluster.phone.recovering import again
 from cluster.phone.vault import locked
 from cluster.phone.wallet_acts import Draft
 from cluster.process.party import unseal_seed
-from cluster.records.journal import WalletRecord, note, read
+from cluster.records.journal import WalletRecord
+from cluster.records.table import note, read
 from taproot import Network, address_to_script
 
 

@@ -14,9 +14,10 @@ from payments.coordinator import Coordinator
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payments.results import PaymentInfo
 from chain.source import ChainTx
-from cluster.records.journal import FinalRecord, read
+from cluster.records.journal import FinalRecord
 from cluster.records.log import Body, Record
 from cluster.records.payments import AttemptRecord, Origin, PaymentKind, PaymentRecord, Role, StopRecord
+from cluster.records.table import read
 from cluster.requests.subject import Subject
 from taproot import OutPoint
 

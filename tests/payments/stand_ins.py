@@ -20,8 +20,9 @@ from chain.source import ChainTx
 from cluster.messages.codec import encode
 from cluster.process.config import Config
 from cluster.records.held import WalletHeld
-from cluster.records.journal import WalletComplete, note
+from cluster.records.journal import WalletComplete
 from cluster.records.log import Head, Record
+from cluster.records.table import note
 from cluster.requests.subject import Signed, Subject
 from cluster.storage.datadir import DataDir
 from cluster.walletdb.database import WalletDb

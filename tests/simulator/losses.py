@@ -28,10 +28,9 @@ from cluster.records.journal import (
     UsedRecord,
     WalletComplete,
     WalletRecord,
-    note,
-    read,
 )
 from cluster.records.log import Head, Record
+from cluster.records.table import note, read
 from cluster.wallets.wallet import Wallet, known_keys
 
 HEARD_MS = 11_000

@@ -18,8 +18,9 @@ from worlds.world import TestIdentity
 from cluster.members.history import id_of
 from cluster.members.statements import Edits, Member, statement_id
 from cluster.node.owner_commands import MembersAnswered, MembersProposed, NothingToAnswer, Suspend
-from cluster.records.journal import SignedRecord, read
+from cluster.records.journal import SignedRecord
 from cluster.records.members import LinkRecord, LinkSigned, Resumed, Suspended
+from cluster.records.table import read
 from curve import tagged_hash
 
 FIRST_SEED = 100_001

@@ -22,9 +22,10 @@ from cluster.machine.step import Now, Outgoing, Step
 from cluster.messages.codec import encode
 from cluster.node.node import Node
 from cluster.node.owner_commands import PolicyProposed
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import RosterRecord
 from cluster.records.log import NO_WALLET, Head, Record
 from cluster.records.past import RecordLog
+from cluster.records.table import note
 from cluster.settings.files import profile_of_texts
 from cluster.storage.anchor import Anchor
 from cluster.storage.archive import Archive

@@ -13,7 +13,7 @@ from msgspec import Struct, inspect
 
 from assent._client.verdicts import NodeVerdict
 from cluster.messages import kinds, tails
-from cluster.records import journal
+from cluster.records import table
 
 PACKAGES = ("assent", "chain", "cluster", "lightning", "policy", "taproot")
 SCHEMA = re.compile(
@@ -24,7 +24,7 @@ SCHEMA = re.compile(
 def formats():
     """List the fields of every message, record, tail and strictly decoded struct, and every SQLite schema."""
     bodies = {f"letter {int(kind)} {kind.name}": rule.body for kind, rule in kinds.KINDS.items()}
-    bodies |= {f"record {kind}": body for kind, body in journal.all_kinds().items()}
+    bodies |= {f"record {kind}": body for kind, body in table.all_kinds().items()}
     bodies["column payment_attempt.verdicts"] = NodeVerdict
     lines = [f"{name}: {shape_of(body)}" for name, body in bodies.items()]
     sources = {module: file.read_text(encoding="utf-8") for module, file in _modules().items()}

@@ -20,8 +20,9 @@ from cluster.offline.judge import OfflineJudge
 from cluster.offline.members import follow_links
 from cluster.offline.round_trip import OfflineRun, RunContext, VerifiedBundle
 from cluster.process.loading_node import NODE_FEATURES
-from cluster.records.journal import SignedRecord, note, read
+from cluster.records.journal import SignedRecord
 from cluster.records.listed import MemoryLog
+from cluster.records.table import note, read
 from cluster.requests.subject import request_number
 from cluster.roster.roster import digest
 from cluster.settings.files import profile_of_texts

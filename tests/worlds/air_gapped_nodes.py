@@ -12,7 +12,7 @@ from cluster.members.exchange import accept, everything
 from cluster.members.nodes import Exit
 from cluster.messages.offline import Outcome
 from cluster.offline.members import answer_without_bundle
-from cluster.records.journal import note
+from cluster.records.table import note
 
 SPARE = "node2"
 POLICY = OPEN

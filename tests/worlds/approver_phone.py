@@ -11,7 +11,8 @@ from assent.demo.local_cluster import NETWORK, LocalCluster
 from cluster.messages.codec import encode
 from cluster.phone.device import DEVICE_VERSION, DeviceRecord, keep_device, sealed
 from cluster.process.party import opened, unseal_seed
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import RosterRecord
+from cluster.records.table import note
 from cluster.storage.datadir import DataDir
 
 SECRET = b"f" * 32

@@ -17,7 +17,7 @@ from cluster.messages.codec import open_inner
 from cluster.messages.kinds import Kind, Nonces, OrderEntry, Request, SignedMessage, Verdict
 from cluster.node.owner_commands import ClockConfirmed, Freeze, GrantGiven
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import note
+from cluster.records.table import note
 from cluster.requests.subject import Subject
 from taproot import Payment, WalletPath
 

@@ -7,8 +7,9 @@ from worlds.world import World
 from cluster.audit import ChainFile, Report, Row, Run, SpokenFile, audit
 from cluster.messages.codec import encode
 from cluster.messages.transcripts import Frame, Transcript
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import RosterRecord
 from cluster.records.log import Head, Record, record_hash
+from cluster.records.table import note
 from cluster.settings.files import profile_of_texts
 
 

@@ -22,9 +22,9 @@ from cluster.members.nodes import Exit
 from cluster.node.owner_commands import Answer, Suspend
 from cluster.offline.members import ask_about_changes, without_bundle
 from cluster.phone.vault import AskingJudge
-from cluster.records.journal import note
 from cluster.records.log import Anchored
 from cluster.records.members import LinkRecord
+from cluster.records.table import note
 from cluster.requests.subject import request_number
 from cluster.settings.files import profile_of_texts
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt

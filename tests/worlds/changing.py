@@ -13,8 +13,9 @@ from cluster.messages.kinds import Body as MessageBody
 from cluster.node.own_changes import Pending
 from cluster.node.owner_commands import Answer, ClockConfirmed
 from cluster.node.peer_changes import PeerChange
-from cluster.records.journal import ComplaintRecord, read
+from cluster.records.journal import ComplaintRecord
 from cluster.records.log import NO_WALLET, Body
+from cluster.records.table import read
 from policy.budget.elapsed import Moment
 
 HOUR_MS = 3_600_000

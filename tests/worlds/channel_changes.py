@@ -24,7 +24,7 @@ from cluster.messages.channels import ChannelPayload
 from cluster.messages.kinds import Kind
 from cluster.node.channels.part import channels_of
 from cluster.node.channels.secrets import ChannelSecrets
-from cluster.records.journal import note
+from cluster.records.table import note
 from curve import SecretScalar
 from frost.locks import unlock
 from lightning.book import Purpose

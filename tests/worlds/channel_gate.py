@@ -21,8 +21,8 @@ from cluster.messages.kinds import NO_ID, Decision, Kind, OrderEntry
 from cluster.messages.kinds import Request as Spending
 from cluster.node.channels.part import channels_of
 from cluster.node.owner_commands import Answer
-from cluster.records.journal import note
 from cluster.records.log import Anchored
+from cluster.records.table import note
 from cluster.requests.subject import Signed, describe
 from cluster.wallets.channel_wallet import spec_for_channels
 from cluster.wallets.scheme import Signer

@@ -25,8 +25,8 @@ from cluster.messages.codec import encode as encode_roster
 from cluster.messages.kinds import Kind
 from cluster.node.channels.backups import notes_record, restored_notes
 from cluster.node.recovering import recovery_records
-from cluster.records.journal import note
 from cluster.records.log import Anchored
+from cluster.records.table import note
 from cluster.wallets.backup_channels import channels_in
 from curve import SecretScalar, tagged_hash
 from lightning.node_key import NodeKey

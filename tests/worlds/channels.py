@@ -40,7 +40,7 @@ from cluster.messages.kinds import NO_ID, Kind
 from cluster.messages.kinds import Request as Spending
 from cluster.node.channels.part import channels_of
 from cluster.records.channels import ChannelHostRecord
-from cluster.records.journal import read
+from cluster.records.table import read
 from cluster.requests.payment_orders import PaymentOrder, write_order
 from cluster.requests.subject import describe
 from curve import SecretScalar, schnorr_verify

@@ -12,7 +12,8 @@ from cluster.devices.client_views import SigningView
 from cluster.members.nodes import Exit
 from cluster.members.statements import NodeEdits
 from cluster.messages.kinds import Kind
-from cluster.records.journal import ComplaintRecord, SignedRecord, read
+from cluster.records.journal import ComplaintRecord, SignedRecord
+from cluster.records.table import read
 
 LIFE_MS = 7 * 86_400_000
 DELAY_MS = 49 * 3_600_000

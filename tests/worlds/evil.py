@@ -23,7 +23,8 @@ from cluster.messages.kinds import (
     SignedMessage,
 )
 from cluster.node.owner_commands import Answer
-from cluster.records.journal import SignedRecord, read
+from cluster.records.journal import SignedRecord
+from cluster.records.table import read
 from cluster.roster.roster import digest
 from cluster.wallets.charter import Charter
 

@@ -17,9 +17,10 @@ from cluster.members.share_chain import ShareChain
 from cluster.messages.codec import encode
 from cluster.node.node import Node
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import ComplaintRecord, RosterRecord, note, read
+from cluster.records.journal import ComplaintRecord, RosterRecord
 from cluster.records.log import Anchored, Record
 from cluster.records.members import NodeJoined
+from cluster.records.table import note, read
 from cluster.wallets.origin import origin_of
 from cluster.wallets.wallet import Wallet
 from frost import KeyShare

@@ -25,8 +25,9 @@ from cluster.process.control_socket import ControlServer
 from cluster.process.party import opened, unseal_seed
 from cluster.process.serving_node import _evidence_of_node
 from cluster.process.shells import is_shell_running
-from cluster.records.journal import RosterRecord, WalletRecord, note, read
+from cluster.records.journal import RosterRecord, WalletRecord
 from cluster.records.log import Record
+from cluster.records.table import note, read
 from cluster.roster.public_part import entry_of
 from cluster.roster.roster import ClientEntry, NodeEntry, Roster
 from cluster.storage.datadir import DataDir

@@ -8,7 +8,8 @@ from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.jobs import JobTrace
 from cluster.devices.client_views import SigningView
 from cluster.messages.kinds import Decision
-from cluster.records.journal import ComplaintRecord, read
+from cluster.records.journal import ComplaintRecord
+from cluster.records.table import read
 from cluster.requests.subject import Signed
 
 

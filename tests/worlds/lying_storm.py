@@ -25,7 +25,8 @@ from cluster.devices.client_views import SigningView
 from cluster.messages.codec import open_inner
 from cluster.messages.kinds import Cosigned, Kind
 from cluster.node.owner_commands import Freeze, NothingToAnswer, Thaw
-from cluster.records.journal import RequestRecord, read
+from cluster.records.journal import RequestRecord
+from cluster.records.table import read
 from cluster.requests.drills import copy_digest
 from cluster.requests.subject import Subject, parse_request
 

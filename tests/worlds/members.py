@@ -10,7 +10,7 @@ from cluster.members.exchange import accept, everything
 from cluster.members.statements import Edits, Member
 from cluster.node.node import Node
 from cluster.node.owner_commands import MembersAnswered, MembersProposed, Suspend
-from cluster.records.journal import note
+from cluster.records.table import note
 from curve import tagged_hash
 
 HOUR_MS = 3_600_000

@@ -10,8 +10,8 @@ from cluster.members.node_edits import node_edits
 from cluster.members.nodes import Exit
 from cluster.members.share_chain import ShareChain
 from cluster.members.statements import NO_EDITS, Edits, NewNode, NodeEdits
-from cluster.records.journal import note, read
 from cluster.records.members import NodeJoined, ProposalAnswered
+from cluster.records.table import note, read
 from cluster.roster.roster import NodeEntry
 from cluster.wallets.origin import origin_of
 from cluster.wallets.wallet import Wallet

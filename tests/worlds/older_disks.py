@@ -12,8 +12,9 @@ from worlds.world import World
 from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import HeadAsk, HeadRelay, HeadReply, Kind, SignedMessage
 from cluster.records.heads import QuarantineRecord
-from cluster.records.journal import SignedRecord, read
+from cluster.records.journal import SignedRecord
 from cluster.records.log import Anchored, Head, Record
+from cluster.records.table import read
 from cluster.wallets.wallet import Wallet
 
 MINUTE_MS = 60_000

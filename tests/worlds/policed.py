@@ -12,8 +12,9 @@ from cluster.judge.policy_judge import PolicyJudge
 from cluster.judge.profiles import Texts
 from cluster.machine.step import Step
 from cluster.node.owner_commands import PolicyProposed
-from cluster.records.journal import PolicyRecord, note
+from cluster.records.journal import PolicyRecord
 from cluster.records.log import NO_WALLET, Record
+from cluster.records.table import note
 from cluster.settings.files import profile_of_texts
 
 FRIENDS = f"""\

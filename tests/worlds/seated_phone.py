@@ -21,7 +21,8 @@ from cluster.messages.codec import encode, header_of
 from cluster.phone.device import DEVICE_VERSION, DeviceRecord, device_of, keep_device, unsealed
 from cluster.phone.host import Journal
 from cluster.phone.phone import Phone
-from cluster.records.journal import RosterRecord, note, read
+from cluster.records.journal import RosterRecord
+from cluster.records.table import note, read
 from cluster.requests.subject import request_number
 from curve import tagged_hash
 

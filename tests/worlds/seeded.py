@@ -21,8 +21,9 @@ from cluster.members.statements import Member, NewNode
 from cluster.messages.codec import encode
 from cluster.node.vault import Vault
 from cluster.process.party import opened
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import RosterRecord
 from cluster.records.log import Anchored
+from cluster.records.table import note
 from cluster.roster.public_part import entry_of
 from cluster.roster.roster import wallet_keys
 from cluster.storage.datadir import DataDir

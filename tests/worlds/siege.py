@@ -35,8 +35,9 @@ from cluster.messages.kinds import (
     Verdict,
 )
 from cluster.node.owner_commands import Answer, ClockConfirmed
-from cluster.records.journal import ComplaintRecord, read
+from cluster.records.journal import ComplaintRecord
 from cluster.records.log import NO_WALLET
+from cluster.records.table import read
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.intents import sign_intent
 from cluster.requests.subject import Subject, describe, request_number

@@ -17,10 +17,9 @@ from cluster.records.journal import (
     PolicyRecord,
     RequestRecord,
     SignedRecord,
-    note,
-    read,
 )
 from cluster.records.log import Body, Record
+from cluster.records.table import note, read
 
 
 def changed(kind: type[Body], change: Callable[[Body], Body | None], *, only: int = 0) -> Edit:

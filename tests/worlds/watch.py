@@ -20,8 +20,9 @@ from cluster.messages.codec import IDEMPOTENT, Message, open_message
 from cluster.messages.kinds import Kind, Nonces, PartialSignatures
 from cluster.records.clocks import RecoveredRecord
 from cluster.records.held import SessionRecord
-from cluster.records.journal import FinalRecord, RequestRecord, SignedRecord, read
+from cluster.records.journal import FinalRecord, RequestRecord, SignedRecord
 from cluster.records.log import Body, Record
+from cluster.records.table import read
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 from policy.budget.elapsed import Corrections, Moment

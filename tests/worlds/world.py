@@ -42,10 +42,11 @@ from cluster.node.vault import Vault
 from cluster.process.coordinator_features import COORDINATOR_FEATURES
 from cluster.process.loading_node import NODE_FEATURES
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import SignedRecord, read
+from cluster.records.journal import SignedRecord
 from cluster.records.listed import MemoryLog
 from cluster.records.log import Anchored, Body, Record
 from cluster.records.past import RecordLog
+from cluster.records.table import read
 from cluster.requests.subject import Subject
 from cluster.roster.roster import (
     ClientEntry,

@@ -7,8 +7,9 @@ from assent._client.records import reading_records
 from cluster.members.board import Board
 from cluster.members.effective import chain_of
 from cluster.process.party import Party
-from cluster.records.journal import FinalRecord, read
+from cluster.records.journal import FinalRecord
 from cluster.records.log import Head, Record
+from cluster.records.table import read
 from cluster.roster.roster import Roster
 from cluster.walletdb.database import WalletDb
 from cluster.wallets.charter import Charter

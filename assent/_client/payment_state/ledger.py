@@ -18,8 +18,8 @@ from assent._client.records import reading_records, wallets_of_client
 from assent.events import Event, Progress
 from cluster.devices.client_wallets import ClientWallets
 from cluster.process.party import Party
-from cluster.records.journal import note
 from cluster.records.log import Body, Head
+from cluster.records.table import note
 from cluster.records.tokens import TOKEN_KINDS
 from cluster.walletdb.database import WalletDb
 from cluster.walletdb.labels import Labels

@@ -13,7 +13,7 @@ from assent._client.payment_state.links import LINK_TABLE, index_link
 from assent._client.payment_state.model import fingerprint
 from cluster.messages.codec import decode, encode, open_inner
 from cluster.messages.kinds import Kind, Request
-from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord, UsedRecord, read
+from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord, UsedRecord
 from cluster.records.log import Body, Record
 from cluster.records.payments import (
     CHANNEL_KINDS,
@@ -29,6 +29,7 @@ from cluster.records.payments import (
     StopReason,
     StopRecord,
 )
+from cluster.records.table import read
 from cluster.records.tokens import TOKEN_KINDS, TokenRecord, TokenRevokedRecord
 from taproot.swap_fields import may_have_swap
 

@@ -25,7 +25,8 @@ from cluster.keys.seed import Seed
 from cluster.process.config import COMPANION_ROLES, Config, read_config, write_config
 from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party, opened, public_file
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import RosterRecord
+from cluster.records.table import note
 from cluster.roster.public_part import PublicPart, read_public_part, write_public_part
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import read_file, write_private, write_public

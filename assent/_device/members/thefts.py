@@ -12,7 +12,7 @@ from assent._device.members.voters import ApproverVoter, NodeVoter, Voter
 from assent._device.policies import active_texts
 from assent._device.profile_files import profile_of
 from assent.node import Node
-from cluster.admin.replies import Receipt
+from cluster.admin.status_replies import Receipt
 from cluster.errors import ClusterError
 from cluster.joining.set_ups import is_plain_address
 from cluster.members.thefts import ever_held

@@ -13,7 +13,7 @@ from msgspec import Struct
 
 from assent._device.monitoring.readings import OracleStatus, Reading, Role, read_parties
 from assent._device.monitoring.service_status import ServiceStatus
-from cluster.admin.replies import NodeStatus, StoreShown
+from cluster.admin.status_replies import NodeStatus, StoreShown
 from cluster.errors import ClusterError
 from cluster.messages.states import StoreState
 from cluster.storage.datadir import DataDir

@@ -10,7 +10,7 @@ from assent._device.monitoring.channel_samples import channel_samples
 from assent._device.monitoring.checks import faults_of, is_store_working
 from assent._device.monitoring.readings import OracleStatus, Reading
 from assent._device.monitoring.service_status import ServiceStatus
-from cluster.admin.replies import CoordinatorStatus, NodeStatus
+from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
 from cluster.messages.states import Stage
 from cluster.transport.connector import LinkState
 

@@ -13,7 +13,7 @@ from msgspec import Struct, ValidationError, convert
 from assent._client.service_config import service_file
 from assent._device.monitoring.service_status import ServiceStatus
 from cluster.admin import requests
-from cluster.admin.replies import CoordinatorStatus, NodeStatus, WalletShown
+from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, WalletShown
 from cluster.errors import ClusterError, ConfigError, PeerError, StateError, UsageError
 from cluster.process.control_socket import control_call
 from cluster.process.device_connection import check_member

@@ -7,8 +7,8 @@ from pathlib import Path
 from assent.events import Event, Level, Progress
 from cluster.channels.group import group_of
 from cluster.node.channels.backups import notes_record, restored_notes
-from cluster.records.journal import note
 from cluster.records.log import Record
+from cluster.records.table import note
 from cluster.settings.user_files import read_user_file
 from cluster.wallets.backup import MAX_FILE_BYTES
 from cluster.wallets.backup_channels import channels_in

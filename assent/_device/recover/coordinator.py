@@ -24,8 +24,8 @@ from cluster.members.copies import roster_records
 from cluster.members.history import History
 from cluster.process.config import Config
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import note
 from cluster.records.log import Record
+from cluster.records.table import note
 from cluster.transport import check_endpoint
 
 __all__ = ["coordinator_records", "recover_coordinator"]

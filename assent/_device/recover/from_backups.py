@@ -42,8 +42,9 @@ from cluster.devices.taking import Read
 from cluster.members.history import History
 from cluster.node.recovering import recovery_records
 from cluster.process.config import Config
-from cluster.records.journal import UsedRecord, note
+from cluster.records.journal import UsedRecord
 from cluster.records.log import Record
+from cluster.records.table import note
 from cluster.settings.user_files import read_user_file
 from cluster.storage.datadir import DataDir
 from cluster.storage.files import write_private

@@ -30,8 +30,9 @@ from cluster.messages.kinds import NO_ID
 from cluster.process.config import Config
 from cluster.process.state_mirror import open_store, sealer_of, where_of
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import UsedRecord, WalletRecord, note, read
+from cluster.records.journal import UsedRecord, WalletRecord
 from cluster.records.log import Head, Record
+from cluster.records.table import note, read
 from cluster.roster.public_part import PublicPart, own_entry
 from cluster.roster.roster import RosterError
 from cluster.state_store import NoSuchKey, StateStore

@@ -17,9 +17,10 @@ from cluster.members.statements import NodeProposal, Proposal, statement_id
 from cluster.messages.codec import decode, encode
 from cluster.messages.members import MAX_LINKS, Link, Statement
 from cluster.messages.types import Bytes32
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import RosterRecord
 from cluster.records.log import Body, Record
 from cluster.records.members import NodeJoined, ProposalAnswered
+from cluster.records.table import note
 from cluster.roster.roster import Roster, RosterError, check_roster, digest
 from curve import tagged_hash
 

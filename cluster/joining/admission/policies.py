@@ -10,8 +10,9 @@ from msgspec import Meta, Struct
 from cluster.messages.policies import ProfileText
 from cluster.messages.types import Bytes32
 from cluster.records.changes import Payees
-from cluster.records.journal import PolicyRecord, note
+from cluster.records.journal import PolicyRecord
 from cluster.records.log import NO_WALLET, Record
+from cluster.records.table import note
 from curve import tagged_hash
 
 MAX_POLICIES = 65

@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterable
 
 from cluster.machine.turn import Turn
 from cluster.records.channels import ChannelHtlcsRecord
-from cluster.records.journal import read
 from cluster.records.log import Record
 from cluster.records.past import htlcs_mark
+from cluster.records.table import read
 from lightning.bolt3.commitment import untrimmed
 from lightning.htlc_duties import PastHtlc
 from lightning.log.state import PAYMENT_RULES, State

@@ -25,7 +25,8 @@ from cluster.process import backup_files
 from cluster.process.backup_files import refresh_backups
 from cluster.process.config import read_config
 from cluster.process.party import opened, unseal_seed
-from cluster.records.journal import RosterRecord, read
+from cluster.records.journal import RosterRecord
+from cluster.records.table import read
 from cluster.roster.roster import Roster
 from cluster.storage.datadir import DataDir
 from cluster.wallets.backup import Backup, OtherWallet, made_ms_in, read_backup, write_backup

@@ -14,14 +14,8 @@ from assent.cli.commands import run
 from cluster.messages.codec import encode, open_inner
 from cluster.messages.kinds import Kind, Request
 from cluster.process.party import opened
-from cluster.records.journal import (
-    CharterRecord,
-    RequestRecord,
-    RosterRecord,
-    WalletComplete,
-    WalletRecord,
-    read,
-)
+from cluster.records.journal import CharterRecord, RequestRecord, RosterRecord, WalletComplete, WalletRecord
+from cluster.records.table import read
 from cluster.requests.intents import read_intent
 from cluster.settings.files import profile_of_text
 from cluster.storage.datadir import DataDir

@@ -14,7 +14,7 @@ from assent.cli.quarantine import head_lines
 from assent.cli.status import _node_line
 from cluster.admin.node_facts import heads_facts
 from cluster.admin.node_handler import NodeHandler, proof_of
-from cluster.admin.replies import Heads
+from cluster.admin.status_replies import Heads
 from cluster.devices.client_views import NodeView
 from cluster.errors import AuthenticationError, StateError, UsageError
 from cluster.messages.kinds import Heartbeat

@@ -18,8 +18,9 @@ from cluster.messages.codec import encode
 from cluster.process.config import read_config
 from cluster.process.party import opened, unseal_seed
 from cluster.process.state_mirror import open_store
-from cluster.records.journal import FrozenRecord, WalletRecord, note
+from cluster.records.journal import FrozenRecord, WalletRecord
 from cluster.records.log import Head, Record
+from cluster.records.table import note
 from cluster.state_store import StateStore, StoreUnavailable
 from cluster.storage.anchor import Anchor
 from cluster.storage.datadir import DataDir

@@ -32,7 +32,7 @@ from cluster.members.describing import lines
 from cluster.members.limit import LIMIT
 from cluster.members.nodes import Exit
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import note
+from cluster.records.table import note
 
 
 def replacement(world, way=Exit.STOLEN):

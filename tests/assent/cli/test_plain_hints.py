@@ -16,7 +16,7 @@ from assent.cli.joining.entering import _phone_steps
 from assent.cli.member import voting
 from assent.cli.output import Output
 from assent.cli.status import _node_line
-from cluster.admin.replies import PeerShown
+from cluster.admin.status_replies import PeerShown
 from cluster.gateway.phone_backups import PhoneBackups
 from cluster.members.statements import Edits
 from cluster.process.config_edit import store_gateway

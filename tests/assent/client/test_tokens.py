@@ -20,8 +20,9 @@ from cluster.messages.codec import encode
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.lending import LentKeys
 from cluster.process.party import Party, opened
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import RosterRecord
 from cluster.records.log import Body
+from cluster.records.table import note
 from cluster.records.tokens import Scope, TokenRevokedRecord
 from cluster.requests.instructions import sign_instruction
 from cluster.storage.datadir import DataDir

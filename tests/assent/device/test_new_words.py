@@ -39,8 +39,9 @@ from cluster.process.device_connection import now
 from cluster.process.loading_node import node_of, policy_judge
 from cluster.process.party import opened, unseal_seed
 from cluster.records.heads import QuarantineRecord
-from cluster.records.journal import GrantRecord, note, read
+from cluster.records.journal import GrantRecord
 from cluster.records.payments import Origin, PaymentKind, PaymentRecord, QueuedRecord
+from cluster.records.table import note, read
 from cluster.records.tokens import Scope
 from cluster.state_store.config import DirectoryLocation
 from cluster.storage.archive import Archive

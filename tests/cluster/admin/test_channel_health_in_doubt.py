@@ -27,7 +27,7 @@ from cluster.channels.payments import NewInvoice
 from cluster.errors import PeerError
 from cluster.node.channels.backups import notes_record
 from cluster.records.channels import ChannelEntryRecord, ChannelStateRecord, ChannelsUnproven
-from cluster.records.journal import note, read
+from cluster.records.table import note, read
 from curve import SecretScalar
 from lightning.log.state import Stage
 from lightning.preimages import make_invoice_lock

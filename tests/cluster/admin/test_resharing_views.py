@@ -25,7 +25,7 @@ from cluster.members.holders import LIMIT
 from cluster.members.nodes import Exit
 from cluster.node.owner_commands import MembersImported
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import note
+from cluster.records.table import note
 
 
 @pytest.fixture

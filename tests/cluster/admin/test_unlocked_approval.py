@@ -19,7 +19,8 @@ from cluster.machine.step import Now
 from cluster.messages.codec import encode
 from cluster.messages.kinds import Decision
 from cluster.node.owner_commands import Answer
-from cluster.records.journal import UnlockedAnswerRecord, read
+from cluster.records.journal import UnlockedAnswerRecord
+from cluster.records.table import read
 from cluster.roster.roster import digest
 from cluster.wallets.wallet import Wallet
 

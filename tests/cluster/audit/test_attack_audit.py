@@ -40,8 +40,9 @@ from cluster.messages.drills import DrillNonces, DrillOrder
 from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, Order, OrderEntry, SignedMessage
 from cluster.messages.transcripts import Frame, frame_bytes, read_transcript
 from cluster.records.drills import DrillSigned
-from cluster.records.journal import AnswerRecord, RosterRecord, note, read
+from cluster.records.journal import AnswerRecord, RosterRecord
 from cluster.records.log import NO_WALLET, Record
+from cluster.records.table import note, read
 from cluster.requests.drills import challenge, round_id
 from cluster.roster.roster import Roster
 from cluster.settings.files import profile_of_texts

@@ -17,11 +17,9 @@ from assent.cli.commands import run
 from cluster.audit import Run
 from cluster.audit.budget_model import Spend, at_most, part_of, places
 from cluster.messages.transcripts import TRANSCRIPT_HEAD
-from cluster.records.journal import (
-    SignedRecord,
-    read,
-)
+from cluster.records.journal import SignedRecord
 from cluster.records.log import Record
+from cluster.records.table import read
 from cluster.settings.files import profile_of_text
 from cluster.storage.reading import read_chain
 from cluster.storage.store import APPLICATION_ID, SCHEMA_VERSION, Store

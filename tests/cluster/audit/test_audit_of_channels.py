@@ -29,8 +29,9 @@ from cluster.records.channels import (
     ChannelsUnproven,
     ChannelTxRecord,
 )
-from cluster.records.journal import JudgedRecord, RosterRecord, note, read
+from cluster.records.journal import JudgedRecord, RosterRecord
 from cluster.records.members import SharesKept
+from cluster.records.table import note, read
 from cluster.roster.public_part import PublicPart, write_public_part
 from cluster.storage.store import Store
 from lightning.bolt3.tx import Tx

@@ -12,8 +12,8 @@ from cluster.members.nodes import Exit
 from cluster.members.share_chain import is_share_link, wrapped
 from cluster.members.statements import ACKNOWLEDGEMENT
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import note, read
 from cluster.records.members import LinkRecord, NodeJoined, ShareCertified, ShareDealt, StatementRecord
+from cluster.records.table import note, read
 from cluster.requests.drills import copy_digest
 from frost.reshare import make_link
 

@@ -20,8 +20,9 @@ from cluster.messages.codec import MessageSigner, header_of, open_message, seal_
 from cluster.messages.kinds import Final, Kind, NodeStatus, SignedMessage, Status
 from cluster.messages.transcripts import Frame, frame_bytes, read_transcript
 from cluster.records.clocks import BootRecord, RecoveredRecord
-from cluster.records.journal import FinalRecord, RequestRecord, note, read
+from cluster.records.journal import FinalRecord, RequestRecord
 from cluster.records.log import Record
+from cluster.records.table import note, read
 from cluster.storage.reading import read_chain
 
 pytestmark = pytest.mark.slow

@@ -7,7 +7,7 @@ from worlds.audited_worlds import audit_of, blamed
 from worlds.spends import STRANGER
 
 from cluster.messages.offline import Outcome
-from cluster.records.journal import note, read
+from cluster.records.table import note, read
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 pytestmark = pytest.mark.slow

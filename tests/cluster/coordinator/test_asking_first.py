@@ -15,7 +15,8 @@ from cluster.coordinator.news import BATCH_MS, RUN
 from cluster.messages.codec import MessageSigner, open_message
 from cluster.messages.kinds import Decision, Final, Kind, Propose
 from cluster.node.ticket import State
-from cluster.records.journal import JudgedRecord, read
+from cluster.records.journal import JudgedRecord
+from cluster.records.table import read
 from cluster.wallets.wallet import Wallet
 
 

@@ -45,7 +45,7 @@ from cluster.node.owner_commands import Answer
 from cluster.process import device_connection as client_line
 from cluster.process.device_connection import PersonConnection
 from cluster.records.drills import DrillPassed
-from cluster.records.journal import read
+from cluster.records.table import read
 from cluster.requests.drills import copy_digest
 from cluster.requests.request_store import max_sessions
 from cluster.requests.subject import Subject

@@ -21,7 +21,8 @@ from cluster.messages.codec import MessageSigner, seal_message, stored_message
 from cluster.messages.kinds import Decision, Kind, SignedMessage
 from cluster.messages.offline import BundleAsk, Outcome
 from cluster.node.owner_commands import Answer, NothingToAnswer
-from cluster.records.journal import ClosedRecord, ComplaintRecord, read
+from cluster.records.journal import ClosedRecord, ComplaintRecord
+from cluster.records.table import read
 
 ASKS = FRIENDS.replace("then: approve", "then: ask")
 

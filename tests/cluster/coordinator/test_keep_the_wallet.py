@@ -13,14 +13,8 @@ from cluster.devices.client_views import SigningView
 from cluster.messages.codec import MessageSigner, encode
 from cluster.messages.kinds import HeldList, HeldWallet, HeldWalletId, Kind
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import (
-    CopyConfirmed,
-    RosterRecord,
-    UsedRecord,
-    WalletComplete,
-    WalletRecord,
-    note,
-)
+from cluster.records.journal import CopyConfirmed, RosterRecord, UsedRecord, WalletComplete, WalletRecord
+from cluster.records.table import note
 from cluster.wallets.wallet import Wallet, known_keys
 
 

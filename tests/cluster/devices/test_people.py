@@ -13,7 +13,8 @@ from cluster.messages.codec import Message, MessageSigner, open_message
 from cluster.messages.kinds import NO_ID, ApproverReply, Decision, Kind, PersonRelay, SignedMessage, Verdict
 from cluster.node.owner_commands import Freeze, Thaw
 from cluster.node.people_replies import MAX_REPLIES
-from cluster.records.journal import ApproverReplyRecord, SignedRecord, read
+from cluster.records.journal import ApproverReplyRecord, SignedRecord
+from cluster.records.table import read
 
 
 def test_two_treasurers_say_yes_and_it_is_signed() -> None:

@@ -17,14 +17,8 @@ from cluster.machine.step import Step
 from cluster.messages.codec import encode, header_of
 from cluster.messages.kinds import Kind
 from cluster.process.party import opened
-from cluster.records.journal import (
-    CharterRecord,
-    ClosedRecord,
-    RequestRecord,
-    RosterRecord,
-    WalletRecord,
-    read,
-)
+from cluster.records.journal import CharterRecord, ClosedRecord, RequestRecord, RosterRecord, WalletRecord
+from cluster.records.table import read
 from cluster.requests import subject
 from cluster.storage.datadir import DataDir
 from taproot import PsbtRefused

@@ -24,7 +24,8 @@ from cluster.evidence.proof import FORKED, Evidence, NotProven, prove
 from cluster.machine.step import Outgoing
 from cluster.messages.codec import encode, open_inner, seal_message
 from cluster.messages.kinds import Kind, OrderEntry, SignedMessage
-from cluster.records.journal import ComplaintRecord, read
+from cluster.records.journal import ComplaintRecord
+from cluster.records.table import read
 from cluster.roster.file import write_roster_file
 from cluster.wallets.backup import Backup, backup_of
 from cluster.wallets.wallet import Wallet

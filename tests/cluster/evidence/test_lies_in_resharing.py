@@ -25,7 +25,7 @@ from cluster.members.share_chain import wrapped
 from cluster.members.statements import ACKNOWLEDGEMENT, Proposal, Vote, read_statement, statement_id
 from cluster.messages.codec import encode
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import note, read
+from cluster.records.table import note, read
 from cluster.roster.file import write_roster_file
 from frost.reshare import make_link
 

@@ -15,7 +15,7 @@ from cluster.channels import orders
 from cluster.channels.requests import Phase
 from cluster.judge.profiles import Texts
 from cluster.node.channels.own_closes import ASLEEP_MS, BOOK_LOW, CLOSING
-from cluster.records.journal import note
+from cluster.records.table import note
 from lightning.log import closing_duty
 from lightning.log.closing_duty import LAST_LOCKS, MUTUAL_BLOCKS, STUCK_BLOCKS, locks_left
 from lightning.log.steps import Rename, Upgrade

@@ -26,7 +26,7 @@ from cluster.node.channels.hosts import HOST_ASKED, HOST_CHANGED, MAX_CHANGES_AN
 from cluster.node.channels.member import NOT_THE_HOST
 from cluster.node.channels.shared_chain import SharedChain
 from cluster.records.channels import ChannelHostRecord
-from cluster.records.journal import note
+from cluster.records.table import note
 from cluster.settings.files import profile_of_text
 from curve import Point
 from frost.locks import make_lock

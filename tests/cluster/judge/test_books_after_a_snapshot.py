@@ -11,9 +11,10 @@ from cluster.judge.books import Books
 from cluster.machine.step import Now
 from cluster.messages.kinds import Kind
 from cluster.records.clocks import RecoveredRecord, SpendsMoved
-from cluster.records.journal import SignedRecord, note
+from cluster.records.journal import SignedRecord
 from cluster.records.listed import MemoryLog
 from cluster.records.log import NO_WALLET, Record
+from cluster.records.table import note
 
 DAY_MS = 86_400_000
 WALLET = b"w" * 32

@@ -20,7 +20,8 @@ from cluster.messages.codec import decode, encode
 from cluster.messages.kinds import Decision, Kind
 from cluster.node.owner_commands import ClockConfirmed, GrantGiven, NothingToAnswer
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import GrantRecord, GrantRevoked, note, read
+from cluster.records.journal import GrantRecord, GrantRevoked
+from cluster.records.table import note, read
 
 OTHER = b"\x00\x14" + b"\x42" * 20
 NODES = ("node0", "node1", "node2")

@@ -13,9 +13,9 @@ from cluster.judge.profiles import Profiles
 from cluster.judge.shadow import FAILED, SetShadow, Shadow, ShadowVerdict
 from cluster.messages.kinds import Decision
 from cluster.node.owner_commands import Answer, NothingToAnswer
-from cluster.records.journal import read
 from cluster.records.log import NO_WALLET
 from cluster.records.shadows import ShadowDifference, ShadowEnded, ShadowRecord
+from cluster.records.table import read
 from cluster.settings.files import profile_of_texts
 from cluster.wallets.wallet import Wallet
 

@@ -39,8 +39,9 @@ from cluster.phone.recovering import again, papers_of
 from cluster.process.backup_files import refresh_backups
 from cluster.process.party import opened
 from cluster.process.state_mirror import open_store, sealer_of
-from cluster.records.journal import ComplaintRecord, RequestRecord, note, read
+from cluster.records.journal import ComplaintRecord, RequestRecord
 from cluster.records.members import LinkRecord, Suspended
+from cluster.records.table import note, read
 from cluster.requests.subject import describe
 from cluster.settings.files import profile_of_texts
 from cluster.state_store.batches import Position

@@ -15,8 +15,8 @@ from cluster.members.nodes import Exit
 from cluster.members.statements import Resharing, statement_id
 from cluster.node.dealing import DealingHandler, Hold
 from cluster.node.owner_commands import Freeze, MembersAnswered, NothingToAnswer, Thaw
-from cluster.records.journal import read
 from cluster.records.log import NO_WALLET
+from cluster.records.table import read
 from cluster.roster.roster import RosterError
 from cluster.wallets.origin import origin_of
 from frost.reshare import ReshareProposal

@@ -7,7 +7,7 @@ from worlds.policed import FRIENDS
 from cluster.messages.kinds import Kind
 from cluster.node.owner_commands import NothingToAnswer, QuarantineEnded
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import note
+from cluster.records.table import note
 
 KEPT_BY_A_BACKUP = {"wallet", "copy-confirmed", "wallet-complete"}
 

@@ -9,7 +9,7 @@ from cluster.members.board import Board
 from cluster.members.describing import summary
 from cluster.members.exchange import Offer, accept, everything
 from cluster.members.statements import Edits, Member
-from cluster.records.journal import note, read
+from cluster.records.table import note, read
 
 WORLD = MemberWorld("", people={"ann": ("treasurer",)})
 KEYS = st.sampled_from([*(WORLD.key(seat) for seat in WORLD.seats), *(bytes([i]) * 32 for i in range(5))])

@@ -14,7 +14,7 @@ from cluster.members.share_chain import wrapped
 from cluster.members.statements import ACKNOWLEDGEMENT
 from cluster.node.dealing import Hold
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import note
+from cluster.records.table import note
 from cluster.roster.roster import RosterError
 from frost.reshare import make_link
 

@@ -16,7 +16,7 @@ from cluster.node.dealing import DealingHandler, Hold
 from cluster.node.owner_commands import Freeze, MembersAnswered, NothingToAnswer, Thaw
 from cluster.node.wallet_copies import copy_of, has_conflict
 from cluster.node.wallet_proposals import Stage
-from cluster.records.journal import read
+from cluster.records.table import read
 from cluster.wallets.origin import origin_of
 from taproot import FURTHER
 

@@ -14,7 +14,7 @@ from cluster.messages.tails import Extensible
 from cluster.node.channels.fellows import _parsed, _payloads
 from cluster.phone.first_device import fields_of
 from cluster.process.oracle_wire import read_reply, write_reply
-from cluster.records.journal import all_kinds
+from cluster.records.table import all_kinds
 from cluster.requests.wallet_payloads import Payee, Payload
 from cluster.wallets.charter import Charter
 

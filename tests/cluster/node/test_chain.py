@@ -19,9 +19,10 @@ from cluster.messages.codec import encode, header_of
 from cluster.messages.kinds import Decision, Kind
 from cluster.node.chain import SPLIT, STANDS_STILL, UNREQUESTED_SPEND, WENT_BACK
 from cluster.node.owner_commands import ClockConfirmed
-from cluster.records.journal import RosterRecord, SignedRecord, note, read
+from cluster.records.journal import RosterRecord, SignedRecord
 from cluster.records.log import Record
 from cluster.records.sources import ChainFactsRecord
+from cluster.records.table import note, read
 from cluster.storage.store import Store
 from policy.budget.bookings import Scope
 from policy.judging.facts import CoinFacts

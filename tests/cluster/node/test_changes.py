@@ -20,8 +20,9 @@ from cluster.messages.kinds import PolicyChange
 from cluster.node.own_changes import MAX_A_DAY
 from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.records.changes import ChangeAnnounced, ChangeEnded, ChangeProposed, ConsentRecord
-from cluster.records.journal import PolicyRecord, note
+from cluster.records.journal import PolicyRecord
 from cluster.records.log import NO_WALLET
+from cluster.records.table import note
 from policy.comparing.diff import Direction
 
 DAY_MS = 24 * HOUR_MS

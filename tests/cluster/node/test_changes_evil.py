@@ -17,7 +17,8 @@ from cluster.node.own_changes import ANNOUNCE_EVERY_MS
 from cluster.node.owner_commands import Answer, NothingToAnswer
 from cluster.node.peer_changes import MAX_PEER_CHANGES
 from cluster.records.changes import ChangeAnnounced, ChangeEnded
-from cluster.records.journal import PolicyRecord, read
+from cluster.records.journal import PolicyRecord
+from cluster.records.table import read
 from cluster.wallets.wallet import Wallet
 from policy.budget.book import Book
 

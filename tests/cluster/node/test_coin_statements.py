@@ -17,8 +17,8 @@ from cluster.node.oracles.part import oracles_of
 from cluster.node.owner_commands import Answer
 from cluster.oracles.freshness import tip_fault
 from cluster.oracles.statements import sign_statement
-from cluster.records.journal import read
 from cluster.records.sources import ChainFactsRecord
+from cluster.records.table import read
 from cluster.requests.subject import read_once
 
 MINUTE_MS = 60_000

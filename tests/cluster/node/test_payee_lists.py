@@ -12,8 +12,9 @@ from cluster.judge.profiles import Profiles, Texts
 from cluster.messages.kinds import Decision
 from cluster.node.owner_commands import NothingToAnswer, PolicyProposed
 from cluster.records.changes import ChangeListsProposed
-from cluster.records.journal import PolicyListsRecord, note, read
+from cluster.records.journal import PolicyListsRecord
 from cluster.records.log import NO_WALLET
+from cluster.records.table import note, read
 from cluster.settings.files import profile_of_texts
 from cluster.storage.store import MAX_BODY_BYTES
 from policy.comparing.diff import Direction

@@ -25,11 +25,12 @@ from cluster.judge.books import Books
 from cluster.messages.codec import encode
 from cluster.messages.kinds import Decision, Kind, SignedMessage
 from cluster.node.owner_commands import Answer, ClockConfirmed
-from cluster.records.journal import ComplaintRecord, SignedRecord, note, read
+from cluster.records.journal import ComplaintRecord, SignedRecord
 from cluster.records.listed import MemoryLog
 from cluster.records.log import Head, Record
 from cluster.records.snapshots import SnapshotRecord
 from cluster.records.standing import snapshot_of
+from cluster.records.table import note, read
 from cluster.requests.subject import Subject
 from cluster.storage.archive import Archive
 from cluster.storage.index import Index

@@ -11,8 +11,9 @@ from cluster.devices.client_views import SigningView
 from cluster.machine.step import Now
 from cluster.messages.kinds import Decision, Kind, PartialSignatures, Verdict
 from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw
-from cluster.records.journal import FrozenRecord, NoticeRecord, ThawedRecord, WaitRecord, read
+from cluster.records.journal import FrozenRecord, NoticeRecord, ThawedRecord, WaitRecord
 from cluster.records.log import Body
+from cluster.records.table import read
 from cluster.requests.subject import request_number
 from cluster.wallets.wallet import Wallet
 

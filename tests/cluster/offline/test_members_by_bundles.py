@@ -16,7 +16,7 @@ from cluster.node.owner_commands import Suspend
 from cluster.offline.envelope import BundleEnvelope, unwrap, wrap
 from cluster.offline.members import ask_about_changes, without_bundle
 from cluster.offline.round_trip import OfflineRun, VerifiedBundle
-from cluster.records.journal import note
+from cluster.records.table import note
 
 SPARE = "node2"
 POLICY = FRIENDS + "change: {cooldown: 48h}\n"

@@ -14,7 +14,7 @@ from bench.blocks import transaction
 from chain.spend_filters import matching
 from cluster.messages.blocks import BlockQuery, HeadersQuery, ProofsAnswer, ProofsQuery
 from cluster.node.owner_commands import AddressesUsed
-from cluster.records.journal import read
+from cluster.records.table import read
 from taproot import OutPoint
 
 pytestmark = pytest.mark.slow

@@ -28,7 +28,7 @@ from cluster.messages.codec import SIGNATURE_DOMAIN
 from cluster.messages.kinds import Kind
 from cluster.node.oracles.part import oracles_of
 from cluster.oracles.attestations import conflicts, verify_attested
-from cluster.records.journal import read
+from cluster.records.table import read
 from taproot import Network, OutPoint
 
 pytestmark = pytest.mark.slow

@@ -15,7 +15,7 @@ from chain.blocks import stripped_transaction, without_witness
 from cluster.messages.blocks import ProofsAnswer, ProofsQuery
 from cluster.node.oracles.proven_coins import ProvenCoins
 from cluster.oracles.proofs import AttestedBlock
-from cluster.records.journal import read
+from cluster.records.table import read
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 pytestmark = pytest.mark.slow

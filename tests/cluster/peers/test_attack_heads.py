@@ -35,7 +35,7 @@ from cluster.peers.heartbeats import KEEP_BYTES, KEEP_EVERY_MS, MAX_SETTLED
 from cluster.peers.lives import ROLLED_BACK, TWO_LIVES
 from cluster.records.clocks import RecoveredRecord
 from cluster.records.heads import LineageRecord, PeerHeads
-from cluster.records.journal import note, read
+from cluster.records.table import note, read
 from cluster.requests.approvals import CLOCK_SKEW_MS
 from curve import tagged_hash
 

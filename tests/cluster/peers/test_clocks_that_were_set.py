@@ -13,7 +13,7 @@ from cluster.machine.step import Now
 from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import ClockAsk, ClockRelay, ClockReply, Kind
 from cluster.node.owner_commands import ClockConfirmed, Freeze
-from cluster.records.journal import read
+from cluster.records.table import read
 
 DAY_MS = 24 * HOUR_MS
 CLOCKS = {Kind.CLOCK_ASK, Kind.CLOCK_SAID, Kind.CLOCK_RELAY}

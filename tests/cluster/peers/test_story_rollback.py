@@ -37,8 +37,9 @@ from cluster.peers.heads import ANSWER_EVERY_MS, OBJECTION_MS, REBUILT_MS, ROLLB
 from cluster.peers.lives import ROLLED_BACK, TWO_LIVES
 from cluster.records.clocks import BootRecord, RecoveredRecord
 from cluster.records.heads import LineageRecord, PeerHeads
-from cluster.records.journal import SignedRecord, note, read
+from cluster.records.journal import SignedRecord
 from cluster.records.log import Anchored, Record
+from cluster.records.table import note, read
 from cluster.requests.subject import Subject
 
 COPIES = int(os.environ.get("ASSENT_ROLLBACK_COPIES", "100"))

@@ -28,8 +28,9 @@ from cluster.phone.host import Journal
 from cluster.phone.pairing import progress_of
 from cluster.phone.phone import Phone
 from cluster.phone.running import Running
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import RosterRecord
 from cluster.records.log import NO_WALLET, Record
+from cluster.records.table import note
 from cluster.roster.roster import CoordinatorEntry, Roster
 
 SECRET, PASSKEY = b"f" * 32, b"the passkey's id"

@@ -14,9 +14,10 @@ from assent.cli.commands import run
 from cluster.errors import StateError
 from cluster.process import device_snapshots, party
 from cluster.process.party import opened
-from cluster.records.journal import ClosedRecord, note
+from cluster.records.journal import ClosedRecord
 from cluster.records.log import record_hash
 from cluster.records.snapshots import SnapshotRecord, digest_of
+from cluster.records.table import note
 from cluster.storage import verifying
 from cluster.storage.datadir import DataDir
 

@@ -5,8 +5,8 @@ from unittest.mock import Mock
 
 from cluster.process.idle import index_or_snapshot
 from cluster.records.clocks import ClockRecord
-from cluster.records.journal import note
 from cluster.records.snapshots import EVERY
+from cluster.records.table import note
 from cluster.storage.archive import AT_ONCE, Archive
 from cluster.storage.store import Store
 

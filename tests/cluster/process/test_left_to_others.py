@@ -17,7 +17,8 @@ from cluster.process import device_connection as device_line
 from cluster.process import device_snapshots
 from cluster.process import party as parties
 from cluster.process.party import Party, opened
-from cluster.records.journal import UsedRecord, note, read
+from cluster.records.journal import UsedRecord
+from cluster.records.table import note, read
 from cluster.storage import verifying
 from cluster.storage.datadir import DataDir
 

@@ -14,7 +14,8 @@ from worlds.world import World
 from cluster.devices.client_views import SigningView
 from cluster.messages.codec import open_message, seal_message
 from cluster.messages.kinds import KINDS, Cosigned, Decision, Kind, Request, SignerPart
-from cluster.records.journal import ComplaintRecord, FinalRecord, read
+from cluster.records.journal import ComplaintRecord, FinalRecord
+from cluster.records.table import read
 from cluster.requests import request_store as requests
 from cluster.requests import subject as subjects
 from cluster.requests.bad_request import BadRequest

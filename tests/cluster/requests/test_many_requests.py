@@ -16,16 +16,9 @@ from cluster.devices.client_views import SigningView
 from cluster.messages.codec import MessageSigner
 from cluster.messages.kinds import Decision, Kind, Request
 from cluster.node.owner_commands import Answer, NothingToAnswer
-from cluster.records.journal import (
-    ClosedRecord,
-    FinalRecord,
-    JudgedRecord,
-    RequestRecord,
-    SignedRecord,
-    note,
-    read,
-)
+from cluster.records.journal import ClosedRecord, FinalRecord, JudgedRecord, RequestRecord, SignedRecord
 from cluster.records.log import Body
+from cluster.records.table import note, read
 from cluster.requests import subject as subjects
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet

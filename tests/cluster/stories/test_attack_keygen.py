@@ -10,7 +10,8 @@ from worlds.world import World
 from cluster.messages.codec import encode, open_message
 from cluster.messages.kinds import KeygenCertificate, KeygenFault, KeygenMessage, KeygenStart, Kind
 from cluster.node.owner_commands import Answer
-from cluster.records.journal import KeygenSecond, read
+from cluster.records.journal import KeygenSecond
+from cluster.records.table import read
 from cluster.roster.roster import digest
 
 

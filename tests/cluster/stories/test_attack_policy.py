@@ -9,17 +9,11 @@ from worlds.thief import ASKS, BUDGET, DAY_MS, Thief, pay
 
 from cluster.machine.step import Now
 from cluster.messages.codec import open_inner
-from cluster.messages.kinds import (
-    Decision,
-    Final,
-    Gone,
-    Kind,
-    PartialSignatures,
-    Verdict,
-)
+from cluster.messages.kinds import Decision, Final, Gone, Kind, PartialSignatures, Verdict
 from cluster.node.owner_commands import Answer, ClockConfirmed, PolicyProposed
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import UsedRecord, note
+from cluster.records.journal import UsedRecord
+from cluster.records.table import note
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, WalletPath, build_psbt

@@ -18,7 +18,8 @@ from cluster.messages.codec import encode, open_message
 from cluster.messages.kinds import Kind
 from cluster.node.node import Node
 from cluster.node.owner_commands import Answer, BackupShown
-from cluster.records.journal import ComplaintRecord, KeygenSecond, WalletRecord, read
+from cluster.records.journal import ComplaintRecord, KeygenSecond, WalletRecord
+from cluster.records.table import read
 from cluster.roster.roster import digest
 
 pytestmark = pytest.mark.slow

@@ -25,7 +25,8 @@ from cluster.messages.kinds import (
     PartlySigned,
     SignerPart,
 )
-from cluster.records.journal import ComplaintRecord, CosigningRecord, read
+from cluster.records.journal import ComplaintRecord, CosigningRecord
+from cluster.records.table import read
 from cluster.requests.bad_request import BadRequest
 from cluster.requests.cosign_psbt import answer_in, parts_from, with_parts
 from cluster.requests.subject import check_parts, ended, joined

@@ -20,7 +20,8 @@ from cluster.messages.codec import encode
 from cluster.messages.kinds import Kind
 from cluster.node.node import Node
 from cluster.node.owner_commands import Answer, BackupShown
-from cluster.records.journal import SignedRecord, read
+from cluster.records.journal import SignedRecord
+from cluster.records.table import read
 from cluster.roster.roster import digest
 from cluster.wallets.wallet import Wallet
 

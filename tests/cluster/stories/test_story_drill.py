@@ -26,7 +26,7 @@ from cluster.messages.kinds import Kind, SignedMessage
 from cluster.node.drills import MAX_LIVE
 from cluster.node.owner_commands import Freeze
 from cluster.records.drills import DrillPassed, DrillSigned
-from cluster.records.journal import read
+from cluster.records.table import read
 from cluster.requests.drills import DRILL_LIFE_MS, challenge, copy_digest, drill_id, proves
 from cluster.wallets.wallet import Wallet
 from curve import TweakContext, schnorr_verify, tagged_hash

@@ -33,7 +33,8 @@ from cluster.messages.kinds import (
 )
 from cluster.node.node import Node
 from cluster.node.owner_commands import Answer, BackupShown
-from cluster.records.journal import ComplaintRecord, read
+from cluster.records.journal import ComplaintRecord
+from cluster.records.table import read
 from cluster.requests.subject import Subject
 from cluster.roster.roster import digest
 from cluster.wallets.wallet import Wallet

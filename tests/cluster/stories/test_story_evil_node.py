@@ -14,7 +14,8 @@ from worlds.world import World
 from cluster.devices.client_views import SigningView
 from cluster.messages.codec import open_message, seal_message
 from cluster.messages.kinds import Gone, KeygenFault, Kind, PartialSignatures
-from cluster.records.journal import ComplaintRecord, read
+from cluster.records.journal import ComplaintRecord
+from cluster.records.table import read
 
 Trick = Callable[[World, Envelope], Iterable[Envelope]]
 

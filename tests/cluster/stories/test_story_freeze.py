@@ -17,7 +17,7 @@ from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay,
 from cluster.messages.kinds import Decision, Kind, SignedMessage
 from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw
 from cluster.records.freezes import FreezeReceived
-from cluster.records.journal import read
+from cluster.records.table import read
 from cluster.wallets.wallet import Wallet
 
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000

@@ -13,7 +13,8 @@ from worlds.world import ScriptedJudge, World
 from cluster.devices.client_views import SigningView
 from cluster.messages.kinds import Decision, Kind
 from cluster.node.owner_commands import Answer, BackupShown, NothingToAnswer
-from cluster.records.journal import FinalRecord, read
+from cluster.records.journal import FinalRecord
+from cluster.records.table import read
 from cluster.requests.subject import Subject
 from cluster.wallets.wallet import Wallet
 

@@ -11,7 +11,8 @@ from worlds.wire import Hook, honest, rough
 from worlds.world import World
 
 from cluster.node.node import HELLO_EVERY_MS
-from cluster.records.journal import ComplaintRecord, FinalRecord, read
+from cluster.records.journal import ComplaintRecord, FinalRecord
+from cluster.records.table import read
 
 pytestmark = pytest.mark.slow
 

@@ -35,8 +35,9 @@ from cluster.devices.client_views import SigningView
 from cluster.messages.kinds import Decision, Kind, SignedMessage
 from cluster.node.owner_commands import Answer
 from cluster.records.heads import PeerDoubted
-from cluster.records.journal import ComplaintRecord, read
+from cluster.records.journal import ComplaintRecord
 from cluster.records.log import Record
+from cluster.records.table import read
 from cluster.wallets.wallet import Wallet
 
 pytestmark = pytest.mark.slow

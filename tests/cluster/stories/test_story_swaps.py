@@ -11,8 +11,9 @@ from worlds.world import Crash, ScriptedJudge
 from cluster.messages.codec import encode, header_of
 from cluster.messages.kinds import Kind, Propose
 from cluster.node.owner_commands import Answer, ClockConfirmed
-from cluster.records.journal import RosterRecord, note
+from cluster.records.journal import RosterRecord
 from cluster.records.swaps import SwapRecord
+from cluster.records.table import note
 from cluster.storage.store import Store
 from taproot import OutPoint, WalletPath
 from taproot.build import build_refund

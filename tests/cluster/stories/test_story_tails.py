@@ -12,7 +12,8 @@ from cluster.admin.node_facts import backup_file_of
 from cluster.members.copies import open_backup
 from cluster.messages.codec import Message, decode, encode, stored_message
 from cluster.messages.kinds import NO_ID, DrillRequest, Kind, Order, PolicyChange, Request
-from cluster.records.journal import FrozenRecord, note, read
+from cluster.records.journal import FrozenRecord
+from cluster.records.table import note, read
 from cluster.requests.drills import drill_id
 from cluster.requests.policy_changes import terms_of
 from cluster.requests.subject import describe

@@ -10,7 +10,8 @@ from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
 from cluster.messages.kinds import Kind, Order, Verdict
-from cluster.records.journal import ComplaintRecord, read
+from cluster.records.journal import ComplaintRecord
+from cluster.records.table import read
 from cluster.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt

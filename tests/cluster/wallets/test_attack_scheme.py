@@ -8,7 +8,8 @@ from worlds.spends import payment
 from worlds.world import World
 
 from cluster.messages.kinds import Kind, Nonces
-from cluster.records.journal import ComplaintRecord, read
+from cluster.records.journal import ComplaintRecord
+from cluster.records.table import read
 from cluster.wallets.charter import Charter, CharterMember
 from cluster.wallets.frost import FROST
 from curve import tagged_hash

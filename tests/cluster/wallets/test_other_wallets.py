@@ -19,7 +19,8 @@ from cluster.messages.codec import encode
 from cluster.messages.kinds import KeygenFault, KeygenPropose, Kind
 from cluster.node.owner_commands import Answer
 from cluster.node.recovering import recovery_records
-from cluster.records.journal import WalletRecord, read
+from cluster.records.journal import WalletRecord
+from cluster.records.table import read
 from cluster.roster.public_part import HOST_KEYS
 from cluster.roster.roster import RosterError, digest
 from cluster.wallets.backup import Backup, backup_of, every_wallet, in_order, qr_parts, read_backup

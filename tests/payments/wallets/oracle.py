@@ -15,7 +15,8 @@ from cluster.channels.orders import PaymentJudged
 from cluster.messages.codec import header_of, open_message
 from cluster.messages.kinds import Decision, Kind
 from cluster.records.channel_payments import PaymentBooked
-from cluster.records.journal import FinalRecord, SignedRecord, read
+from cluster.records.journal import FinalRecord, SignedRecord
+from cluster.records.table import read
 from cluster.requests.payment_orders import is_order
 from taproot import OutPoint, WalletPath
 

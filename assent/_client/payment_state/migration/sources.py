@@ -13,8 +13,9 @@ from assent._client.records import reading_records
 from chain.source import ChainTx
 from cluster.messages.codec import open_inner
 from cluster.messages.kinds import Kind, Request
-from cluster.records.journal import ClosedRecord, FinalRecord, RequestRecord, read
+from cluster.records.journal import ClosedRecord, FinalRecord, RequestRecord
 from cluster.records.payments import PaymentKind, PaymentOutput
+from cluster.records.table import read
 from cluster.wallets.wallet import Wallet
 from taproot import CHANGE, RECEIVE, OutPoint, PsbtRefused, Spend, read_spend
 

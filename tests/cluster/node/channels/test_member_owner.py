@@ -11,15 +11,15 @@ from cluster.admin.channel_requests import ApproveExit
 from cluster.admin.evidence import EvidenceHandler
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.refusals import ListRefusals
-from cluster.admin.replies import NodeStatus
 from cluster.admin.requests import GetStatus, ListEvidence, ListSigned
+from cluster.admin.status_replies import NodeStatus
 from cluster.channels import orders
 from cluster.messages.codec import encode
 from cluster.node.channels.continuity import RECORDS_LOST
 from cluster.node.channels.exits import NOT_APPROVED
 from cluster.node.owner_commands import QuarantineEnded
 from cluster.records.channels import ChannelStateRecord
-from cluster.records.journal import note
+from cluster.records.table import note
 from lightning.log import promises
 from lightning.log.steps import FactKind, Upgrade
 

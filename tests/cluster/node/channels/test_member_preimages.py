@@ -12,8 +12,8 @@ from cluster.judge.chain_report import WalletOnChain
 from cluster.node.channels import following
 from cluster.node.channels.claiming import FRESH_MS
 from cluster.records.channel_payloads import event_in, record_of
-from cluster.records.journal import read
 from cluster.records.snapshots import unpacked
+from cluster.records.table import read
 from lightning.bolt3.commitment import funding_output
 from lightning.log import sessions
 from lightning.log.state import Settle

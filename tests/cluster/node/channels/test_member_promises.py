@@ -10,8 +10,8 @@ from cluster.channels.requests import OpenChannel
 from cluster.judge.chain_report import WalletOnChain
 from cluster.machine.step import Now
 from cluster.node.channels.exits import NOT_APPROVED
-from cluster.records.journal import read
 from cluster.records.snapshots import unpacked
+from cluster.records.table import read
 from lightning.bolt3.commitment import funding_output
 from lightning.log.certificates import check_verdict
 from lightning.log.steps import FactKind, Rename, Seen

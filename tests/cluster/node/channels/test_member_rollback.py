@@ -11,8 +11,8 @@ from cluster.node.channels.part import channels_of
 from cluster.node.owner_commands import QuarantineEnded
 from cluster.peers.heads import REBUILT_MS
 from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import note
 from cluster.records.log import Anchored, Head
+from cluster.records.table import note
 from lightning.bolt3.commitment import funding_output
 from lightning.log.sessions import our_commitment
 from lightning.log.steps import Rename

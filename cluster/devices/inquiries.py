@@ -1,0 +1,106 @@
+"""A client's inquiries: searches for wallets, swaps and activity, and calls to services and hosts."""
+
+from __future__ import annotations
+
+from typing import Unpack
+
+from cluster.devices.activity import ActivitySearch
+from cluster.devices.device import Device, Enrolled
+from cluster.devices.exchanges import Exchange, Exchanges
+from cluster.devices.host_call import HostCall
+from cluster.devices.host_news import HostNews
+from cluster.devices.service_call import ServiceCall
+from cluster.devices.swap_search import SwapSearch
+from cluster.devices.wallet_search import WalletSearch
+from cluster.machine.courier import Courier
+from cluster.machine.step import Now, Step
+from cluster.machine.turn import Turn
+from cluster.messages.offline import BundleAsk
+from cluster.records.channels import HostNamed
+from cluster.wallets.wallet import Wallet
+
+
+class InquiringDevice(Device):
+    """A device that searches the cluster and calls its services. `Client` passes the replies to these inquiries."""
+
+    def __init__(self, **enrolled: Unpack[Enrolled]) -> None:
+        super().__init__(**enrolled)
+        self.courier = Courier()
+        self.search: WalletSearch | None = None
+        self.host_news: HostNews | None = None
+        self._swaps: SwapSearch | None = None
+        self._call: ServiceCall | None = None
+        self._exchanges = Exchanges(self._greetings)
+
+    def look_for_wallets(self, now: Now, entropy: bytes) -> tuple[WalletSearch, Step]:
+        """Ask every coordinator for the cluster's wallets. The returned `WalletSearch` collects the replies."""
+        turn = self._turn(now, entropy)
+        self.search = WalletSearch(self.board, turn.random(), self._turning.all)
+        self.search.ask(turn)
+        return self.search, self._said(turn)
+
+    def look_for_swaps(self, wallet: Wallet, now: Now, entropy: bytes) -> tuple[SwapSearch, Step]:
+        """Ask every node, through every coordinator, for the Lightning swaps of a wallet."""
+        turn = self._turn(now, entropy)
+        self._swaps = SwapSearch(wallet, turn.random())
+        self._swaps.ask(self._turning.all, turn)
+        return self._swaps, self._said(turn)
+
+    def call_service(self, request: bytes, now: Now, entropy: bytes) -> tuple[ServiceCall, Step]:
+        """Send a signed request to the wallet service beside each coordinator. The returned call has the replies."""
+        turn = self._turn(now, entropy)
+        self._call = ServiceCall(turn.random(), request, self._turning.all)
+        self._call.ask(turn)
+        return self._call, self._said(turn)
+
+    def carry(self, ask: BundleAsk, now: Now, entropy: bytes) -> Step:
+        """Ask a coordinator to export a file for an air-gapped signer, or import its reply. See `self.courier`."""
+        turn = self._turn(now, entropy)
+        self.courier.ask(ask, self._turning.all, turn)
+        return self._said(turn)
+
+    def look_at_activity(self, wallet_id: bytes, now: Now, entropy: bytes) -> tuple[ActivitySearch, Step]:
+        """Ask every coordinator for the other clients' requests. The returned search collects the replies."""
+        turn = self._turn(now, entropy)
+        search = ActivitySearch(wallet_id, turn.random(), self._turning.all)
+        self._begin(search, turn)
+        return search, self._said(turn)
+
+    def call_host(self, call: HostCall, now: Now, entropy: bytes) -> Step:
+        """Send a request about a channel wallet, and repeat it until `call` has its replies or is ended."""
+        turn = self._turn(now, entropy)
+        self._begin(call, turn)
+        return self._said(turn)
+
+    def note_host(self, wallet_id: bytes, since_ms: int, host: bytes, now: Now, entropy: bytes) -> Step:
+        """Record a verified change of a channel wallet's host."""
+        turn = self._turn(now, entropy)
+        turn.store(HostNamed(now.wall_ms, since_ms, host), wallet_id)
+        return self._said(turn)
+
+    def ask_host_news(self, now: Now, entropy: bytes) -> Step:
+        """Ask for the verdicts that `host_news` follows, without waiting for the next repeat."""
+        turn = self._turn(now, entropy)
+        if self.host_news is not None:
+            self.host_news.ask(turn)
+        return self._said(turn)
+
+    def _begin(self, exchange: Exchange, turn: Turn) -> None:
+        for coordinator in self._exchanges.begin(exchange, turn):
+            self._greet(turn, coordinator)
+
+    def _repeat_inquiries(self, turn: Turn) -> None:
+        if self.search is not None:
+            self.search.ask(turn)
+        if self._swaps is not None:
+            self._swaps.ask(self._turning.all, turn)
+        if self._call is not None:
+            self._call.ask(turn)
+        if self.host_news is not None:
+            self.host_news.ask(turn)
+        for coordinator in self._exchanges.repeat(turn):
+            self._greet(turn, coordinator)
+
+    def _questions(self) -> list[bytes]:
+        """Return the request ids under which the replies to the searches and to the call arrive."""
+        return [search.question for search in (self.search, self._swaps, self._call) if search is not None]
