@@ -44,8 +44,8 @@ from cluster.admin.pending import (
 )
 from cluster.admin.replies import FreezeState
 from cluster.admin.status_replies import NodeStatus
-from cluster.records.payments import Origin, PaymentKind, Role, StopReason
-from cluster.walletdb.states import OnChain
+from cluster.io.walletdb.states import OnChain
+from cluster.protocol.records.payments import Origin, PaymentKind, Role, StopReason
 
 __all__ = [
     "Wallet",

@@ -11,10 +11,10 @@ from typing import NoReturn
 from assent._client.payments.results import Outcome
 from assent._device.locating import NETWORKS, find_datadir
 from cluster.errors import ClusterError, UsageError
-from cluster.keys.sealed import passphrase_bytes
-from cluster.keys.seed import IdentityKey, TransportKey
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party, unseal_seed
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.sealed import passphrase_bytes
+from cluster.protocol.keys.seed import IdentityKey, TransportKey
 
 __all__ = ["UnlockedKeys", "check_seconds", "check_type", "locate", "passphrase_required", "with_outcome"]
 

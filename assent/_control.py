@@ -12,9 +12,9 @@ from cluster.admin.member_replies import BoardCopy, MembersShown
 from cluster.admin.replies import BackupFile, EvidenceFile
 from cluster.admin.status_replies import EvidenceShown
 from cluster.errors import ConfigError, StateError, UsageError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import control_call
-from cluster.storage.datadir import DataDir
 
 __all__ = ["Process", "Signer"]
 

@@ -14,7 +14,7 @@ from assent._client.payments.repeats import exact_id
 from assent._client.payments.unstored import reading_bill
 from assent._client.state import SyncedWallet
 from assent._client.values import rate_kvb
-from cluster.records.payments import PaymentKind
+from cluster.protocol.records.payments import PaymentKind
 
 __all__ = ["Payees", "check_payees", "completed", "fee_of", "order_of", "way_of"]
 

@@ -16,7 +16,7 @@ from assent.node import Signer
 from cluster.admin.pending import DecisionResult, Matter, PolicySet
 from cluster.admin.replies import FreezeState
 from cluster.errors import UsageError
-from cluster.judge.profiles import Texts
+from cluster.signer.judge.profiles import Texts
 from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["Node"]

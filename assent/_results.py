@@ -11,7 +11,7 @@ from assent._client.lightning.payment import PaidInvoice
 from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult
 from assent._client.signing import SigningResult
 from assent._client.verdicts import NodeVerdict
-from cluster.requests.cosign_psbt import with_parts
+from cluster.protocol.requests.cosign_psbt import with_parts
 
 __all__ = ["InvoiceReceipt", "SignedPsbt", "channel_receipt_of", "receipt_of", "signed_psbt_of"]
 

@@ -16,8 +16,8 @@ from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent._client.watch import follow_events
 from assent.events import Progress
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
 
 __all__ = ["WalletAccess"]
 

@@ -23,14 +23,14 @@ from cluster.admin.member_replies import MembersProposal, MembersShown
 from cluster.admin.pending import ChangeShown, DecisionResult, Matter, PolicySet, PolicyWeighed, RequestShown
 from cluster.admin.request_fields import id_of
 from cluster.errors import ConfigError, StateError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
 
 if TYPE_CHECKING:
-    from cluster.judge.profiles import Texts
-    from cluster.members.statements import Edits
-    from cluster.messages.offline import BundleAsk
-    from cluster.roster.roster import Roster
+    from cluster.protocol.members.statements import Edits
+    from cluster.protocol.messages.offline import BundleAsk
+    from cluster.protocol.roster.roster import Roster
+    from cluster.signer.judge.profiles import Texts
     from policy.profile.payee_lists import PayeeLists
 
 __all__ = ["Coordinator", "Node", "Signer", "process_of"]
@@ -270,8 +270,8 @@ class Node(Process):
 
         On mainnet a change of nodes needs `accept_unreviewed`, because no outsider has reviewed its protocol.
         """
-        from cluster.members.statements import NodeEdits
-        from cluster.messages.codec import encode
+        from cluster.protocol.members.statements import NodeEdits
+        from cluster.protocol.messages.codec import encode
 
         if isinstance(edits, NodeEdits):
             return self._call_as_owner(member_requests.ProposeNodes(encode(edits), accept_unreviewed), signer)
@@ -311,8 +311,8 @@ class Node(Process):
 
     def roster(self) -> Roster:
         """Return the node's roster."""
-        from cluster.messages.codec import decode
-        from cluster.roster.roster import Roster
+        from cluster.protocol.messages.codec import decode
+        from cluster.protocol.roster.roster import Roster
 
         return decode(bytes.fromhex(self._call(requests.GetRoster()).roster), Roster)
 
@@ -322,7 +322,7 @@ class Node(Process):
         `ask` either requests a bundle (file of messages for the signer) or submits the signer's answer. Poll
         the returned job with `bundle_job`. Starting a job discards the previous job.
         """
-        from cluster.messages.codec import encode
+        from cluster.protocol.messages.codec import encode
 
         return self._call(requests.StartBundleJob(encode(ask)))
 

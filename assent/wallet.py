@@ -48,10 +48,10 @@ from assent._orders import Payees, check_payees, completed, fee_of, order_of, wa
 from assent._results import InvoiceReceipt, SignedPsbt, channel_receipt_of, receipt_of, signed_psbt_of
 from assent._wallet_access import WalletAccess
 from assent.events import Progress, ignore
-from cluster.messages.kinds import NO_ID, Request
 from cluster.process.party import opened
-from cluster.records.payments import PaymentKind
-from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.messages.kinds import NO_ID, Request
+from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["Wallet"]
 

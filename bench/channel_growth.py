@@ -18,8 +18,8 @@ from bench.channel_load import Load, loaded, skipped
 from bench.process import resident_mib
 from bench.service import cpu_ms
 from bench.table import Table
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
 
 MANY = int(os.environ.get("ASSENT_BENCH_CHANNEL_PAYMENTS", "20000"))
 FEW, AT_ONCE, TURNS = MANY // 10, 1_000, 3

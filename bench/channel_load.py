@@ -27,8 +27,8 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
 from bench.release import ROOT
 from bench.service import Program
 from bench.table import Table
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
-from cluster.storage.datadir import DataDir
 
 CHANNEL_SATS, PAYMENT_SATS = 16_000_000, 5_000
 """A payment of this size has an output and a signature in each commitment."""

@@ -17,9 +17,9 @@ from statistics import mean
 from assent.demo.local_cluster import LocalCluster
 from bench.living import living
 from bench.table import Table
-from cluster.keys.sealed import passphrase_bytes
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened, unseal_seed
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.sealed import passphrase_bytes
 
 FLOODER = Path(__file__).resolve().parent.parent / "tests" / "e2e" / "flooder.py"
 MAD = "offline"

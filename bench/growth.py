@@ -24,18 +24,18 @@ from assent.demo.local_cluster import CLIENT, LocalCluster
 from bench.living import living
 from bench.process import resident_mib
 from bench.table import Cell, Table
-from cluster.keys.sealed import passphrase_bytes
-from cluster.keys.seed import Keys
-from cluster.machine.step import Now
-from cluster.messages.kinds import SignedMessage
-from cluster.process.loading_node import node_of, policy_judge
+from cluster.io.storage.archive import Archive
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.main.loading_node import node_of, policy_judge
 from cluster.process.party import Party, opened, unseal_seed
-from cluster.records.journal import RequestRecord, SignedRecord
-from cluster.records.log import Body, Record
-from cluster.records.table import note, read
-from cluster.storage.archive import Archive
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
+from cluster.protocol.keys.sealed import passphrase_bytes
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.kinds import SignedMessage
+from cluster.protocol.records.journal import RequestRecord, SignedRecord
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.table import note, read
 from curve import tagged_hash
 
 FEW, MANY = 1_000, int(os.environ.get("ASSENT_BENCH_SIGNATURES", "100000"))

@@ -13,11 +13,11 @@ from msgspec.structs import replace
 
 from bench.blocks import ANYONE, Outpoint, Output, Transaction, transaction
 from bench.living import FRIEND
-from cluster.messages.codec import SIGNATURE_DOMAIN, Identity
-from cluster.messages.kinds import SignedMessage
-from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord
-from cluster.records.log import Body, Record
-from cluster.records.payments import (
+from cluster.protocol.messages.codec import SIGNATURE_DOMAIN, Identity
+from cluster.protocol.messages.kinds import SignedMessage
+from cluster.protocol.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.payments import (
     AttemptRecord,
     PaymentOutput,
     PaymentRecord,
@@ -25,7 +25,7 @@ from cluster.records.payments import (
     StopReason,
     StopRecord,
 )
-from cluster.records.table import read
+from cluster.protocol.records.table import read
 from taproot import CHANGE, RECEIVE, Network, Payment, PublicWallet, WalletPath
 
 RENT_SATS = 12_345

@@ -15,11 +15,11 @@ from assent._device.program import program
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from cluster.devices.client_views import SigningView
 from cluster.devices.client_wallets import ClientWallets
-from cluster.keys.sealed import MINIMUM_COST, passphrase_bytes
+from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import ClientConnection, now
 from cluster.process.party import opened, unseal_seed
-from cluster.storage.datadir import DataDir
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.keys.sealed import MINIMUM_COST, passphrase_bytes
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 NODES = ("home", "phone", "offline")

@@ -15,8 +15,8 @@ from worlds.world import World
 from bench.crypto import Rivals, deal
 from bench.measure import interleaved
 from bench.table import Cell, Table
-from cluster.messages.codec import clear_signature_cache
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import clear_signature_cache
+from cluster.protocol.wallets.wallet import Wallet
 from curve import tweaked_key
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

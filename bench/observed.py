@@ -11,8 +11,8 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from bench.living import spend
-from cluster.machine.step import Step
-from cluster.messages.kinds import Kind
+from cluster.protocol.machine.step import Step
+from cluster.protocol.messages.kinds import Kind
 
 
 @dataclass(frozen=True, slots=True)

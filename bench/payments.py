@@ -30,14 +30,14 @@ from bench.living import FRIEND, THRESHOLD
 from bench.release import ROOT
 from bench.speed import Row, Tree, TreeCluster, children_cpu_ms, compare, skipped
 from bench.table import Table
-from cluster.keys.sealed import passphrase_bytes
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
 from cluster.process.device_snapshots import NEEDED, records_until_snapshot, write_snapshot
 from cluster.process.party import opened, unseal_seed
-from cluster.records.journal import UsedRecord
-from cluster.records.log import Body
-from cluster.records.table import note
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
+from cluster.protocol.keys.sealed import passphrase_bytes
+from cluster.protocol.records.journal import UsedRecord
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.table import note
 
 FEW, MANY = 100, int(os.environ.get("ASSENT_BENCH_PAYMENTS", "100000"))
 BAR = 2.0

@@ -30,7 +30,7 @@ from assent._device.page_files import page_folder
 from bench.browser_use import cpu_below, cpu_s, memory_mib, page_process, sampled
 from bench.table import Cell, Table
 from cluster.errors import ConfigError
-from cluster.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, build_psbt
 
 STARTS, WAITS, PAYMENTS = 7, 3, 5

@@ -10,8 +10,8 @@ from profiles.harness import change as change_output
 
 from bench.measure import interleaved
 from bench.table import Table
-from cluster.settings.files import profile_of_text
-from cluster.settings.strict_yaml import parse_settings
+from cluster.io.settings.files import profile_of_text
+from cluster.io.settings.strict_yaml import parse_settings
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from policy.judging.facts import Facts

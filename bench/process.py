@@ -18,7 +18,7 @@ from statistics import median
 from assent.demo.local_cluster import LocalCluster
 from bench.living import made
 from bench.table import Cell, Table
-from cluster.keys.sealed import DEFAULT_COST, MINIMUM_COST, KdfCost
+from cluster.protocol.keys.sealed import DEFAULT_COST, MINIMUM_COST, KdfCost
 
 ROOT = Path(__file__).resolve().parent.parent
 TURNS = 5
@@ -33,7 +33,7 @@ STEPS = (
     ("+ policy", f"{SIGNER}; import policy"),
     (
         "+ a node's runtime",
-        f"{SIGNER}; import policy, assent.cli.run, cluster.process.serving_node, cluster.admin.node_handler",
+        f"{SIGNER}; import policy, assent.cli.run, cluster.main.serving_node, cluster.admin.node_handler",
     ),
 )
 PROBE = """

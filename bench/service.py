@@ -29,8 +29,8 @@ from bench.process import resident_mib
 from bench.release import ROOT, checked_out
 from bench.speed import RELEASE_2, Tree, TreeCluster, payer
 from bench.table import Table
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
-from cluster.storage.datadir import DataDir
 
 BAR = 0.06
 CALLERS, COINS, BLOCK_EVERY_S = 16, 400, 10.0

@@ -28,7 +28,7 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from bench.living import FRIEND, NODES, PROFILE, THRESHOLD
 from bench.release import ROOT, checked_out
 from bench.table import Cell, Table
-from cluster.keys.sealed import MINIMUM_COST
+from cluster.protocol.keys.sealed import MINIMUM_COST
 
 RELEASE_2 = "875a154"
 ITEMS_IN_A_FILTER = 8_700

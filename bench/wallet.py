@@ -13,8 +13,8 @@ from coincurve import PublicKey
 from worlds.paper_chain import PaperChain
 
 from bench.table import Table
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.sync import follow
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.sync import follow
 from taproot import Network, Payment, PublicWallet, WalletPath
 from taproot.choose import Terms, pay
 

@@ -1,5 +1,5 @@
-"""An alias that keeps the documented import path of `cluster.wallets.backup.read_backup` working."""
+"""An alias that keeps release 1's import path of `read_backup` working."""
 
-from cluster.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import read_backup
 
 __all__ = ["read_backup"]

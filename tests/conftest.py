@@ -20,7 +20,7 @@ from hypothesis.internal.conjecture import providers
 from worlds import once, shared
 from worlds.ports import free_port
 
-from cluster.roster.roster import WORDS_MEMORY_BYTES
+from cluster.protocol.roster.roster import WORDS_MEMORY_BYTES
 
 pytest_plugins = ["tiers.selection", "tiers.summary", "worlds.last_error"]
 
@@ -86,7 +86,7 @@ def _cache_pure_work(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]
 def _cheap_fingerprints() -> Iterator[None]:
     """Make fingerprints cheap in this process and in warm workers; a real one takes a second to compute."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024)
+        patch.setattr("cluster.protocol.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024)
         yield
 
 
@@ -94,7 +94,7 @@ def _cheap_fingerprints() -> Iterator[None]:
 def real_words() -> Iterator[None]:
     """Restore the real fingerprint cost, for comparisons with known values or with a newly started process."""
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", WORDS_MEMORY_BYTES)
+        patch.setattr("cluster.protocol.roster.roster.WORDS_MEMORY_BYTES", WORDS_MEMORY_BYTES)
         yield
 
 

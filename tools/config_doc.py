@@ -10,7 +10,7 @@ from typing import NamedTuple
 from assent._client.service_config import HttpConfig, ServiceConfig
 from cluster.process.config import CONFIG_VERSION, ROLES
 from cluster.process.gateway_config import GatewayConfig
-from cluster.requests.request_store import Quota
+from cluster.protocol.requests.request_store import Quota
 
 
 class Section(NamedTuple):

@@ -140,7 +140,7 @@ def _build(environment: Path, lock: Path, source: Path) -> None:
     subprocess.run(
         [python, *PIP_INSTALL, "--quiet", "--no-index", "--no-build-isolation", source], check=True
     )
-    subprocess.run([python, "-I", "-c", "import cluster.node"], check=True)
+    subprocess.run([python, "-I", "-c", "import cluster.signer.node"], check=True)
     subprocess.run([environment / "bin" / "assent", "--version"], check=True)
 
 

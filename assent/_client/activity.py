@@ -13,7 +13,7 @@ from assent.events import Event, Level
 from cluster.devices.activity import ActivitySearch, ListedRequest, read_activity
 from cluster.errors import AuthenticationError, PeerError
 from cluster.process.device_connection import ClientConnection, now
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["OtherClientsUnknown", "WalletActivity", "fetch_activity"]
 

@@ -21,14 +21,14 @@ from cluster.admin.facts import address_window
 from cluster.admin.replies import AddressWindow
 from cluster.devices.client_wallets import NO_REQUEST, Proposed
 from cluster.errors import ChainError, UsageError
-from cluster.members.thefts import deposit_warning
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.labels import MAX_LABEL_CHARS
 from cluster.process.device_connection import check_member
 from cluster.process.party import Party, opened
-from cluster.records.journal import AddressRecord, UsedRecord
-from cluster.records.payments import MAX_KEY_CHARS, AddressKeyRecord
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.labels import MAX_LABEL_CHARS
+from cluster.protocol.members.thefts import deposit_warning
+from cluster.protocol.records.journal import AddressRecord, UsedRecord
+from cluster.protocol.records.payments import MAX_KEY_CHARS, AddressKeyRecord
 from taproot import RECEIVE, PublicWallet, WalletPath
 
 __all__ = [

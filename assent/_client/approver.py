@@ -21,14 +21,14 @@ from cluster.admin.pending import Approvals
 from cluster.admin.request_details import approvals_at_approver
 from cluster.devices.person_requests import RequestView
 from cluster.errors import PeerError, Refused, UsageError, Waiting
-from cluster.keys.seed import Seed
-from cluster.messages.states import StatusState
-from cluster.process.carrier import carry
+from cluster.features.pairing.process.carrier import carry
+from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import opened
-from cluster.roster.roster import Roster, match_words
-from cluster.storage.datadir import DataDir
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.roster.roster import Roster, match_words
+from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.spend_words import Earlier
 
 __all__ = [

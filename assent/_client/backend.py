@@ -11,10 +11,10 @@ from assent._client.sync_progress import SyncProgress
 from assent.events import Progress
 from chain.source import ChainFault, Tip
 from cluster.errors import ChainError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.backends import connect_backends
 from cluster.process.config import Config
 from cluster.process.config_edit import store_chain
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.backends import connect_backends
 
 __all__ = ["BackendReport", "check_backend", "use_backend"]
 

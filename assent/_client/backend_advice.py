@@ -5,9 +5,9 @@ from __future__ import annotations
 from pathlib import Path
 
 from chain.source import ChainFault
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.backend_config import ElectrumBackend, NodeBackend
 from cluster.process.config import Config
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.backend_config import ElectrumBackend, NodeBackend
 
 __all__ = ["explain_fault", "private_chain_dir", "uses_private_chain"]
 

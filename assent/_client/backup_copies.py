@@ -6,12 +6,12 @@ import os
 from pathlib import Path
 
 from cluster.errors import ClusterError
-from cluster.roster.roster import Holders
-from cluster.settings.user_files import read_user_file
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
-from cluster.wallets.backup import MAX_FILE_BYTES
-from cluster.wallets.backup_channels import channels_in
+from cluster.io.settings.user_files import read_user_file
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
+from cluster.protocol.roster.roster import Holders
+from cluster.protocol.wallets.backup import MAX_FILE_BYTES
+from cluster.protocol.wallets.backup_channels import channels_in
 
 __all__ = [
     "has_complete_copy_outside",

@@ -13,14 +13,14 @@ from typing import ClassVar
 
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError
-from cluster.records.log import Record
-from cluster.records.swaps import SwapRecord
-from cluster.records.table import note
-from cluster.settings.user_files import read_user_file
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import MAX_FILE_BYTES
-from cluster.wallets.backup_swaps import swaps_in
-from cluster.wallets.wallet import Wallet
+from cluster.io.settings.user_files import read_user_file
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.swaps import SwapRecord
+from cluster.protocol.records.table import note
+from cluster.protocol.wallets.backup import MAX_FILE_BYTES
+from cluster.protocol.wallets.backup_swaps import swaps_in
+from cluster.protocol.wallets.wallet import Wallet
 from taproot.invoices import NotProven
 from taproot.swaps import read_swap, write_swap
 
@@ -63,8 +63,8 @@ def records_of_swaps(swaps: list[bytes], wallet: Wallet, at_ms: int) -> Iterator
 
 def give_client(swaps: list[bytes], wallet: Wallet, datadir: DataDir) -> None:
     """Add encoded Lightning swaps from a backup to a client's wallet database, so that the client can refund them."""
-    from cluster.walletdb.database import WalletDb
-    from cluster.walletdb.swaps import Swaps
+    from cluster.io.walletdb.database import WalletDb
+    from cluster.io.walletdb.swaps import Swaps
 
     if swaps:
         with WalletDb.opened(datadir, wallet) as database:
@@ -74,8 +74,8 @@ def give_client(swaps: list[bytes], wallet: Wallet, datadir: DataDir) -> None:
 def clients_swaps(wallet: Wallet, datadir: DataDir) -> list[bytes]:
     """Return the swap terms in a client's wallet database, newest first, or [] if it is missing or unreadable."""
     if datadir.coins_file(wallet.wallet_id).exists():
-        from cluster.walletdb.database import WalletDb
-        from cluster.walletdb.swaps import Swaps
+        from cluster.io.walletdb.database import WalletDb
+        from cluster.io.walletdb.swaps import Swaps
 
         with suppress(ClusterError), WalletDb.opened(datadir, wallet) as database:
             return Swaps(database).terms()

@@ -17,21 +17,21 @@ from assent.node import Node, process_of
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.devices.taking import import_records
 from cluster.errors import ConfigError, UsageError
-from cluster.members.copies import copied_links, history_of, open_backup, sharing_in, with_history
-from cluster.members.effective import chain_of
-from cluster.members.exchange import Offer, accept
-from cluster.members.history import History, acknowledgements_last, id_of
-from cluster.members.holders import LIMIT
-from cluster.members.share_chain import ShareChain, is_share_link
+from cluster.io.settings.user_files import read_user_file
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
-from cluster.records.journal import WalletCreationTime
-from cluster.records.log import Body, Record
-from cluster.records.table import note
-from cluster.roster.roster import match_words
-from cluster.settings.user_files import read_user_file
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import (
+from cluster.protocol.members.copies import copied_links, history_of, open_backup, sharing_in, with_history
+from cluster.protocol.members.effective import chain_of
+from cluster.protocol.members.exchange import Offer, accept
+from cluster.protocol.members.history import History, acknowledgements_last, id_of
+from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.share_chain import ShareChain, is_share_link
+from cluster.protocol.records.journal import WalletCreationTime
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.table import note
+from cluster.protocol.roster.roster import match_words
+from cluster.protocol.wallets.backup import (
     MAX_FILE_BYTES,
     Backup,
     BackupError,
@@ -40,8 +40,8 @@ from cluster.wallets.backup import (
     made_ms_in,
     write_backup,
 )
-from cluster.wallets.backup_channels import channels_in
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.backup_channels import channels_in
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = [
     "BackupShares",

@@ -9,10 +9,10 @@ from itertools import islice
 from pathlib import Path
 
 from cluster.errors import UsageError
-from cluster.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
-from cluster.inputs.destinations import read_destination
-from cluster.inputs.tables import Row, Table, TableError, read_table, words_of
-from cluster.settings.user_files import read_user_file
+from cluster.io.settings.user_files import read_user_file
+from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
+from cluster.protocol.inputs.destinations import read_destination
+from cluster.protocol.inputs.tables import Row, Table, TableError, read_table, words_of
 from policy.profile.wording import sats, shown
 from taproot import MAX_OUTPUTS, Invoice, Network
 

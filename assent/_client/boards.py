@@ -13,17 +13,17 @@ from cluster.admin.member_files import board_of, read_members_file
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import AtNode, members_shown
 from cluster.errors import ClusterError, StateError
-from cluster.judge.suspensions import Suspensions
-from cluster.members.board import Board
-from cluster.members.exchange import Offer, accept
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import now
 from cluster.process.party import Party, opened, own_identity_beside
-from cluster.records.log import Body
-from cluster.records.table import read
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.exchange import Offer, accept
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import Roster
+from cluster.signer.judge.suspensions import Suspensions
 
 __all__ = [
     "RESTARTING",

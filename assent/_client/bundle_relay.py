@@ -17,14 +17,14 @@ from assent._client.wallets import shown_wallet
 from assent.node import Node
 from cluster.admin.member_files import board_copy, board_of
 from cluster.errors import PeerError
-from cluster.members.board import Board
-from cluster.messages.codec import decode
-from cluster.messages.offline import BundleAsk, BundleReply
-from cluster.messages.states import Stage
+from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import now
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.members.board import Board
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.offline import BundleAsk, BundleReply
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["Relay"]
 

@@ -7,14 +7,14 @@ from itertools import islice
 
 from msgspec import Struct
 
-from cluster.messages.codec import Message
-from cluster.messages.kinds import Kind
-from cluster.messages.oracles import MAX_ORACLES
-from cluster.messages.policies import PolicyRelay
-from cluster.offline.errors import signer_names
-from cluster.oracles.bundled import answers_in
-from cluster.oracles.statements import agreement
-from cluster.roster.roster import Roster
+from cluster.features.airgap.device.errors import signer_names
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.oracles import MAX_ORACLES
+from cluster.protocol.messages.policies import PolicyRelay
+from cluster.protocol.oracles.bundled import answers_in
+from cluster.protocol.oracles.statements import agreement
+from cluster.protocol.roster.roster import Roster
 
 __all__ = ["CarriedStatements", "carried_statements"]
 

@@ -17,24 +17,24 @@ from assent._client.drill_results import store_drilled
 from assent.events import Event, Progress
 from chain.source import ChainFault, ChainTx
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, Refused, UsageError, Waiting
-from cluster.machine.bundled_members import BundledMembers
-from cluster.members.board import Board, Change
-from cluster.members.describing import summary
-from cluster.members.exchange import Offer, accept
-from cluster.members.share_chain import is_share_link
-from cluster.messages.codec import Message, open_inner
-from cluster.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage
-from cluster.messages.members import Members
-from cluster.messages.offline import BundleAsk, BundleReply, Drilled, Outcome
-from cluster.offline.envelope import BundleEnvelope, wrap
-from cluster.offline.errors import bundle_error, names, signer_names
-from cluster.offline.members import follow_links
-from cluster.offline.round_trip import rejecting_bad_messages
-from cluster.offline.waiting import awaited_acknowledgements, awaited_dealings, needs_approval
-from cluster.requests.bundles import read_answer, read_bundle
-from cluster.requests.drills import proves_alone
-from cluster.roster.roster import Roster
-from cluster.storage.files import read_private, write_private
+from cluster.features.airgap.device.envelope import BundleEnvelope, wrap
+from cluster.features.airgap.device.errors import bundle_error, names, signer_names
+from cluster.features.airgap.device.members import follow_links
+from cluster.features.airgap.device.round_trip import rejecting_bad_messages
+from cluster.features.airgap.device.waiting import awaited_acknowledgements, awaited_dealings, needs_approval
+from cluster.features.airgap.protocol.bundled_members import BundledMembers
+from cluster.features.airgap.protocol.bundles import read_answer, read_bundle
+from cluster.io.storage.files import read_private, write_private
+from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.describing import summary
+from cluster.protocol.members.exchange import Offer, accept
+from cluster.protocol.members.share_chain import is_share_link
+from cluster.protocol.messages.codec import Message, open_inner
+from cluster.protocol.messages.kinds import NO_ID, Header, KeygenFault, Kind, SignedMessage
+from cluster.protocol.messages.members import Members
+from cluster.protocol.messages.offline import BundleAsk, BundleReply, Drilled, Outcome
+from cluster.protocol.requests.drills import proves_alone
+from cluster.protocol.roster.roster import Roster
 
 __all__ = [
     "DrillChecked",

@@ -1,6 +1,6 @@
 """The channels of all of a client's channel wallets, as programs and screens get them.
 
-A client without a channel wallet loads nothing of `lightning` or `cluster.channels` for this.
+A client without a channel wallet loads nothing of `lightning` or `cluster.features.channels.protocol` for this.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ from assent._client.wallets import require_complete
 from assent.events import ignore
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import UsageError, one_line
-from cluster.keys.seed import ConnectionKeys
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
-from cluster.wallets.channel_wallet import TRUSTED, is_channel_wallet
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.wallets.channel_wallet import TRUSTED, is_channel_wallet
 
 __all__ = [
     "channel_wallet_ids",

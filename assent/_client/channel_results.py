@@ -1,4 +1,4 @@
-"""The offered types that describe channels. They need neither `lightning` nor `cluster.channels`.
+"""The offered types that describe channels. They need neither `lightning` nor `cluster.features.channels.protocol`.
 
 `ChannelPhase` and `ChannelEnding` therefore repeat the values of the host's `Phase` and `Ending`.
 """

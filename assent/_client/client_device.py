@@ -6,10 +6,10 @@ from contextlib import suppress
 
 from assent.node import Node
 from cluster.errors import ClusterError, ConfigError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
-from cluster.roster.roster import ClientEntry, Roster
-from cluster.storage.datadir import DataDir
+from cluster.protocol.roster.roster import ClientEntry, Roster
 
 __all__ = ["client_device", "first_client", "reject_node", "reject_viewer", "roster_of_node"]
 

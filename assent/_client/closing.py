@@ -8,10 +8,10 @@ from contextlib import suppress
 
 from assent._client.session import ClientSession
 from cluster.errors import AuthenticationError, PeerError
-from cluster.messages.closing import WITHDRAWN
 from cluster.process.device_connection import now
 from cluster.process.party import Party
-from cluster.records.journal import ClosedRecord
+from cluster.protocol.messages.closing import WITHDRAWN
+from cluster.protocol.records.journal import ClosedRecord
 
 __all__ = ["close_requests", "record_closed"]
 

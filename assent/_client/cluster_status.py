@@ -12,10 +12,10 @@ from cluster.admin.channel_replies import ChannelHealth
 from cluster.admin.facts import is_drill_due
 from cluster.devices.client_views import NodeView
 from cluster.errors import PeerError
-from cluster.peers.heartbeats import HIDDEN_AFTER_MS
 from cluster.process.device_connection import ClientConnection, now
-from cluster.requests.approvals import CLOCK_SKEW_MS
-from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.signer.peers.heartbeats import HIDDEN_AFTER_MS
 
 __all__ = ["ClientWallet", "ClusterStatus", "CoordinatorLink", "NodeReport", "cluster_status", "node_report"]
 

@@ -12,11 +12,11 @@ from urllib.parse import urlsplit
 
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import PeerError
-from cluster.keys.seed import ConnectionKeys
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import ClientConnection, check_member
 from cluster.process.party import Party, own_identity_beside
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import ConnectionKeys
 
 __all__ = ["connect", "is_hosted_coordinator_stopped", "require_coordinator"]
 

@@ -20,21 +20,21 @@ from assent.events import Progress
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
 from cluster.errors import NoQuorum, PeerError, Refused, UsageError
-from cluster.members.copies import newest_roster, open_backup
-from cluster.messages.kinds import Cosigned
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
 from cluster.process.party import opened
-from cluster.records.journal import FinalRecord
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.cosign_psbt import answer_in, joined_in, prepared, script_parts
-from cluster.requests.subject import Signed, ended
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
-from cluster.wallets.charter_summary import participant_names
-from cluster.wallets.routes import Route
-from cluster.wallets.scheme import Blame
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.members.copies import newest_roster, open_backup
+from cluster.protocol.messages.kinds import Cosigned
+from cluster.protocol.records.journal import FinalRecord
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.cosign_psbt import answer_in, joined_in, prepared, script_parts
+from cluster.protocol.requests.subject import Signed, ended
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.charter_summary import participant_names
+from cluster.protocol.wallets.routes import Route
+from cluster.protocol.wallets.scheme import Blame
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import FinalTransaction, Spend, finish, read_spend, signing_tasks, strip
 
 __all__ = ["ExportedPsbt", "ImportedPsbt", "export_psbt", "import_on_client", "import_on_node"]

@@ -6,7 +6,7 @@ from contextlib import suppress
 
 from assent._client.events import SearchingAddresses
 from assent.events import Progress
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import FURTHER, PsbtRefused, name_places
 
 __all__ = ["with_derivations"]

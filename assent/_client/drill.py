@@ -16,8 +16,8 @@ from assent.events import Event
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import PeerError, Refused
 from cluster.process.device_connection import now
-from cluster.requests.drills import copy_digest
-from cluster.wallets.backup import Backup
+from cluster.protocol.requests.drills import copy_digest
+from cluster.protocol.wallets.backup import Backup
 
 __all__ = ["CopyIntact", "DrillResult", "NodeOutcome", "run_drill"]
 

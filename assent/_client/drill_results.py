@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable
 from pathlib import Path
 
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private
-from cluster.wallets.wallet import Wallet
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import Network
 
 __all__ = ["drilled_nodes", "store_drilled"]

@@ -7,7 +7,7 @@ from typing import ClassVar, Protocol
 from assent.events import Event, Level, Progress
 from chain.source import Step
 from cluster.errors import one_line
-from cluster.records.payments import PaymentOutput
+from cluster.protocol.records.payments import PaymentOutput
 from policy.profile.spend_words import Earlier, Unusual, describe, refund_line, swap_lines
 from policy.profile.wording import fee_words, place, rate, remaining, sats
 from taproot import Spend

@@ -18,8 +18,8 @@ from assent._client.books.signers import index_signers
 from assent._client.payment_state.event_log import EventLog
 from assent._client.state import SyncedWallet
 from cluster.errors import ChainError, StateError, UsageError
-from cluster.storage.files import write_private
-from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.io.storage.files import write_private
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = [
     "CHANNEL_COLUMNS",

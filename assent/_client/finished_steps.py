@@ -14,10 +14,10 @@ from cluster.admin.member_replies import MembersShown
 from cluster.admin.resharing_advice import for_new_backup, for_stolen_share
 from cluster.admin.resharing_replies import ResharingShown
 from cluster.errors import ClusterError
-from cluster.members.effective import chain_of
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
+from cluster.protocol.members.effective import chain_of
 
 __all__ = ["without_finished_steps"]
 

@@ -9,9 +9,9 @@ from msgspec import Struct
 from assent._client.session import ClientSession
 from cluster.devices.dry_run import DryRunVerdicts
 from cluster.errors import AuthenticationError, PeerError
-from cluster.messages.kinds import Decision, DryRunReply
 from cluster.process.device_connection import ClientConnection, now
-from cluster.requests.subject import Subject
+from cluster.protocol.messages.kinds import Decision, DryRunReply
+from cluster.protocol.requests.subject import Subject
 
 __all__ = ["Forecast", "forecast"]
 

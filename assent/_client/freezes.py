@@ -17,9 +17,9 @@ from cluster.admin.status_replies import NodeWallet, Receipt
 from cluster.devices.person_freezes import FreezeView
 from cluster.errors import ClusterError, PeerError, StateError, UsageError, Waiting
 from cluster.process.device_connection import PersonConnection, now
-from cluster.roster.roster import Roster
-from cluster.wallets.channel_wallet import covered, meant
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_wallet import covered, meant
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["ApproverFreeze", "OwnerFreeze", "freeze_as_approver", "freeze_as_owner", "wallets_to_thaw"]
 

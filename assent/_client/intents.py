@@ -13,13 +13,13 @@ from pathlib import Path
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from cluster.errors import StateError, UsageError
-from cluster.messages.codec import BadMessage, MessageSigner, decode, encode
-from cluster.messages.kinds import SignedMessage
+from cluster.io.settings.user_files import read_user_file
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_public
 from cluster.process.party import Party, opened
-from cluster.requests.intents import SignedIntent, read_intent, sign_intent
-from cluster.settings.user_files import read_user_file
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_public
+from cluster.protocol.messages.codec import BadMessage, MessageSigner, decode, encode
+from cluster.protocol.messages.kinds import SignedMessage
+from cluster.protocol.requests.intents import SignedIntent, read_intent, sign_intent
 from taproot import Network, OutPoint
 
 __all__ = ["VerifiedIntent", "make_intent", "read_intent_file", "verify_intent_file", "write_intent_file"]

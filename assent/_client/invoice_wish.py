@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from cluster.errors import UsageError
-from cluster.records.payments import MAX_KEY_CHARS
+from cluster.protocol.records.payments import MAX_KEY_CHARS
 from taproot.spend import MAX_MONEY_SATS
 
 __all__ = ["InvoiceWish"]

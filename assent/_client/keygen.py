@@ -14,10 +14,10 @@ from cluster.devices.charter_text import Shape, Template
 from cluster.devices.client_views import KeygenView
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.errors import ConfigError, Misbehaviour, Refused, StateError, UsageError, Waiting
-from cluster.messages.codec import encode
-from cluster.messages.states import StatusState
 from cluster.process.device_connection import now
-from cluster.roster.roster import (
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.roster.roster import (
     MAX_WALLET_INDEX,
     NAME,
     ROSTER_VERSION,
@@ -27,8 +27,8 @@ from cluster.roster.roster import (
     digest,
     wallet_keys,
 )
-from cluster.wallets.charter import Charter, CharterMember, check_charter
-from cluster.wallets.wallet import Wallet, check_named_wallets
+from cluster.protocol.wallets.charter import Charter, CharterMember, check_charter
+from cluster.protocol.wallets.wallet import Wallet, check_named_wallets
 
 __all__ = [
     "KeygenProgressed",

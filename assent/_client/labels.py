@@ -17,12 +17,12 @@ from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent._client.values import coin_of, script_of
 from assent.events import ignore
 from cluster.errors import StateError, UsageError
-from cluster.inputs.text import lines_of
-from cluster.settings.user_files import read_user_file
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.labels import LabelImport, Labels, canonical_ref, label_type
-from cluster.wallets.wallet import Wallet
+from cluster.io.settings.user_files import read_user_file
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.labels import LabelImport, Labels, canonical_ref, label_type
+from cluster.protocol.inputs.text import lines_of
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import script_to_address
 
 __all__ = ["Label", "export_labels", "import_labels", "set_label"]

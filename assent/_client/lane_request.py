@@ -12,14 +12,14 @@ from assent.events import Event, Level
 from cluster.devices.client_wallets import Proposed
 from cluster.devices.service_call import ServiceCall
 from cluster.errors import ClusterError, PeerError, StateError, one_line
-from cluster.members.lanes import MAX_COUNT, is_first_client
 from cluster.process.device_connection import now
 from cluster.process.party import Party
-from cluster.records.journal import UsedRecord, WalletCreationTime
-from cluster.records.log import Body
-from cluster.records.members import LaneRecord
-from cluster.requests.phone_requests import PhoneRequest, Result, open_result, write_phone_request
-from cluster.requests.wallet_payloads import Failed, GetLane, LaneGiven
+from cluster.protocol.members.lanes import MAX_COUNT, is_first_client
+from cluster.protocol.records.journal import UsedRecord, WalletCreationTime
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.members import LaneRecord
+from cluster.protocol.requests.phone_requests import PhoneRequest, Result, open_result, write_phone_request
+from cluster.protocol.requests.wallet_payloads import Failed, GetLane, LaneGiven
 
 __all__ = ["LaneMissing", "fetch_lanes"]
 

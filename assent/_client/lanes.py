@@ -5,12 +5,12 @@ from __future__ import annotations
 from assent._client.records import reading_records, wallets_of_client
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import StateError
-from cluster.members.board import Board
-from cluster.members.history import History
-from cluster.members.lanes import is_first_client, newcomer_lane, own_lane
 from cluster.process.party import Party
-from cluster.records.members import LaneRecord
-from cluster.wallets.lanes import Lane
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.history import History
+from cluster.protocol.members.lanes import is_first_client, newcomer_lane, own_lane
+from cluster.protocol.records.members import LaneRecord
+from cluster.protocol.wallets.lanes import Lane
 
 __all__ = [
     "LANE_ADVICE",

@@ -8,8 +8,8 @@ from typing import NamedTuple
 from assent._client.boards import known_members
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import ClusterError
-from cluster.messages.hello import UPGRADE_ADVICE
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.hello import UPGRADE_ADVICE
 
 __all__ = ["News", "member_news", "members_if_known", "older_releases", "unacknowledged_names"]
 

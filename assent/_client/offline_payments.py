@@ -13,10 +13,10 @@ from assent._client.records import wallets_of_client
 from assent._client.state import KnownWallet, open_wallet
 from assent.events import ignore
 from cluster.errors import ClusterError, Refused
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.records.payments import StopReason
-from cluster.storage.datadir import DataDir
+from cluster.protocol.records.payments import StopReason
 
 __all__ = ["RequestedAttempt", "find_wanted"]
 

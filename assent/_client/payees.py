@@ -10,8 +10,9 @@ from pathlib import Path
 
 from assent._client.batch import MAX_PAYEES, Entry, read_batch, too_many_payees
 from cluster.errors import UsageError
-from cluster.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
-from cluster.inputs.destinations import (
+from cluster.io.walletdb.labels import Labels
+from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
+from cluster.protocol.inputs.destinations import (
     Destination,
     looks_like_payee,
     names_invoice,
@@ -19,7 +20,6 @@ from cluster.inputs.destinations import (
     payee_name,
     read_destination,
 )
-from cluster.walletdb.labels import Labels
 from policy.profile.wording import sats, shown
 from taproot import Invoice, Network, least_sats, script_to_address
 from taproot.spend import MAX_MONEY_SATS

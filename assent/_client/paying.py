@@ -19,7 +19,7 @@ from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.waiting import has_service
 from assent.events import Event, Level
 from cluster.errors import AlreadyPaid, ClusterError, StateError
-from cluster.records.payments import Role
+from cluster.protocol.records.payments import Role
 
 __all__ = [
     "PreviewRepeats",

@@ -19,10 +19,10 @@ from cluster.admin.pending import ChangeShown
 from cluster.admin.policies import change_facts
 from cluster.devices.person_changes import ChangeView
 from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
-from cluster.messages.states import ChangeState
 from cluster.process.device_connection import PersonConnection, now
-from cluster.records.log import NO_WALLET
-from cluster.roster.roster import Roster
+from cluster.protocol.messages.states import ChangeState
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.roster.roster import Roster
 
 __all__ = [
     "AnnouncedChanges",

@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import requests_for
 from cluster.devices.replaced import signed_before
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.spend_words import Earlier, Unusual, odd_fee
 from taproot import Network, PsbtFacts, inspect_psbt
 

@@ -6,7 +6,7 @@ from assent._client.channel_warnings import ChannelWarning, ChannelWarningCode, 
 from assent._client.lanes import stored_history
 from assent._client.state import SyncedWallet
 from assent._client.stored_capacity import read_capacity
-from cluster.members.thefts import deposit_warning
+from cluster.protocol.members.thefts import deposit_warning
 
 __all__ = ["has_recent_warnings", "keep_warnings", "theft_warning", "warnings_for"]
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.messages.states import UNPROVEN
-from cluster.requests.offers import NONCES_USED
+from cluster.protocol.messages.states import UNPROVEN
+from cluster.protocol.requests.offers import NONCES_USED
 from policy.judging.tags import CHAIN_BEHIND, CHAIN_FRESH, CHAIN_QUORUM, CHAIN_SLOW
 
 __all__ = ["CLOCK_REMEDY", "REMEDIES", "VIEW_REMEDIES", "gap_limit_advice"]

@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent.events import Progress
 from cluster.errors import ChainError, UsageError
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.sync import first_block, start_rescan
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.sync import first_block, start_rescan
 
 __all__ = ["Rescanned", "rescan"]
 

@@ -34,20 +34,20 @@ from chain.source import ChainFault, ChainTx, NoEvidence
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, ConfigError, Refused, UsageError
-from cluster.keys.seed import Seed
-from cluster.members.copies import newest_roster
-from cluster.messages.kinds import NO_ID, Request, SignedMessage
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.backends import connect_backends
+from cluster.io.walletdb.database import WalletDb
+from cluster.main.rescue_connection import RescueConnection
 from cluster.process.config import read_config
 from cluster.process.party import read_own_part
-from cluster.process.rescue_connection import RescueConnection
-from cluster.records.payments import PaymentKind, StopReason
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import read_once
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.backends import connect_backends
-from cluster.walletdb.database import WalletDb
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.copies import newest_roster
+from cluster.protocol.messages.kinds import NO_ID, Request, SignedMessage
+from cluster.protocol.records.payments import PaymentKind, StopReason
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import read_once
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import OutPoint
 
 __all__ = [
@@ -226,7 +226,7 @@ def sign_without_coordinator(
     the final transaction. If an external co-signer has yet to sign, it holds the nodes' partial signatures
     instead.
     """
-    from cluster.transport import check_endpoint
+    from cluster.io.transport import check_endpoint
 
     check_endpoint(listen, listen=True)
     config, roster, wallet = read_config(datadir), newest_roster(rescued.backup), rescued.wallet

@@ -15,9 +15,9 @@ from assent._client.payments.selection import ancestors_of, fee_shortfall
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
-from cluster.records.payments import PaymentKind
-from cluster.walletdb.database import Utxo
-from cluster.walletdb.states import OnChain
+from cluster.io.walletdb.database import Utxo
+from cluster.io.walletdb.states import OnChain
+from cluster.protocol.records.payments import PaymentKind
 from taproot import Coin, OutPoint
 
 __all__ = ["Group", "RescueCoins", "SentPayment"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import ClassVar
 
 from assent.events import Event, Level
-from cluster.wallets.channel_wallet import how_to_empty
+from cluster.protocol.wallets.channel_wallet import how_to_empty
 
 __all__ = [
     "ApprovalsNeeded",

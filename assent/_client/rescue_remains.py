@@ -13,10 +13,10 @@ from assent._client.state import KnownWallet, synced_wallet
 from assent.events import Progress
 from assent.node import Node
 from cluster.errors import ClusterError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
-from cluster.wallets.channel_wallet import is_channel_scheme, is_channel_wallet
+from cluster.protocol.wallets.channel_wallet import is_channel_scheme, is_channel_wallet
 from policy.profile.wording import sats
 
 __all__ = ["OtherWallet", "other_wallets", "report_channel_wallets"]

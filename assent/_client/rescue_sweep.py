@@ -31,14 +31,14 @@ from cluster.devices.sweep import (
     sweep,
 )
 from cluster.errors import ClusterError, StateError, UsageError
-from cluster.members.copies import open_backup
-from cluster.messages.states import Stage
+from cluster.io.settings.user_files import read_user_file
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.settings.user_files import read_user_file
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import Backup
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.members.copies import open_backup
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.wallets.backup import Backup
+from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.wording import sats
 from taproot import Coin, OutPoint, address_to_script
 

@@ -15,12 +15,12 @@ from urllib.parse import urlsplit
 
 from assent._client.values import duration_s
 from cluster.errors import UsageError
+from cluster.io.settings.reading import read_settings_text
+from cluster.io.settings.strict_yaml import SettingsError, parse_settings
+from cluster.io.state_store.config import file_at, is_loopback, text_at, wrong_at
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import check_private_file
 from cluster.process.gateway_config import listening
-from cluster.settings.reading import read_settings_text
-from cluster.settings.strict_yaml import SettingsError, parse_settings
-from cluster.state_store.config import file_at, is_loopback, text_at, wrong_at
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import check_private_file
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, Sequence, nearest, need_items, need_text
 
 __all__ = [

@@ -10,9 +10,9 @@ from assent._client.records import reading_records
 from assent.events import Progress
 from cluster.devices.asked import ClientRequest, requests_spending
 from cluster.devices.client_wallets import ClientWallets
-from cluster.keys.seed import ConnectionKeys
 from cluster.process.device_connection import ClientConnection
 from cluster.process.party import Party
+from cluster.protocol.keys.seed import ConnectionKeys
 from taproot import Spend
 
 __all__ = ["ClientSession", "requests_for"]

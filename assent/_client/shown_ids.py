@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from cluster.errors import UsageError
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
 
 __all__ = ["check_prefix", "store_shown"]
 

@@ -18,11 +18,11 @@ from assent._client.signing_events import NoteAttached, SwapCheckSkipped
 from cluster.devices.asked import same_request
 from cluster.devices.replaced import signed_before
 from cluster.errors import StateError, UsageError
-from cluster.messages.kinds import Request
 from cluster.process.device_connection import now
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Subject, read_once
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.kinds import Request
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import Subject, read_once
+from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.spend_words import Unusual
 from taproot.swap_fields import without_receipts
 
@@ -102,8 +102,8 @@ def _with_proofs(client: ClientSession, wallet: Wallet, psbt: bytes, swap_id: st
     if not swap_id and not client.party.datadir.coins_file(wallet.wallet_id).exists():
         return psbt
     from assent._client.swap_proofs import with_swap_proofs
-    from cluster.walletdb.database import WalletDb
-    from cluster.walletdb.swaps import Swaps
+    from cluster.io.walletdb.database import WalletDb
+    from cluster.io.walletdb.swaps import Swaps
 
     try:
         with WalletDb.opened(client.party.datadir, wallet) as book:

@@ -16,9 +16,9 @@ from assent.events import Progress
 from cluster.devices.asked import ClientRequest, same_request
 from cluster.devices.client_views import ENDED, SigningView
 from cluster.errors import Waiting
-from cluster.messages.kinds import Decision, SignerPart
 from cluster.process.device_connection import ClientConnection, now
-from cluster.requests.subject import Signed, Subject
+from cluster.protocol.messages.kinds import Decision, SignerPart
+from cluster.protocol.requests.subject import Signed, Subject
 from policy.judging.tags import awaits_chain
 from taproot import SignedTransaction
 

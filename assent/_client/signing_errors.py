@@ -6,10 +6,10 @@ from assent._client.remedies import REMEDIES
 from assent._client.verdicts import Verdicts, short_request_id
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
-from cluster.messages.closing import WITHDRAWN
-from cluster.messages.kinds import Decision
-from cluster.messages.states import StatusState
 from cluster.process.device_connection import now
+from cluster.protocol.messages.closing import WITHDRAWN
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.states import StatusState
 from policy.profile.wording import place
 
 __all__ = ["RESUME", "outcome_error"]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.storage.datadir import DataDir
-from cluster.storage.witness import Witness
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.witness import Witness
 
 __all__ = ["file_id", "file_stamp", "log_stamp"]
 

@@ -22,17 +22,17 @@ from chain.source import ChainFault, Reporter, Source, Step, Tip
 from cluster.devices.activity import ListedRequest
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import ChainError, StateError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.backends import connect_backends
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.labels import Labels
+from cluster.io.walletdb.schema import has_current_version
+from cluster.io.walletdb.swaps import StoredSwap, Swaps
+from cluster.io.walletdb.sync import follow
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.backends import connect_backends
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.labels import Labels
-from cluster.walletdb.schema import has_current_version
-from cluster.walletdb.swaps import StoredSwap, Swaps
-from cluster.walletdb.sync import follow
-from cluster.wallets.lanes import Lane
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.lanes import Lane
+from cluster.protocol.wallets.wallet import Wallet
 from taproot.choose import Draft
 
 __all__ = [

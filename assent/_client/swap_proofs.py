@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from cluster.errors import Refused, UsageError
-from cluster.walletdb.swaps import StoredSwap, Swaps
-from cluster.wallets.wallet import Wallet
+from cluster.io.walletdb.swaps import StoredSwap, Swaps
+from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.wording import sats
 from taproot import PsbtRefused
 from taproot.reading import read_document

@@ -16,11 +16,11 @@ from assent._client.token_use import TokenInfo, token_info
 from assent._client.tokens import StoredToken, revoke_token
 from assent.events import Progress
 from cluster.errors import ClusterError
-from cluster.messages.codec import decode
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.records.payments import StopReason, StopRecord
-from cluster.records.tokens import Scope
-from cluster.storage.datadir import DataDir
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.payments import StopReason, StopRecord
+from cluster.protocol.records.tokens import Scope
 
 __all__ = ["Revocation", "TokenPayment", "revoke_and_withdraw"]
 

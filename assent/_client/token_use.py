@@ -7,10 +7,10 @@ from msgspec import Struct
 from assent._client.records import wallets_of_client
 from assent._client.tokens import StoredToken, read_tokens
 from cluster.devices.client_wallets import ClientWallets
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.records.tokens import Scope
-from cluster.storage.datadir import DataDir
+from cluster.protocol.records.tokens import Scope
 
 __all__ = ["PayingTokens", "TokenInfo", "list_tokens", "paying_tokens", "token_info"]
 

@@ -25,14 +25,14 @@ from msgspec.structs import replace
 from assent._client.client_device import reject_viewer
 from assent._client.records import reading_records, wallet_of, wallets_of_client
 from cluster.errors import AuthenticationError, StateError, UsageError
-from cluster.keys.seed import ConnectionKeys
-from cluster.messages.codec import decode, encode
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
 from cluster.process.party import Party, opened
-from cluster.records.log import NO_WALLET
-from cluster.records.tokens import Scope, TokenRecord, TokenRevokedRecord
-from cluster.requests.instructions import is_instruction, sign_instruction
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.tokens import Scope, TokenRecord, TokenRevokedRecord
+from cluster.protocol.requests.instructions import is_instruction, sign_instruction
 from curve import tagged_hash
 
 __all__ = [

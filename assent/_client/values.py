@@ -9,9 +9,9 @@ import re
 from datetime import UTC, datetime, timedelta
 
 from cluster.errors import UsageError
-from cluster.inputs.amounts import agreed_sats, amount_sats
-from cluster.inputs.destinations import read_destination, read_policy_payee
-from cluster.roster.roster import CoordinatorEntry, Roster
+from cluster.protocol.inputs.amounts import agreed_sats, amount_sats
+from cluster.protocol.inputs.destinations import read_destination, read_policy_payee
+from cluster.protocol.roster.roster import CoordinatorEntry, Roster
 from policy.profile.units import DURATION, RATE, NotAQuantity
 from taproot import Network, OutPoint
 
@@ -85,7 +85,7 @@ def coin_of(text: str, option: str) -> OutPoint:
 
 def rescue_coordinator_of(text: str, roster: Roster, option: str) -> CoordinatorEntry:
     """Parse `NAME=tcp://HOST:PORT`: the node or client that stands in for a lost coordinator, and its address."""
-    from cluster.transport import check_endpoint
+    from cluster.io.transport import check_endpoint
 
     name, _, endpoint = text.partition("=")
     member = next((entry for entry in (*roster.nodes, *roster.clients) if entry.name == name), None)

@@ -32,19 +32,15 @@ from assent._client.signing_events import (
 )
 from assent.events import Event, Progress
 from cluster.devices.client_views import NodeView, SigningView
-from cluster.machine.clock_skew import format_skew
-from cluster.messages.kinds import Decision
-from cluster.messages.states import UNPROVEN
 from cluster.process.device_connection import now
-from cluster.requests.age_reports import reason_codes, wait_in
-from cluster.requests.approvals import VERDICT_LIFE_MS
-from cluster.requests.votes import Votes
-from cluster.roster.roster import Roster
-from policy.judging.tags import (
-    ASK,
-    ASK_NUMBER,
-    awaits_chain,
-)
+from cluster.protocol.machine.clock_skew import format_skew
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.states import UNPROVEN
+from cluster.protocol.requests.age_reports import reason_codes, wait_in
+from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
+from cluster.protocol.requests.votes import Votes
+from cluster.protocol.roster.roster import Roster
+from policy.judging.tags import ASK, ASK_NUMBER, awaits_chain
 from policy.profile.wording import remaining
 
 __all__ = [

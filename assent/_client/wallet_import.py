@@ -16,10 +16,10 @@ from cluster.devices.taking import Read, find_by_name, import_records, is_common
 from cluster.devices.wallet_search import WalletSearch
 from cluster.errors import ConfigError, PeerError, Refused, UsageError
 from cluster.process.device_connection import now
-from cluster.roster.roster import Roster
-from cluster.wallets.backup import BackupError
-from cluster.wallets.charter_summary import participant_names
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.backup import BackupError
+from cluster.protocol.wallets.charter_summary import participant_names
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = [
     "ImportedWallet",

@@ -8,16 +8,16 @@ from assent._client.records import wallet_of, wallets_of_client
 from assent.node import process_of
 from cluster.admin.status_replies import WalletShown
 from cluster.errors import ConfigError, Refused, StateError, UsageError
-from cluster.members.copies import newest_roster, open_backup
-from cluster.messages.states import Stage
+from cluster.io.settings.user_files import read_user_file
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.roster.roster import Roster
-from cluster.settings.user_files import read_user_file
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import MAX_FILE_BYTES, Backup
-from cluster.wallets.channel_wallet import meant
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.members.copies import newest_roster, open_backup
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.backup import MAX_FILE_BYTES, Backup
+from cluster.protocol.wallets.channel_wallet import meant
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import same_wallet
 
 __all__ = ["known_thresholds", "require_complete", "running_wallet", "shown_wallet", "verify_descriptor"]

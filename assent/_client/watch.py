@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from assent._client.events import BackendLost
 from assent._client.payment_state.event_log import EventLog, WalletEvent
 from assent._client.state import SyncedWallet, backend_unreachable
+from cluster.io.walletdb.events import Events
+from cluster.io.walletdb.incoming import MempoolWatcher
 from cluster.process.config import Config
-from cluster.walletdb.events import Events
-from cluster.walletdb.incoming import MempoolWatcher
 from taproot import WalletPath
 
 __all__ = ["Activity", "follow_events", "watch"]

@@ -20,10 +20,10 @@ from cluster.admin.facts import no_policy
 from cluster.admin.pending import ChangeShown
 from cluster.admin.replies import ChangeTexts
 from cluster.errors import UsageError, one_line
-from cluster.inputs.destinations import read_policy_payee
-from cluster.judge.profiles import Texts
-from cluster.settings.files import READERS, profile_of_texts
-from cluster.settings.payees import has_payee, payee_lists, with_payee
+from cluster.io.settings.files import READERS, profile_of_texts
+from cluster.io.settings.payees import has_payee, payee_lists, with_payee
+from cluster.protocol.inputs.destinations import read_policy_payee
+from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import Direction, compare
 from taproot import Network
 from taproot.invoices import payee_text

@@ -17,10 +17,10 @@ from pathlib import Path
 from assent._device.events import AnchorOnDataDisk, NoAnchor
 from assent.events import Progress
 from cluster.errors import StateError, UsageError
-from cluster.keys.seed import Seed
+from cluster.io.storage.anchor import Anchor, check_new_anchor
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import Config
-from cluster.storage.anchor import Anchor, check_new_anchor
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Seed
 
 __all__ = [
     "anchor_beside",

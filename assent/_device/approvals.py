@@ -11,8 +11,8 @@ from assent._client.member_news import members_if_known
 from assent.node import Node, Signer
 from cluster.admin.pending import CopyAwaited, DecisionResult, Matter, RequestShown, WalletProposed
 from cluster.errors import AuthenticationError, Refused, StateError, UsageError, Waiting
-from cluster.messages.states import UNPROVEN, Stage
-from cluster.roster.roster import match_words
+from cluster.protocol.messages.states import UNPROVEN, Stage
+from cluster.protocol.roster.roster import match_words
 from policy.judging.tags import ASK_NUMBER
 
 __all__ = [

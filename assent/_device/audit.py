@@ -9,14 +9,14 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from assent.events import Event, Progress, ignore
-from cluster.audit import ChainFile, Report, Row, Run, SpokenFile, Unreadable, audit
 from cluster.errors import StateError
-from cluster.messages.transcripts import TRANSCRIPT_HEAD, read_transcript
+from cluster.features.audit import ChainFile, Report, Row, Run, SpokenFile, Unreadable, audit
+from cluster.io.settings.files import profile_of_texts
+from cluster.io.storage.files import read_private
+from cluster.io.storage.reading import read_chain
+from cluster.io.storage.transcript_file import MAX_TRANSCRIPT_BYTES
 from cluster.process.party import own_identity_beside
-from cluster.settings.files import profile_of_texts
-from cluster.storage.files import read_private
-from cluster.storage.reading import read_chain
-from cluster.storage.transcript_file import MAX_TRANSCRIPT_BYTES
+from cluster.protocol.messages.transcripts import TRANSCRIPT_HEAD, read_transcript
 
 __all__ = ["audit_files", "load_record_log", "load_transcript"]
 

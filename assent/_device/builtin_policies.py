@@ -7,7 +7,7 @@ from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
 from assent.events import Event, Level, Progress
-from cluster.joining.set_ups import SET_UPS, with_rescue
+from cluster.features.pairing.protocol.set_ups import SET_UPS, with_rescue
 from policy.profile.wording import shown
 
 __all__ = ["NoSuchList", "fill_in"]

@@ -10,7 +10,7 @@ from assent._device.monitoring.service_status import ServiceStatus
 from assent._device.problems import Problem, ProblemCode, Reminder
 from cluster.admin.channel_replies import ChannelHealth
 from cluster.errors import ClusterError, one_line
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 __all__ = ["channel_problems", "client_problems"]
 

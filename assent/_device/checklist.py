@@ -9,14 +9,14 @@ from msgspec import Struct
 
 from assent._client.drill_results import drilled_nodes
 from assent._client.records import wallets_of_client
-from cluster.joining.mainnet import MAINNET
+from cluster.features.pairing.protocol.mainnet import MAINNET
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import WalletDb
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.database import WalletDb
-from cluster.wallets.channel_wallet import is_channel_wallet
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["Check", "ChecklistItem", "checklist", "open_checks"]
 

@@ -9,11 +9,11 @@ from functools import partial
 from pathlib import Path
 
 from assent._device.locating import RETIRED, SUCCESSOR
+from cluster.io.storage.datadir import DataDir
 from cluster.process.coordinator_watches import OpenPhones
 from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party
 from cluster.process.sandbox import deny_reading
-from cluster.storage.datadir import DataDir
 
 __all__ = ["hide_device_secrets", "phone_services"]
 

@@ -6,16 +6,16 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from cluster.errors import StateError, UsageError
-from cluster.joining.party import part_of
-from cluster.keys.sealed import DEFAULT_COST, MAXIMUM_COST, MINIMUM_COST, KdfCost
-from cluster.keys.seed import Seed
+from cluster.features.pairing.protocol.party import part_of
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private, write_public
+from cluster.io.storage.store import Store
 from cluster.process.config import Config, write_config
 from cluster.process.party import public_file, seal_seed
-from cluster.records.log import Record
-from cluster.roster.public_part import PublicPart, write_public_part
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private, write_public
-from cluster.storage.store import Store
+from cluster.protocol.keys.sealed import DEFAULT_COST, MAXIMUM_COST, MINIMUM_COST, KdfCost
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.records.log import Record
+from cluster.protocol.roster.public_part import PublicPart, write_public_part
 
 __all__ = ["anchor_path", "clear_half_made", "kdf_cost", "make_datadir", "make_part", "unused_datadir"]
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.joining.plan import client_name
-from cluster.members.board import Board
-from cluster.members.epoch import Epoch
-from cluster.members.statements import Member
+from cluster.features.pairing.protocol.plan import client_name
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.epoch import Epoch
+from cluster.protocol.members.statements import Member
 
 __all__ = ["beside"]
 

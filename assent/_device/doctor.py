@@ -33,14 +33,14 @@ from assent.node import Node
 from chain.source import ChainFault
 from cluster.admin.status_replies import NodeStatus
 from cluster.errors import ClusterError, ConfigError
-from cluster.members.copies import newest_roster, open_backup
-from cluster.messages.states import Stage
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport.connector import LinkState
+from cluster.io.walletdb.backends import connect_backends
 from cluster.process.config import Config, read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
-from cluster.transport.connector import LinkState
-from cluster.walletdb.backends import connect_backends
+from cluster.protocol.members.copies import newest_roster, open_backup
+from cluster.protocol.messages.states import Stage
 from policy.linting.losses import Can, abilities, single_losses
 
 __all__ = ["Problem", "ProblemCode", "find_problems", "lacks_wallet"]

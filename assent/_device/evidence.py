@@ -7,11 +7,11 @@ from pathlib import Path
 
 from assent._device.roster import read_roster
 from cluster.errors import AuthenticationError, StateError, UsageError
-from cluster.evidence.file import MAX_FILE_BYTES, AnyEvidence, EvidenceError, read_evidence
-from cluster.evidence.oracles import OracleEvidence, prove_conflict
-from cluster.evidence.proof import Finding, NotProven, prove
-from cluster.messages.codec import encode
-from cluster.settings.user_files import read_user_file
+from cluster.io.settings.user_files import read_user_file
+from cluster.protocol.evidence.file import MAX_FILE_BYTES, AnyEvidence, EvidenceError, read_evidence
+from cluster.protocol.evidence.oracles import OracleEvidence, prove_conflict
+from cluster.protocol.evidence.proof import Finding, NotProven, prove
+from cluster.protocol.messages.codec import encode
 
 __all__ = ["Assessment", "assess", "verify_evidence_file"]
 

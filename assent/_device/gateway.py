@@ -9,20 +9,20 @@ from urllib.parse import urlsplit
 
 from assent._device.page_files import page_folder
 from cluster.errors import ConfigError
-from cluster.gateway.address import GatewayAddress
-from cluster.gateway.page import Page
-from cluster.gateway.phone_backups import PhoneBackups
-from cluster.gateway.phones import Phones
-from cluster.gateway.push import Push
-from cluster.gateway.push_notifier import PushNotifier
-from cluster.gateway.server import Tls
-from cluster.joining.gateway_links import links_answerer
-from cluster.members.board import Board
-from cluster.members.effective import chain_of
+from cluster.features.pairing.protocol.gateway_links import links_answerer
+from cluster.features.phone.gateway.address import GatewayAddress
+from cluster.features.phone.gateway.page import Page
+from cluster.features.phone.gateway.phone_backups import PhoneBackups
+from cluster.features.phone.gateway.phones import Phones
+from cluster.features.phone.gateway.push import Push
+from cluster.features.phone.gateway.push_notifier import PushNotifier
+from cluster.features.phone.gateway.server import Tls
 from cluster.process.coordinator_watches import PhoneServices
 from cluster.process.gateway_config import TEST_NETWORKS, GatewayConfig, listening
 from cluster.process.party import Party
 from cluster.process.service_calls import call_service
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.effective import chain_of
 
 __all__ = ["gateway_address", "open_phones"]
 

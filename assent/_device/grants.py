@@ -15,16 +15,16 @@ from assent.node import Node
 from cluster.admin.facts import grant_facts
 from cluster.admin.replies import GrantShown
 from cluster.errors import ConfigError, StateError
-from cluster.judge.grants import ActiveGrant, GrantBody, Grants, sign_grant
-from cluster.keys.seed import Seed
-from cluster.messages.codec import decode
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened
-from cluster.records.journal import GrantRecord, GrantRevoked, WalletRecord
-from cluster.records.table import read
-from cluster.storage.datadir import DataDir
-from cluster.wallets.channel_wallet import meant
-from cluster.wallets.charter import Charter
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.journal import GrantRecord, GrantRevoked, WalletRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.wallets.channel_wallet import meant
+from cluster.protocol.wallets.charter import Charter
+from cluster.signer.judge.grants import ActiveGrant, GrantBody, Grants, sign_grant
 
 __all__ = ["draft_grant", "list_grants", "make_grant", "revoke_grant", "wallet_for_grant"]
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.keys.seed import Keys, Seed
 from cluster.process.hardening import MEMORY_BYTES, bound_memory, lock_memory, raise_descriptors
 from cluster.process.party import Party
+from cluster.protocol.keys.seed import Keys, Seed
 
 __all__ = ["load_keys"]
 

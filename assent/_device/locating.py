@@ -7,8 +7,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.errors import StateError, UsageError
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import fsync_directory
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import fsync_directory
 
 __all__ = [
     "NETWORKS",

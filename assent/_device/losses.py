@@ -17,13 +17,13 @@ from assent.events import Event
 from assent.node import Node
 from cluster.admin.status_replies import NodeStatus
 from cluster.errors import ClusterError
-from cluster.joining.earlier_policies import EARLIER_POLICIES
-from cluster.joining.set_ups import ready_policy
-from cluster.judge.profiles import Texts
-from cluster.members.copies import newest_roster, open_backup
-from cluster.messages.states import Stage
-from cluster.roster.roster import NodeEntry, Roster
-from cluster.wallets.parties import membership_of
+from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from cluster.features.pairing.protocol.set_ups import ready_policy
+from cluster.protocol.members.copies import newest_roster, open_backup
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.roster.roster import NodeEntry, Roster
+from cluster.protocol.wallets.parties import membership_of
+from cluster.signer.judge.profiles import Texts
 from policy.linting.membership import Membership
 from policy.profile.profile import Profile
 

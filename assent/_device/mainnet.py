@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.joining.mainnet import check_acknowledgement
+from cluster.features.pairing.protocol.mainnet import check_acknowledgement
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.process.config_edit import store_allow_mainnet
-from cluster.storage.datadir import DataDir
 
 __all__ = ["acknowledge_mainnet", "device_parties"]
 

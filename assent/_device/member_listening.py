@@ -6,11 +6,11 @@ import re
 from dataclasses import dataclass
 
 from cluster.errors import UsageError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport import check_endpoint, listening_at
+from cluster.io.transport.profile import loopback_of
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_member_listen
-from cluster.storage.datadir import DataDir
-from cluster.transport import check_endpoint, listening_at
-from cluster.transport.profile import loopback_of
 
 __all__ = ["DEFAULT_PORT", "MemberListening", "set_member_listening"]
 

@@ -14,13 +14,13 @@ from assent._device.events import PartyCreated, SealingSeed
 from assent._device.profile_files import first_policy, read_profile_files
 from assent.events import Progress
 from cluster.errors import UsageError
-from cluster.keys.sealed import KdfCost
-from cluster.keys.seed import Seed
 from cluster.process.config import Config
 from cluster.process.party import public_file
-from cluster.records.log import Record
-from cluster.records.table import note
-from cluster.roster.roster import MAX_ROLES, NAME
+from cluster.protocol.keys.sealed import KdfCost
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import note
+from cluster.protocol.roster.roster import MAX_ROLES, NAME
 
 __all__ = ["NewParty", "PartyOptions", "create_party"]
 
@@ -130,7 +130,7 @@ def _check_roles(options: PartyOptions) -> None:
 
 
 def _check_endpoints(listen: str, bind: str) -> None:
-    from cluster.transport import check_endpoint
+    from cluster.io.transport import check_endpoint
 
     if not listen:
         raise UsageError(

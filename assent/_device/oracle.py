@@ -14,22 +14,22 @@ from assent._device.locating import NETWORKS, RETIRED, SUCCESSOR
 from assent._device.problems import Problem, ProblemCode
 from chain.source import ChainFault
 from cluster.errors import ChainError, ConfigError, StateError, UsageError, one_line
-from cluster.joining.mainnet import MAINNET, check_acknowledgement
-from cluster.keys.sealed import KdfCost
-from cluster.keys.seed import Seed
-from cluster.process.attest_thread import serves_blocks
+from cluster.features.oracles.process.attest_thread import serves_blocks
+from cluster.features.oracles.process.settings import OracleSettings, read_settings, store_settings
+from cluster.features.oracles.process.standalone import StandaloneStatus
+from cluster.features.pairing.protocol.mainnet import MAINNET, check_acknowledgement
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
+from cluster.io.transport import check_endpoint
+from cluster.io.walletdb.backend_config import BackendConfig, CoreBackend
+from cluster.io.walletdb.backends import connect_backends
 from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.process.control_socket import control_call
 from cluster.process.hardening import MEMORY_BYTES, lock_memory, raise_descriptors
-from cluster.process.oracle_process import StandaloneStatus
-from cluster.process.oracle_settings import OracleSettings, read_settings, store_settings
 from cluster.process.party import read_own_part, seal_seed
 from cluster.process.sandbox import deny_reading
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
-from cluster.transport import check_endpoint
-from cluster.walletdb.backend_config import BackendConfig, CoreBackend
-from cluster.walletdb.backends import connect_backends
+from cluster.protocol.keys.sealed import KdfCost
+from cluster.protocol.keys.seed import Seed
 from curve import SecretScalar
 
 __all__ = [

@@ -9,8 +9,8 @@ from assent._client.backups import read_backup_file
 from assent._client.wallets import running_wallet
 from assent.node import Node
 from cluster.errors import ClusterError
-from cluster.messages.states import Stage
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["wallet_with"]
 

@@ -19,17 +19,23 @@ from assent.node import Node
 from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.taking import import_records
 from cluster.errors import ClusterError, ConfigError, Refused, StateError
-from cluster.keys.sealed import KdfCost
-from cluster.keys.seed import Seed
-from cluster.members.copies import history_of, joint_history, open_backup, roster_records, verified_history
-from cluster.messages.states import Stage
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import Config, read_config
-from cluster.records.journal import WalletCreationTime
-from cluster.records.log import Record
-from cluster.records.table import note
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import made_ms_in
+from cluster.protocol.keys.sealed import KdfCost
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.copies import (
+    history_of,
+    joint_history,
+    open_backup,
+    roster_records,
+    verified_history,
+)
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.records.journal import WalletCreationTime
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import note
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.backup import made_ms_in
 
 __all__ = ["enable_client", "wallet_records"]
 

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from assent._device.locating import RETIRED, SUCCESSOR
 from cluster.errors import UsageError, WrongPassphrase
-from cluster.keys.sealed import KdfCost
-from cluster.keys.seed import Seed
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.config import COMPANION_ROLES
 from cluster.process.party import seal_seed, unseal_seed
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
+from cluster.protocol.keys.sealed import KdfCost
+from cluster.protocol.keys.seed import Seed
 
 __all__ = ["change_passphrase"]
 

@@ -17,16 +17,22 @@ from assent.node import Coordinator, Node
 from cluster.admin.member_files import read_members_file
 from cluster.admin.status_replies import WalletShown
 from cluster.errors import ClusterError, PeerError
-from cluster.joining.admission.plan import Pending
-from cluster.keys.seed import Keys, Seed
-from cluster.members.exchange import Offer, accept
-from cluster.messages.states import Stage
-from cluster.process.carrier import Carrier
+from cluster.features.pairing.process.carrier import Carrier
+from cluster.features.pairing.process.pending import (
+    NODE_RUNS,
+    coordinators_to_ask,
+    enter_roster,
+    load_pending,
+    still_pending,
+)
+from cluster.features.pairing.protocol.admission.plan import Pending
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import Party, opened, own_identity_beside
-from cluster.process.pending import NODE_RUNS, coordinators_to_ask, enter_roster, load_pending, still_pending
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Keys, Seed
+from cluster.protocol.members.exchange import Offer, accept
+from cluster.protocol.messages.states import Stage
 
 __all__ = [
     "enter_if_admitted",

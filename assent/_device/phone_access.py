@@ -9,12 +9,12 @@ from msgspec import Struct
 from assent._device.joining.progress import Invited, load_progress
 from assent._device.phone_link import link_of
 from cluster.errors import ConfigError
-from cluster.gateway.phone_backups import PhoneBackups
-from cluster.joining.invitation import Invitation
+from cluster.features.pairing.protocol.invitation import Invitation
+from cluster.features.phone.gateway.phone_backups import PhoneBackups
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.gateway_config import GatewayConfig
-from cluster.storage.datadir import DataDir
 
 __all__ = ["GatewayState", "PhoneLink", "current_link", "gateway_state", "need_gateway", "stored_gateway"]
 

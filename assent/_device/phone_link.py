@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from cluster.errors import ConfigError
-from cluster.joining.gateway import GatewayLink
-from cluster.joining.invitation import Invitation
+from cluster.features.pairing.protocol.gateway import GatewayLink
+from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.process.gateway_config import GatewayConfig
 
 __all__ = ["link_of"]

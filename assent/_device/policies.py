@@ -17,17 +17,17 @@ from cluster.admin.pending import ChangeShown, Difference, PolicySet
 from cluster.admin.reports import Simulated
 from cluster.admin.status_replies import PolicyShown
 from cluster.errors import ClusterError, StateError, Waiting, one_line
-from cluster.judge.profiles import ProfileComparison, Profiles, Texts, texts_of
-from cluster.keys.seed import Seed
-from cluster.messages.codec import decode
+from cluster.io.storage.archive import Archive
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import Party, active_policies, opened
-from cluster.records.journal import WalletRecord
-from cluster.records.log import NO_WALLET
-from cluster.records.table import read
-from cluster.storage.archive import Archive
-from cluster.storage.datadir import DataDir
-from cluster.wallets.charter import Charter
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.journal import WalletRecord
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.table import read
+from cluster.protocol.wallets.charter import Charter
+from cluster.signer.judge.profiles import ProfileComparison, Profiles, Texts, texts_of
 
 __all__ = [
     "CooldownRestarted",
@@ -292,7 +292,7 @@ def _stored_profiles(party: Party, wallet_id: bytes, progress: Progress) -> Prof
 
 def _simulate_from_records(datadir: DataDir, draft: Texts, wallet: str, unlock: Unlock) -> Simulated:
     from cluster.admin.policy_tools import simulated
-    from cluster.process.loading_node import node_of, policy_judge
+    from cluster.main.loading_node import node_of, policy_judge
 
     with opened(datadir, "node") as party, closing(Archive(party.store)) as archive:
         keys = party.keys(unlock(datadir))

@@ -20,16 +20,16 @@ from assent.events import Event, Progress
 from assent.node import Node, Signer
 from cluster.admin.pending import ChangeShown, Difference
 from cluster.errors import ClusterError, Refused, StateError, UsageError
-from cluster.joining.set_ups import is_plain_address
-from cluster.judge.profiles import Texts
+from cluster.features.pairing.policy_upgrade import Choices, is_outdated, upgrade_of
+from cluster.features.pairing.protocol.set_ups import is_plain_address
+from cluster.io.settings.strict_yaml import SettingsError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.requests.policy_changes import impossible_consents, rule_of
-from cluster.roster.roster import Roster
-from cluster.settings.policy_upgrade import Choices, is_outdated, upgrade_of
-from cluster.settings.strict_yaml import SettingsError
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
+from cluster.protocol.requests.policy_changes import impossible_consents, rule_of
+from cluster.protocol.roster.roster import Roster
+from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import compare
 from policy.profile.profile import ChangeRule, Profile
 from policy.profile.wording import duration, shown

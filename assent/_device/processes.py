@@ -17,14 +17,10 @@ from assent._device.retiring import stop_retired
 from assent._device.run_log import errors_in, first_error, lines_after
 from assent._device.service_settings import settings_fault
 from assent.events import Event, Level, Progress
-from cluster.errors import (
-    ConfigError,
-    StateError,
-    UsageError,
-)
+from cluster.errors import ConfigError, StateError, UsageError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
-from cluster.storage.datadir import DataDir
 
 __all__ = [
     "ONCE_CORRECTED",

@@ -6,12 +6,12 @@ import time
 from pathlib import Path
 
 from cluster.errors import ConfigError, UsageError
-from cluster.judge.profiles import Profiles, Texts
-from cluster.records.journal import PolicyRecord
-from cluster.records.log import NO_WALLET
-from cluster.settings.files import parse_settings, profile_of_text, profile_of_texts
-from cluster.settings.payee_files import with_payee_lists
-from cluster.settings.reading import read_settings_text
+from cluster.io.settings.files import parse_settings, profile_of_text, profile_of_texts
+from cluster.io.settings.payee_files import with_payee_lists
+from cluster.io.settings.reading import read_settings_text
+from cluster.protocol.records.journal import PolicyRecord
+from cluster.protocol.records.log import NO_WALLET
+from cluster.signer.judge.profiles import Profiles, Texts
 from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 from policy.profile.profile import Profile
 from policy.profile.tree import Mapping, Node, ProfileError, Scalar

@@ -10,7 +10,7 @@ from pathlib import Path
 from typing import IO
 
 from cluster.errors import UsageError
-from cluster.keys.seed import ENTROPY_BYTES, Seed
+from cluster.protocol.keys.seed import ENTROPY_BYTES, Seed
 
 __all__ = ["handed_seed", "program", "started"]
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from cluster.errors import ConfigError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.backend_config import ElectrumBackend
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_chain
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.backend_config import ElectrumBackend
 
 __all__ = ["use_private_chain"]
 

@@ -23,22 +23,22 @@ from assent._device.locating import RETIRED, SUCCESSOR, finish_exchange
 from assent._device.renewed_companions import due_companions, renew_companions, share_board
 from assent._device.renewed_grants import MovedGrants, moved_grants
 from cluster.errors import ClusterError, Refused, StateError, UsageError, Waiting
-from cluster.joining.admission.invitation import CoordinatorAddress
-from cluster.joining.admission.messages import Seat, SeatKeys, seat_keys
-from cluster.keys.seed import Seed
-from cluster.members.board import Board
-from cluster.members.copies import roster_records
-from cluster.members.effective import chain_of
+from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress
+from cluster.features.pairing.protocol.admission.messages import Seat, SeatKeys, seat_keys
+from cluster.io.storage.archive import Archive
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import fsync_directory, write_private
+from cluster.main.loading_node import node_of, policy_judge
 from cluster.process.config import read_config, write_config
 from cluster.process.device_connection import now
-from cluster.process.loading_node import node_of, policy_judge
 from cluster.process.party import UNSERVED_LOCK_TIMEOUT_S, Party, opened, own_identity_beside, unseal_seed
-from cluster.records.log import Record
-from cluster.records.members import NodeJoined, ProposalAnswered
-from cluster.records.table import note
-from cluster.storage.archive import Archive
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import fsync_directory, write_private
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.copies import roster_records
+from cluster.protocol.members.effective import chain_of
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.members import NodeJoined, ProposalAnswered
+from cluster.protocol.records.table import note
 
 __all__ = [
     "Retirement",

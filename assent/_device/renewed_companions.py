@@ -11,22 +11,22 @@ from assent._client.boards import known_board
 from assent._client.payments.renewing import reissue_instructions
 from assent._client.tokens import reissue_tokens
 from assent._device.datadir import make_part
-from cluster.keys.sealed import cost_of
-from cluster.keys.seed import Seed
-from cluster.members.board import Board
-from cluster.members.exchange import Offer, accept, everything
-from cluster.members.statements import Member
-from cluster.messages.closing import WITHDRAWN
-from cluster.messages.codec import header_of
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private, write_public
 from cluster.process.config import COMPANION_ROLES
 from cluster.process.device_connection import now
 from cluster.process.party import Party, opened, own_identity_beside, public_file, seal_seed, unseal_seed
-from cluster.records.journal import ClosedRecord, FinalRecord, RequestRecord
-from cluster.records.log import Body, Record
-from cluster.records.table import note, read
-from cluster.roster.public_part import write_public_part
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private, write_public
+from cluster.protocol.keys.sealed import cost_of
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.exchange import Offer, accept, everything
+from cluster.protocol.members.statements import Member
+from cluster.protocol.messages.closing import WITHDRAWN
+from cluster.protocol.messages.codec import header_of
+from cluster.protocol.records.journal import ClosedRecord, FinalRecord, RequestRecord
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.table import note, read
+from cluster.protocol.roster.public_part import write_public_part
 
 __all__ = ["due_companions", "renew_companions", "share_board"]
 

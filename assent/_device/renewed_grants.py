@@ -6,16 +6,16 @@ from bisect import bisect_right
 from collections.abc import Collection, Iterator
 from dataclasses import dataclass, replace
 
-from cluster.judge.grants import GrantBody, sign_grant
-from cluster.judge.policy_judge import PolicyJudge
-from cluster.machine.step import Now
-from cluster.messages.codec import Identity
-from cluster.node.node import Node
-from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import GrantRecord, GrantRevoked
-from cluster.records.log import Record
-from cluster.records.table import note
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import Identity
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.journal import GrantRecord, GrantRevoked
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import note
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.grants import GrantBody, sign_grant
+from cluster.signer.judge.policy_judge import PolicyJudge
+from cluster.signer.node.node import Node
 from policy.judging.granting import share_of
 from policy.judging.grants import Grant
 

@@ -13,8 +13,8 @@ from assent._device.locating import RETIRED, SUCCESSOR
 from assent._device.renewal import is_due, reconnection_steps, retirement, take_over
 from assent.events import Event, Level, Progress
 from cluster.errors import ClusterError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
-from cluster.storage.datadir import DataDir
 
 __all__ = ["advance", "is_renewing", "stop_retired", "watching"]
 

@@ -8,19 +8,19 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from cluster.errors import ConfigError, StateError
-from cluster.members.copies import history_of, open_backup, roster_records, verified_history
-from cluster.members.effective import effective_roster
-from cluster.members.history import History
-from cluster.messages.codec import encode
-from cluster.messages.kinds import NO_ID
+from cluster.io.settings.user_files import read_user_file
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import MAX_FILE_BYTES, write_public
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.roster.file import read_roster_file, write_roster_file
-from cluster.roster.public_part import PublicPart, own_entry, read_public_part, roster_of
-from cluster.roster.roster import Roster, RosterError, match_words
-from cluster.settings.user_files import read_user_file
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import MAX_FILE_BYTES, write_public
+from cluster.protocol.members.copies import history_of, open_backup, roster_records, verified_history
+from cluster.protocol.members.effective import effective_roster
+from cluster.protocol.members.history import History
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.roster.file import read_roster_file, write_roster_file
+from cluster.protocol.roster.public_part import PublicPart, own_entry, read_public_part, roster_of
+from cluster.protocol.roster.roster import Roster, RosterError, match_words
 
 __all__ = [
     "accept_roster",
@@ -69,7 +69,7 @@ def read_history(path: Path) -> History:
     except RosterError as error:
         if b"ASSENT1/" not in data and b"assent-backup" not in data:
             raise ConfigError(f"{path}: {error}", code="invalid-roster") from None
-    from cluster.wallets.backup import BackupError
+    from cluster.protocol.wallets.backup import BackupError
 
     try:
         return history_of(open_backup(data)[0])

@@ -22,12 +22,12 @@ from assent._client.service_config import (
 from assent._device.yaml_edit import is_mapping_at, with_item, with_value
 from chain.connector import join_address
 from cluster.errors import ClusterError, ConfigError, UsageError
+from cluster.io.settings.strict_yaml import SettingsError
+from cluster.io.state_store.config import quoted
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
-from cluster.settings.strict_yaml import SettingsError
-from cluster.state_store.config import quoted
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
 
 __all__ = [
     "RESTART_ADVICE",

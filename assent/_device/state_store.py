@@ -12,20 +12,26 @@ from msgspec import Struct
 from assent._device.events import ForeignObjects, RenewalProgress, StoreExamined
 from assent.events import Progress
 from cluster.errors import ConfigError, Refused, StateError
-from cluster.keys.seed import Seed
+from cluster.io.state_store import StateStore
+from cluster.io.state_store.checking import (
+    Checked,
+    Inventory,
+    check_against_mark,
+    check_store,
+    take_inventory,
+)
+from cluster.io.state_store.config import DirectoryLocation
+from cluster.io.state_store.findings import Code, Finding, Seen, StoreFault, judge
+from cluster.io.state_store.mark_file import MarkFile
+from cluster.io.state_store.reading import look
+from cluster.io.state_store.renewing import renew
+from cluster.io.state_store.writing import Writer
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import Party, opened, read_own_part
 from cluster.process.state_mirror import open_store, sealer_of, where_of
-from cluster.records.log import Head
-from cluster.state_store import StateStore
-from cluster.state_store.checking import Checked, Inventory, check_against_mark, check_store, take_inventory
-from cluster.state_store.config import DirectoryLocation
-from cluster.state_store.findings import Code, Finding, Seen, StoreFault, judge
-from cluster.state_store.mark_file import MarkFile
-from cluster.state_store.reading import look
-from cluster.state_store.renewing import renew
-from cluster.state_store.writing import Writer
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.records.log import Head
 
 __all__ = ["NodeStore", "StoreCheck", "StoreContents", "StoreFinding", "StoreSummary", "store_error"]
 

@@ -13,10 +13,10 @@ from assent.events import Event, Level, Progress
 from assent.node import Node
 from cluster.admin.member_effects import harm_of
 from cluster.errors import ClusterError, Refused, UsageError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import now
-from cluster.storage.datadir import DataDir
-from cluster.wallets.charter import Charter
-from cluster.wallets.parties import membership_of
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.parties import membership_of
 
 __all__ = ["SuccessorDoubted", "check_can_pay", "check_holders"]
 

@@ -17,15 +17,10 @@ from assent._device.program import started
 from assent._device.retiring import advance, is_renewing, watching
 from assent._device.service_settings import settings_fault
 from assent.events import Progress
-from cluster.errors import (
-    AuthenticationError,
-    ClusterError,
-    StateError,
-    WrongPassphrase,
-)
+from cluster.errors import AuthenticationError, ClusterError, StateError, WrongPassphrase
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
 
 __all__ = ["DeviceExit", "run_device"]
 

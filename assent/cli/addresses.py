@@ -11,8 +11,8 @@ from assent.cli.owner import owner_signer
 from assent.events import Level
 from assent.node import Node
 from cluster.errors import ConfigError, UsageError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
 from taproot import RECEIVE
 
 __all__ = ["address"]

@@ -183,8 +183,8 @@ def _acknowledge(call: Call, wallet: WalletProposed, *, is_given: bool) -> bool:
     from assent.cli.unreviewed import (
         acknowledge_channels,  # imported late: approving a payment needs none of it
     )
-    from cluster.messages.codec import decode
-    from cluster.wallets.charter import Charter
+    from cluster.protocol.messages.codec import decode
+    from cluster.protocol.wallets.charter import Charter
 
     return acknowledge_channels(call, decode(bytes.fromhex(wallet.charter), Charter), is_given=is_given)
 

@@ -8,8 +8,8 @@ import click
 
 from assent._device.audit import audit_files
 from assent.cli.output import Output
-from cluster.audit import Finding, Report
 from cluster.errors import Misbehaviour, StateError, one_line
+from cluster.features.audit import Finding, Report
 
 __all__ = ["audit_command"]
 

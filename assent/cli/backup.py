@@ -12,12 +12,12 @@ from assent._client.backups import export_backup, report_shares, verify_copy
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
 from assent.events import Level
-from cluster.members.copies import open_backup
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
-from cluster.wallets.backup import Sharing, qr_parts, qr_png, qr_text
-from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.members.copies import open_backup
+from cluster.protocol.wallets.backup import Sharing, qr_parts, qr_png, qr_text
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["backup"]
 

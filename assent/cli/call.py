@@ -17,12 +17,12 @@ from assent._device.locating import NETWORKS, find_datadir
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import UsageError, WrongPassphrase
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private
 from cluster.process.hardening import conceal_process
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private
 
 if TYPE_CHECKING:
-    from cluster.keys.seed import Seed
+    from cluster.protocol.keys.seed import Seed
 
 __all__ = ["NETWORKS", "Call", "PassphraseSource", "common", "passphrase_options", "person_rescue"]
 
@@ -64,7 +64,7 @@ class PassphraseSource(Struct, frozen=True):
                 "cannot prompt for the passphrase without a terminal; use --passphrase-file or --passphrase-fd",
                 code="passphrase-required",
             )
-        from cluster.keys.sealed import passphrase_bytes
+        from cluster.protocol.keys.sealed import passphrase_bytes
 
         text = click.prompt(prompt, hide_input=True, confirmation_prompt=confirm, err=True)
         return passphrase_bytes(text)
@@ -72,7 +72,7 @@ class PassphraseSource(Struct, frozen=True):
 
 def _normalised(data: bytes) -> bytes:
     """Return the passphrase as if it had been typed: without the final newline that editors add."""
-    from cluster.keys.sealed import passphrase_bytes
+    from cluster.protocol.keys.sealed import passphrase_bytes
 
     try:
         text = data.decode()

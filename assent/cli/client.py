@@ -9,10 +9,10 @@ from assent._client.client_device import reject_node, reject_viewer
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.cli.call import Call
-from cluster.keys.seed import ConnectionKeys
+from cluster.io.storage.datadir import DataDir
 from cluster.process.lending import lent_keys
 from cluster.process.party import Party, opened
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import ConnectionKeys
 
 __all__ = ["as_client", "client_datadir", "terminal_keys"]
 

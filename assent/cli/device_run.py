@@ -19,8 +19,8 @@ from assent.cli.service_openapi import openapi
 from assent.events import Event, Level
 from assent.log import FORMAT_VARIABLE, Log
 from cluster.errors import ConfigError, StateError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
 
 __all__ = ["device_run", "service", "stop"]
 

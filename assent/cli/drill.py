@@ -13,7 +13,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.events import Level
 from cluster.errors import NoQuorum
-from cluster.machine.clock_skew import format_skew
+from cluster.protocol.machine.clock_skew import format_skew
 
 __all__ = ["drill"]
 

@@ -13,11 +13,11 @@ from assent.cli.output import words_table
 from assent.events import Level
 from assent.node import process_of
 from cluster.errors import UsageError, one_line
-from cluster.evidence.oracles import OracleEvidence
-from cluster.members.attempt import LieKind
-from cluster.records.oracles import ORACLE_CONFLICT
-from cluster.roster.roster import match_words
-from cluster.storage.files import write_public
+from cluster.io.storage.files import write_public
+from cluster.protocol.evidence.oracles import OracleEvidence
+from cluster.protocol.members.attempt import LieKind
+from cluster.protocol.records.oracles import ORACLE_CONFLICT
+from cluster.protocol.roster.roster import match_words
 
 __all__ = ["evidence"]
 

@@ -19,7 +19,7 @@ from cluster.admin.replies import FreezeState
 from cluster.admin.status_replies import Hold, Receipt
 from cluster.errors import UsageError
 from cluster.process.config import read_config
-from cluster.wallets.channel_wallet import is_channel_scheme
+from cluster.protocol.wallets.channel_wallet import is_channel_scheme
 from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["freeze", "thaw"]

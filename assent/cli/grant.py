@@ -14,7 +14,7 @@ from assent.cli.output import Output
 from assent.cli.owner import unlock_node
 from assent.events import Level
 from cluster.admin.replies import GrantShown
-from cluster.inputs.amounts import amount_sats
+from cluster.protocol.inputs.amounts import amount_sats
 from policy.judging.granting import until as last_day
 from policy.profile.wording import sats
 

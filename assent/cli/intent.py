@@ -13,7 +13,7 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client, client_datadir
 from assent.cli.psbt_files import need_free
 from cluster.errors import UsageError
-from cluster.inputs.amounts import amount_sats
+from cluster.protocol.inputs.amounts import amount_sats
 from policy.judging.granting import until
 from policy.profile.wording import sats
 from taproot import OutPoint, payee_text

@@ -19,10 +19,10 @@ from assent.cli.client import as_client
 from assent.cli.output import Output, words_table
 from assent.events import Level
 from cluster.devices.charter_text import Template
-from cluster.roster.roster import Roster, digest, match_words
-from cluster.wallets.charter import FROST_SCHEME
-from cluster.wallets.charter_summary import charter_lines, leaf_warnings, participant_names
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.roster.roster import Roster, digest, match_words
+from cluster.protocol.wallets.charter import FROST_SCHEME
+from cluster.protocol.wallets.charter_summary import charter_lines, leaf_warnings, participant_names
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["keygen", "print_fingerprint", "print_proposal", "propose_wallet"]
 

@@ -10,9 +10,9 @@ from assent._client.state import KnownWallet, SyncedWallet, synced_wallet
 from assent._client.wallets import shown_wallet
 from assent.cli.channel_wallets import channel_wallets, wallet_with_payment
 from assent.events import Progress
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
 
 __all__ = ["known_wallet", "named_wallet"]
 

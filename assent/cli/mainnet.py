@@ -8,7 +8,7 @@ import click
 
 from assent.cli.output import Output
 from assent.events import Level
-from cluster.joining.mainnet import ACKNOWLEDGEMENT, WARNING
+from cluster.features.pairing.protocol.mainnet import ACKNOWLEDGEMENT, WARNING
 
 __all__ = ["typed_acknowledgement"]
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from cluster.admin.channel_findings import blocks
 from cluster.admin.channel_replies import ChannelHealth, MemberChannel, MemberHeard, MemberOfChannels
 from cluster.errors import one_line
+from cluster.features.channels.admin.findings import blocks
 from policy.profile.wording import sats
 
 __all__ = ["channel_lines", "health_lines"]

@@ -11,7 +11,7 @@ from assent._device.monitoring import Role, device_parties, health, metrics_text
 from assent.cli.call import Call, common
 from assent.events import Level
 from cluster.errors import StateError
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 __all__ = ["health_command", "metrics"]
 

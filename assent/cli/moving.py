@@ -15,10 +15,10 @@ from assent.cli.keygen import print_fingerprint, print_proposal
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import UsageError
-from cluster.inputs.amounts import amount_sats
-from cluster.roster.roster import Roster
-from cluster.wallets.charter import Charter
-from cluster.wallets.charter_summary import participant_names
+from cluster.protocol.inputs.amounts import amount_sats
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.charter_summary import participant_names
 from policy.profile.wording import sats
 from taproot.build import DUST_SATS
 

@@ -30,11 +30,11 @@ from assent.cli.process_log import log_stop, log_swap_risk, with_log_format
 from assent.events import Level
 from assent.log import Log
 from cluster.errors import StateError, UsageError, one_line
+from cluster.features.oracles.process.settings import DEFAULT_LISTEN, OracleSettings
+from cluster.features.oracles.process.standalone import serve_oracle
+from cluster.io.storage.datadir import DataDir
 from cluster.process.hardening import MEMORY_BYTES, bound_memory
 from cluster.process.oracle_config import MAX_HEIGHT
-from cluster.process.oracle_process import serve_oracle
-from cluster.process.oracle_settings import DEFAULT_LISTEN, OracleSettings
-from cluster.storage.datadir import DataDir
 from curve import SecretScalar
 from taproot import Network
 

@@ -16,7 +16,7 @@ from msgspec import Struct, to_builtins
 from assent.cli.terminal import coloured, with_btc
 from assent.events import Event, Level
 from cluster.errors import ClusterError, Waiting, one_line
-from cluster.members.limit import LIMIT
+from cluster.protocol.members.limit import LIMIT
 
 __all__ = ["Facts", "Output", "foreign", "report_bug", "report_error", "words_table"]
 

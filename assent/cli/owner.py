@@ -14,8 +14,8 @@ from assent.node import Node, Signer
 from cluster.errors import ClusterError, Refused
 
 if TYPE_CHECKING:
-    from cluster.keys.seed import Seed
-    from cluster.storage.datadir import DataDir
+    from cluster.io.storage.datadir import DataDir
+    from cluster.protocol.keys.seed import Seed
 
 __all__ = ["confirm", "owner_signer", "unlock_node"]
 

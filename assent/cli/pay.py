@@ -25,7 +25,7 @@ from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
 from cluster.errors import AlreadyPaid, ClusterError, UsageError
-from cluster.records.payments import PaymentKind
+from cluster.protocol.records.payments import PaymentKind
 from taproot import OutPoint
 
 __all__ = ["pay"]

@@ -20,8 +20,8 @@ from cluster.admin.app_views import channel_payment_of
 from cluster.admin.request_details import named_payments, payment_progress, requester_says
 from cluster.errors import Refused
 from cluster.process.device_connection import PersonConnection
-from cluster.requests.match_words import request_words
-from cluster.roster.roster import Roster
+from cluster.protocol.requests.match_words import request_words
+from cluster.protocol.roster.roster import Roster
 from policy.profile.spend_words import Unusual, describe
 
 __all__ = ["answer", "as_person", "report_to_approver", "requests"]

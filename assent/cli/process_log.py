@@ -10,9 +10,9 @@ from typing import TYPE_CHECKING
 import click
 
 from assent.log import FORMAT_VARIABLE, Log
-from cluster.messages.codec import header_of
-from cluster.records import journal, table
-from cluster.records.log import Record
+from cluster.protocol.messages.codec import header_of
+from cluster.protocol.records import journal, table
+from cluster.protocol.records.log import Record
 
 if TYPE_CHECKING:
     from assent.cli.call import Call

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from cluster.requests.notes import read_note
+from cluster.protocol.requests.notes import read_note
 
 __all__ = ["after_approval", "confirmed_by_user"]
 

@@ -8,8 +8,8 @@ from pathlib import Path
 
 from assent._client.psbt_text import decode_psbt
 from cluster.errors import StateError, UsageError
-from cluster.settings.user_files import STANDARD_INPUT, read_user_file
-from cluster.storage.files import write_public
+from cluster.io.settings.user_files import STANDARD_INPUT, read_user_file
+from cluster.io.storage.files import write_public
 from taproot import MAX_WITH_PREVIOUS_BYTES, PsbtRefused, without_previous
 
 __all__ = ["PsbtFile", "need_free"]

@@ -11,8 +11,8 @@ from assent.cli.owner import confirm, owner_signer
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.status_replies import Heads, PeerShown
-from cluster.machine.clock_skew import format_skew
-from cluster.records.log import NO_ANCHOR
+from cluster.protocol.machine.clock_skew import format_skew
+from cluster.protocol.records.log import NO_ANCHOR
 
 __all__ = ["head_lines", "quarantine"]
 

@@ -26,9 +26,9 @@ from assent.cli.prompts import confirmed_by_user
 from assent.cli.seed_phrase import read_words
 from assent.events import Level, Progress
 from cluster.errors import ConfigError, UsageError
-from cluster.joining.mainnet import MAINNET
-from cluster.keys.seed import Seed
-from cluster.storage.datadir import DataDir
+from cluster.features.pairing.protocol.mainnet import MAINNET
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Seed
 
 __all__ = ["recover"]
 

@@ -17,13 +17,7 @@ from assent._client.rescue import (
 )
 from assent._client.rescue_events import CoinsLeftOut
 from assent._client.rescue_remains import other_wallets, report_channel_wallets
-from assent._client.rescue_sweep import (
-    RescueOrder,
-    Sweep,
-    list_coins,
-    plan_sweep,
-    wallet_to_rescue,
-)
+from assent._client.rescue_sweep import RescueOrder, Sweep, list_coins, plan_sweep, wallet_to_rescue
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.hints import hint_at_fee_option
@@ -33,9 +27,9 @@ from assent.cli.psbt_files import PsbtFile
 from assent.cli.sign import write_for_cosigner
 from assent.events import Level
 from cluster.errors import ClusterError, UsageError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_public
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_public
 from policy.explaining.prose_words import counted
 from policy.profile.spend_words import Unusual
 from policy.profile.units import RATE, NotAQuantity

@@ -13,9 +13,9 @@ from assent._device.hardened_keys import load_keys
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.process_log import log_records, log_stop, log_swap_risk, report_ready, with_log_format
 from assent.log import Log
-from cluster.machine.step import ApprovalPrompt, Notice
 from cluster.process.party import opened
-from cluster.roster.roster import Roster
+from cluster.protocol.machine.step import ApprovalPrompt, Notice
+from cluster.protocol.roster.roster import Roster
 
 if TYPE_CHECKING:
     from cluster.process.serving import Ready, Serving
@@ -64,8 +64,8 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
 
     The node signs the requests that its policy allows.
     """
+    from cluster.main.serving_node import serve_node
     from cluster.process.serving import check_backend
-    from cluster.process.serving_node import serve_node
 
     check_backend()
     log = Log("node")
@@ -108,7 +108,7 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
         on_ready: Serving = partial(report_ready, call, log=log)
         signal_number = 0
         if party.datadir.pending_file.exists():
-            from cluster.process.pending_node import wait_until_admitted
+            from cluster.features.pairing.process.pending_node import wait_until_admitted
 
             log.info("not a member yet; waiting for the owners' approvals and the delay", see="assent join")
             signal_number = wait_until_admitted(party, keys, on_ready)

@@ -13,9 +13,9 @@ from assent.cli.call import NETWORKS, Call, common, passphrase_options
 from assent.cli.process_log import log_records, log_stop, log_swap_risk, report_ready, with_log_format
 from assent.cli.run import with_transcript
 from assent.log import Log
-from cluster.machine.step import Notice
 from cluster.process.defaults import DEFAULT_GATEWAY
 from cluster.process.party import opened
+from cluster.protocol.machine.step import Notice
 
 if TYPE_CHECKING:
     from cluster.process.serving import Ready, Serving
@@ -63,8 +63,8 @@ def coordinator_run(
     """Relay messages between clients and nodes until Ctrl-C or SIGTERM."""
     from assent._device.coordinator import hide_device_secrets, phone_services
     from assent._device.program import handed_seed
+    from cluster.main.serving_coordinator import serve_coordinator
     from cluster.process.serving import check_backend
-    from cluster.process.serving_coordinator import serve_coordinator
 
     check_backend()
     log, datadir = Log("coordinator"), call.locate("coordinator", may_be_pending=True)
@@ -83,7 +83,7 @@ def coordinator_run(
         on_ready: Serving = partial(report_ready, call, log=log)
         signal_number = 0
         if datadir.pending_file.exists():
-            from cluster.process.pending_coordinator import carry_until_admitted
+            from cluster.features.pairing.process.pending_coordinator import carry_until_admitted
 
             log.info("not a member yet, so only changes of members are passed on")
             signal_number = carry_until_admitted(party, keys, on_ready)

@@ -14,10 +14,10 @@ import click
 from assent.cli.call import Call
 from assent.cli.output import words_table
 from cluster.errors import UsageError
-from cluster.keys.seed import Seed
-from cluster.keys.seed_phrase import WORD_COUNT, SeedPhrase, SeedWordsError
-from cluster.settings.user_files import STANDARD_INPUT, read_user_file, unwrapped
-from cluster.storage.files import read_private
+from cluster.io.settings.user_files import STANDARD_INPUT, read_user_file, unwrapped
+from cluster.io.storage.files import read_private
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.keys.seed_phrase import WORD_COUNT, SeedPhrase, SeedWordsError
 
 __all__ = ["CLEAR", "read_words", "show_words"]
 

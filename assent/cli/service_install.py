@@ -13,7 +13,7 @@ from assent._device.pending import runs_while_pending
 from assent.cli.call import Call, common
 from assent.events import Level
 from cluster.errors import UsageError
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 if TYPE_CHECKING:
     from assent._device.system_services.installing import ServicePlan

@@ -23,9 +23,9 @@ from assent.cli.kdf_option import kdf_memory_option
 from assent.cli.output import words_table
 from assent.cli.prompts import confirmed_by_user
 from assent.cli.seed_phrase import show_words
-from cluster.members.describing import epoch_fingerprint
 from cluster.process.config import FIRST_ROLES
-from cluster.roster.roster import Roster
+from cluster.protocol.members.describing import epoch_fingerprint
+from cluster.protocol.roster.roster import Roster
 
 __all__ = ["init", "roster"]
 

@@ -15,8 +15,8 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.psbt_files import PsbtFile, need_free
 from assent.events import Level
-from cluster.messages.kinds import NO_ID, Request
-from cluster.requests.cosign_psbt import with_parts
+from cluster.protocol.messages.kinds import NO_ID, Request
+from cluster.protocol.requests.cosign_psbt import with_parts
 from policy.profile.spend_words import Unusual
 
 __all__ = ["write_for_cosigner", "sign"]

@@ -11,9 +11,9 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.joining.phone_options import PhoneOptions, phone_options
 from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
-from cluster.joining.messages import MAX_DEVICES
-from cluster.joining.plan import LEAST_THRESHOLD, ONE_OWNER
-from cluster.joining.planning import LEAST_TREASURERS, SET_UPS
+from cluster.features.pairing.protocol.messages import MAX_DEVICES
+from cluster.features.pairing.protocol.plan import LEAST_THRESHOLD, ONE_OWNER
+from cluster.features.pairing.protocol.planning import LEAST_TREASURERS, SET_UPS
 
 __all__ = ["start"]
 

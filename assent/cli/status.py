@@ -23,13 +23,13 @@ from assent.node import Coordinator, Node
 from cluster.admin.facts import is_drill_due
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, StoreShown
 from cluster.errors import ClusterError, one_line
-from cluster.machine.clock_skew import format_skew
-from cluster.messages.hello import UPGRADE_ADVICE
-from cluster.messages.states import ChangeState, Stage, StoreState
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import now
-from cluster.storage.datadir import DataDir
+from cluster.protocol.machine.clock_skew import format_skew
+from cluster.protocol.messages.hello import UPGRADE_ADVICE
+from cluster.protocol.messages.states import ChangeState, Stage, StoreState
 
 __all__ = ["status"]
 

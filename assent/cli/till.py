@@ -12,7 +12,7 @@ from assent.cli.member.newcomer_options import NewcomerOptions
 from assent.cli.member.voting import is_interactive
 from assent.events import Level
 from cluster.errors import ClusterError
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 __all__ = ["offer_till"]
 

@@ -25,7 +25,7 @@ from assent.cli.money.table import table
 from assent.cli.output import foreign
 from cluster.errors import UsageError
 from cluster.process.party import Party
-from cluster.records.tokens import Scope
+from cluster.protocol.records.tokens import Scope
 from policy.profile.wording import sats
 
 __all__ = ["token"]

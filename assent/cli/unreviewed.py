@@ -9,10 +9,10 @@ import click
 from assent.cli.call import Call
 from assent.events import Level
 from cluster.admin.node_changes import UNREVIEWED, check_acknowledged, needs_acknowledgement
-from cluster.members.board import Board
-from cluster.members.statements import Edits
-from cluster.wallets.channel_wallet import is_channel_wallet
-from cluster.wallets.charter import Charter
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.statements import Edits
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.charter import Charter
 
 __all__ = ["acknowledge", "acknowledge_channels"]
 
@@ -31,7 +31,7 @@ def acknowledge_channels(call: Call, charter: Charter, *, is_given: bool) -> boo
     """Return `accept_unreviewed` for a proposed wallet. Raise Refused if it is needed, and neither given nor typed."""
     if not is_channel_wallet(charter):
         return False
-    from cluster.wallets import channel_shape  # imported late: most machines have no channels
+    from cluster.protocol.wallets import channel_shape  # imported late: most machines have no channels
 
     if not channel_shape.needs_acknowledgement(charter):
         return False

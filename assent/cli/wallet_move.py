@@ -9,7 +9,7 @@ import click
 
 from assent.cli.call import Call, common, passphrase_options
 from cluster.errors import UsageError
-from cluster.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
+from cluster.protocol.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
 
 if TYPE_CHECKING:
     from assent._client.moving.shape import Wishes

@@ -13,9 +13,9 @@ from assent.cli.call import Call
 from assent.cli.client import as_client
 from assent.cli.output import Output, words_table
 from assent.events import Level
-from cluster.roster.roster import match_words
-from cluster.wallets.charter_summary import charter_lines
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.roster.roster import match_words
+from cluster.protocol.wallets.charter_summary import charter_lines
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["take_wallets"]
 

@@ -14,8 +14,8 @@ from assent.cli.wallet_move import move
 from assent.cli.wallet_refresh import refresh
 from cluster.devices.charter_text import Template
 from cluster.errors import UsageError
-from cluster.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
-from cluster.wallets.charter_summary import charter_lines, leaf_warnings, participant_names
+from cluster.protocol.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME
+from cluster.protocol.wallets.charter_summary import charter_lines, leaf_warnings, participant_names
 from taproot import RECEIVE, PublicWallet, WalletPath, WalletPolicy, wallet_policy
 
 __all__ = ["descriptor", "wallet"]

@@ -17,17 +17,8 @@ from assent.demo.regtest import RegtestChain
 from chain.source import ChainTx
 from cluster.admin.pending import RequestShown
 from cluster.errors import ChainError, ClusterError, Refused
-from cluster.keys.sealed import MINIMUM_COST
-from taproot import (
-    Coin,
-    Network,
-    OutPoint,
-    Payment,
-    PublicWallet,
-    WalletPath,
-    address_to_script,
-    build_psbt,
-)
+from cluster.protocol.keys.sealed import MINIMUM_COST
+from taproot import Coin, Network, OutPoint, Payment, PublicWallet, WalletPath, address_to_script, build_psbt
 
 __all__ = ["CHAIN_AGE_S", "FEE_RATE", "FRIEND", "KDF_MEMORY_MIB", "PROFILES", "STRANGER", "Demo"]
 

@@ -25,8 +25,8 @@ from assent._device.program import program
 from assent.node import Node
 from cluster.admin.pending import CopyAwaited, Matter, WalletProposed
 from cluster.errors import ClusterError, StateError, error_of
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
-from cluster.storage.datadir import DataDir
 
 __all__ = ["COORDINATOR", "CLIENT", "Done", "LocalCluster", "free_port"]
 

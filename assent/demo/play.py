@@ -9,7 +9,7 @@ from pathlib import Path
 from assent.demo.chain_server import ChainServer
 from assent.demo.regtest import RegtestChain
 from cluster.errors import ChainError
-from cluster.storage.files import read_file, write_public
+from cluster.io.storage.files import read_file, write_public
 from taproot import Network, address_to_script
 
 __all__ = ["play"]

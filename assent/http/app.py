@@ -25,8 +25,8 @@ from assent.http.handlers import Call, Handlers, Reply
 from assent.http.limits import RateLimit
 from assent.http.routes import JSON, ROUTES, Route
 from cluster.errors import AuthenticationError, Refused, UsageError
-from cluster.records.tokens import Scope as TokenScope
-from cluster.records.tokens import TokenRecord
+from cluster.protocol.records.tokens import Scope as TokenScope
+from cluster.protocol.records.tokens import TokenRecord
 
 __all__ = ["create_app"]
 

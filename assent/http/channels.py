@@ -6,9 +6,9 @@ from assent._client.channel_overview import fetch_channel_wallet, stored_channel
 from assent._client.channel_results import ChannelWallet
 from assent.http.sharing import Shared
 from assent.http.threads import WorkThread
-from cluster.keys.seed import ConnectionKeys
-from cluster.records.tokens import TokenRecord
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.records.tokens import TokenRecord
 
 __all__ = ["ChannelReader"]
 

@@ -25,7 +25,7 @@ from uvicorn.server import ServerState
 from assent.http.bodies import ErrorReply
 from assent.http.threads import busy
 from cluster.errors import UsageError
-from cluster.gateway.server import Tls
+from cluster.features.phone.gateway.server import Tls
 
 __all__ = ["Connection", "Connections"]
 

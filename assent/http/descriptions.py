@@ -48,7 +48,7 @@ PUBLIC_NAMES = {
     "WalletEntry": "Wallet",
     "WalletEvent": "Event",
     "assent._device.monitoring.readings.Role": "ProcessRole",
-    "cluster.records.payments.Role": "AttemptRole",
+    "cluster.protocol.records.payments.Role": "AttemptRole",
 }
 """The schemas whose name in the document differs from that of their class. Generated clients depend on these."""
 
@@ -319,6 +319,6 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
     **CHANNEL_SCHEMAS,
     "WalletList": {"": "The wallets that a token may use.", "wallets": "The wallets."},
     "assent._device.monitoring.readings.Role": {"": "One of a device's processes."},
-    "cluster.records.payments.Role": {"": "What a transaction of a payment is for."},
+    "cluster.protocol.records.payments.Role": {"": "What a transaction of a payment is for."},
 }
 """By the name of each class: the text of its schema under "", and those of its fields."""

@@ -47,11 +47,11 @@ from assent.http.sharing import Shared
 from assent.http.threads import WorkThread, busy, stop_threads
 from assent.http.wallets import WalletThread
 from cluster.errors import ChainError
-from cluster.keys.seed import ConnectionKeys
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party
-from cluster.records.payments import Origin, Role
-from cluster.records.tokens import TokenRecord
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.records.payments import Origin, Role
+from cluster.protocol.records.tokens import TokenRecord
 
 __all__ = ["Call", "Handlers", "Reply"]
 

@@ -12,7 +12,7 @@ from assent._client.state import SyncedWallet
 from assent.http.bodies import InvoiceReply
 from assent.http.wallets import WalletThread
 from cluster.errors import Refused, UsageError
-from cluster.records.tokens import TokenRecord
+from cluster.protocol.records.tokens import TokenRecord
 
 __all__ = ["InvoiceIntake"]
 

@@ -13,8 +13,8 @@ from assent._client.state import SyncedWallet
 from assent._client.values import rate_kvb
 from assent.http.bodies import InvoicePaymentRequest, OutputRequest, PaymentRequest, PreviewRequest
 from cluster.errors import UsageError
-from cluster.records.payments import Origin, PaymentKind
-from cluster.records.tokens import TokenRecord
+from cluster.protocol.records.payments import Origin, PaymentKind
+from cluster.protocol.records.tokens import TokenRecord
 
 __all__ = ["fee_of", "invoice_order", "payment_order", "preview_order"]
 

@@ -10,7 +10,7 @@ from msgspec import Struct
 from assent._client.dry_run import Preview
 from assent._device.monitoring import CONTENT_TYPE, Health
 from assent.http import bodies
-from cluster.records.tokens import Scope
+from cluster.protocol.records.tokens import Scope
 
 __all__ = ["JSON", "ROUTES", "Route"]
 

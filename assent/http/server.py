@@ -15,9 +15,9 @@ from assent.events import Event, Progress
 from assent.http.failures import RequestFailed
 from assent.http.handlers import Handlers
 from cluster.errors import ConfigError
-from cluster.gateway.server import Tls
-from cluster.keys.seed import ConnectionKeys
-from cluster.storage.datadir import DataDir
+from cluster.features.phone.gateway.server import Tls
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.keys.seed import ConnectionKeys
 
 __all__ = ["HttpListening", "serving_http"]
 

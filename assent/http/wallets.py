@@ -14,9 +14,9 @@ from assent.events import Event, Level, Progress
 from assent.http.failures import failure_of
 from assent.http.threads import WorkThread
 from cluster.errors import ConfigError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.records.tokens import TokenRecord
-from cluster.storage.datadir import DataDir
+from cluster.protocol.records.tokens import TokenRecord
 from policy.profile.wording import shown
 
 __all__ = ["WalletThread"]

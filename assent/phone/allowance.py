@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 
 from assent._client.state import SyncedWallet
 from cluster.errors import Refused
-from cluster.records.payments import AttemptRecord
-from cluster.requests.request_store import FAILED_WINDOW_MS
+from cluster.protocol.records.payments import AttemptRecord
+from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
 
 __all__ = ["Allowance"]
 

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 
 from assent._client.export import Period, csv_lines
 from assent._client.state import SyncedWallet
-from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
-from cluster.requests.wallet_payloads import BooksPart, GetBooks
+from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
+from cluster.protocol.requests.wallet_payloads import BooksPart, GetBooks
 
 __all__ = ["BooksParts"]
 

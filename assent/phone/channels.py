@@ -11,8 +11,9 @@ from assent._client.channel_overview import fetch_channel_wallet, stored_channel
 from assent._client.channel_results import Channel, ChannelPhase, ChannelWallet
 from assent.phone.reports import short
 from cluster.errors import ClusterError
-from cluster.keys.seed import ConnectionKeys
-from cluster.requests.channel_payloads import (
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.requests.channel_payloads import (
     MAX_CHANNEL_WALLETS,
     MAX_CHANNELS_SHOWN,
     ChannelMemberShown,
@@ -20,7 +21,6 @@ from cluster.requests.channel_payloads import (
     ChannelsShown,
     ChannelWalletShown,
 )
-from cluster.storage.datadir import DataDir
 
 __all__ = ["channels_shown", "unanswered", "wallet_shown"]
 

@@ -26,9 +26,9 @@ from assent.phone.allowance import Allowance
 from assent.phone.reports import HERE, is_own, short, shown_info, shown_payment
 from assent.phone.tokens import Tokens
 from cluster.errors import AlreadyPaid, ClusterError, Refused, UsageError
-from cluster.inputs.destinations import read_destination
-from cluster.records.payments import Origin, PaymentKind, Role
-from cluster.requests.wallet_payloads import (
+from cluster.protocol.inputs.destinations import read_destination
+from cluster.protocol.records.payments import Origin, PaymentKind, Role
+from cluster.protocol.requests.wallet_payloads import (
     Accepted,
     DraftBump,
     DraftCancel,

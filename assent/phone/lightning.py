@@ -33,15 +33,15 @@ from assent.phone.allowance import MAX_UNSIGNED_PER_HOUR
 from assent.phone.reports import HERE, failed, is_own, short
 from assent.phone.tokens import Tokens
 from cluster.errors import ClusterError, Refused, UsageError
-from cluster.keys.seed import ConnectionKeys
-from cluster.messages.codec import decode, encode
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.records.payments import Origin, PaymentKind
-from cluster.requests import invoice_payloads as payloads
-from cluster.requests.channel_payloads import MAX_CHANNEL_WALLETS
-from cluster.requests.request_store import FAILED_WINDOW_MS
-from cluster.requests.wallet_payloads import Failed, Payload
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.payments import Origin, PaymentKind
+from cluster.protocol.requests import invoice_payloads as payloads
+from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
+from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
+from cluster.protocol.requests.wallet_payloads import Failed, Payload
 
 __all__ = ["DeviceLightning", "InvoiceAnswer", "InvoiceQuestion", "answer_dashboard"]
 

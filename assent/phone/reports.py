@@ -21,16 +21,16 @@ from assent._client.price import current_price
 from assent._client.state import SyncedWallet
 from assent._client.verdicts import NodeVerdict
 from cluster.errors import ClusterError, one_line
-from cluster.messages.codec import encode
-from cluster.messages.types import MAX_NOTE_CHARS
-from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
-from cluster.records.journal import FinalRecord
-from cluster.records.payments import Origin, PaymentRecord, Role
-from cluster.records.table import read
-from cluster.requests import wallet_payloads as payloads
-from cluster.requests.phone_requests import MAX_HISTORY
-from cluster.requests.wallet_payloads import MAX_LISTED, Failed, PaymentShown
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
+from cluster.protocol.records.journal import FinalRecord
+from cluster.protocol.records.payments import Origin, PaymentRecord, Role
+from cluster.protocol.records.table import read
+from cluster.protocol.requests import wallet_payloads as payloads
+from cluster.protocol.requests.phone_requests import MAX_HISTORY
+from cluster.protocol.requests.wallet_payloads import MAX_LISTED, Failed, PaymentShown
 from taproot import OutPoint
 
 __all__ = [

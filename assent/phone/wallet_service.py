@@ -23,13 +23,14 @@ from assent.phone.lightning import DeviceLightning
 from assent.phone.tokens import Tokens
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import ClusterError, Refused, StateError, UsageError
-from cluster.keys.seed import Keys
-from cluster.messages.codec import encode
-from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party, opened
-from cluster.requests import wallet_payloads as payloads
-from cluster.requests.channel_payloads import ChannelsShown, GetChannels
-from cluster.requests.invoice_payloads import (
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
+from cluster.protocol.requests import wallet_payloads as payloads
+from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.invoice_payloads import (
     GetLightning,
     InvoiceWishes,
     LightningShown,
@@ -37,7 +38,7 @@ from cluster.requests.invoice_payloads import (
     PayQuoted,
     QuoteInvoice,
 )
-from cluster.requests.phone_requests import (
+from cluster.protocol.requests.phone_requests import (
     PhoneRequest,
     Result,
     Wish,
@@ -45,8 +46,7 @@ from cluster.requests.phone_requests import (
     read_phone_request,
     write_result,
 )
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
+from cluster.protocol.roster.roster import Roster
 from taproot import RECEIVE, WalletPath
 
 __all__ = ["PhoneWalletService"]
@@ -158,7 +158,7 @@ class PhoneWalletService:
 
     def _lightning(self, sender: bytes, wallet_id: bytes, wish: InvoiceWishes) -> Result:
         """Let a channel wallet's members use it, and the owner's phone, which cannot be a member."""
-        from cluster.wallets.channel_shape import PHONE_ROLE  # imported late: it loads channel code
+        from cluster.protocol.wallets.channel_shape import PHONE_ROLE  # imported late: it loads channel code
 
         name, may_look = self.roster.name_of(sender), self._may_look(sender)
         if isinstance(wish, GetLightning) and not may_look:

@@ -5,12 +5,12 @@ from __future__ import annotations
 from assent._client.records import wallets_of_client
 from assent._client.stamps import log_stamp
 from cluster.errors import AuthenticationError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import check_member
 from cluster.process.party import Party, opened
-from cluster.records.log import NO_WALLET
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
-from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["LogWatch"]
 

@@ -23,11 +23,11 @@ from assent.events import Progress
 from assent.service.events import ChannelsChecked, ChannelsFollowed
 from assent.service.suspended import SuspendedDevices
 from cluster.admin.channel_replies import ChannelHealth
-from cluster.channels.requests import Status
-from cluster.keys.seed import ConnectionKeys
+from cluster.features.channels.protocol.requests import Status
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.roster.roster import Roster
 
 __all__ = ["ChannelWorker", "drive_channels"]
 

@@ -13,9 +13,9 @@ from assent._client.wallet_import import complete_wallets
 from assent.events import Progress, ignore
 from assent.service.events import ServiceTrouble, WalletCompleted
 from assent.service.retrying import Retry
-from cluster.keys.seed import Keys
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Keys
 
 __all__ = ["start_completing"]
 

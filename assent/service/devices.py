@@ -14,13 +14,13 @@ from assent.phone.wallet_service import PhoneWalletService
 from assent.service.events import ServiceTrouble
 from assent.service.tasks import TaskThread
 from cluster.errors import ClusterError, UsageError
-from cluster.keys.seed import Keys
-from cluster.messages.codec import encode
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import Deferred, Request
 from cluster.process.party import opened
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.roster.roster import Roster
 
 __all__ = ["DeviceRequests"]
 

@@ -14,12 +14,12 @@ from assent.events import Event, Progress
 from assent.service.late_deposits import LateDeposits
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
-from cluster.keys.seed import ConnectionKeys
+from cluster.io.storage.datadir import DataDir
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
-from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["drive_wallet"]
 

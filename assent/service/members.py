@@ -26,10 +26,10 @@ from cluster.admin.member_replies import MemberChange, MembersShown
 from cluster.admin.resharing_replies import ResharingShown
 from cluster.admin.status_replies import Alarm, NodeStatus
 from cluster.errors import AuthenticationError, PeerError, StateError, one_line
-from cluster.keys.seed import Keys
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Keys
 
 __all__ = ["MemberFollower", "start_following"]
 

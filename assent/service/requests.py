@@ -22,12 +22,12 @@ from cluster.devices.client_views import ENDED, SigningView
 from cluster.devices.closing import Closing
 from cluster.devices.exchanges import CLOSING_LIFE_MS
 from cluster.errors import ClusterError
-from cluster.keys.seed import ConnectionKeys
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport.connector import LinkState
 from cluster.process.device_connection import CONNECT_S, ClientConnection, now
 from cluster.process.party import opened
-from cluster.requests.subject import Subject
-from cluster.storage.datadir import DataDir
-from cluster.transport.connector import LinkState
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.requests.subject import Subject
 
 __all__ = ["OpenRequests", "RequestNews"]
 

@@ -28,12 +28,12 @@ from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
 from assent.service.status import StatusBoard
 from cluster.errors import StateError
-from cluster.keys.seed import Keys, Seed
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import ControlServer, Deferred, Reply, Request
 from cluster.process.device_connection import check_member
 from cluster.process.party import opened
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Keys, Seed
+from cluster.protocol.roster.roster import Roster
 
 __all__ = ["serve"]
 

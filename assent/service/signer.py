@@ -18,7 +18,7 @@ from assent._client.payments.requesting import (
 )
 from assent._client.state import SyncedWallet
 from assent.service.requests import OpenRequests, RequestNews
-from cluster.requests.subject import Subject
+from cluster.protocol.requests.subject import Subject
 
 __all__ = ["ServiceSigner"]
 

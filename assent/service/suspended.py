@@ -17,7 +17,7 @@ from assent.service.events import ServiceTrouble
 from assent.service.retrying import Retry
 from cluster.errors import ClusterError
 from cluster.process.control_socket import process_at
-from cluster.records.payments import Origin, StopReason, StopRecord
+from cluster.protocol.records.payments import Origin, StopReason, StopRecord
 
 __all__ = ["SuspendedDevices"]
 

@@ -10,7 +10,7 @@ from msgspec import Meta
 from assent._client.export import Period, period_of
 from assent.ui.history import Direction
 from cluster.errors import UsageError
-from cluster.phone.wallet_acts import AboutWallet, Count, Long, PageAct, Short, WalletAct
+from cluster.features.phone.device.wallet_acts import AboutWallet, Count, Long, PageAct, Short, WalletAct
 
 
 class State(PageAct, frozen=True, tag="state"):

@@ -17,12 +17,12 @@ from cluster.admin.draft_verbs import GetPayee, PayeeKnown
 from cluster.admin.payment_links import payment_link
 from cluster.admin.requests import GetAddress
 from cluster.errors import ClusterError
-from cluster.members.thefts import deposit_warning
-from cluster.phone.own_payments import OwnPayments
-from cluster.phone.typed import Typed
-from cluster.phone.wallet_acts import PaymentLink, ReadPayee
-from cluster.requests.wallet_payloads import AddressTaken, GetToken, LabelAddress, TakeAddress, Token
-from cluster.storage.datadir import DataDir
+from cluster.features.phone.device.own_payments import OwnPayments
+from cluster.features.phone.device.typed import Typed
+from cluster.features.phone.device.wallet_acts import PaymentLink, ReadPayee
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.members.thefts import deposit_warning
+from cluster.protocol.requests.wallet_payloads import AddressTaken, GetToken, LabelAddress, TakeAddress, Token
 
 __all__ = ["Addresses"]
 

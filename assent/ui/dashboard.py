@@ -30,12 +30,12 @@ from assent.ui.services import NodeRelay, Service
 from assent.ui.treasurer import Treasurer
 from cluster.admin.requests import GetAddress
 from cluster.errors import ClusterError, ConfigError
-from cluster.inputs.forms import error_reply
-from cluster.phone import wallet_acts
+from cluster.features.phone.device import wallet_acts
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
-from cluster.wallets.channel_wallet import meant
+from cluster.protocol.inputs.forms import error_reply
+from cluster.protocol.wallets.channel_wallet import meant
 
 __all__ = ["Dashboard"]
 

@@ -24,7 +24,7 @@ from assent._client.books.cells import csv_line, escape, is_inert
 from assent._client.export import Period
 from assent.ui.services import Service, ask
 from cluster.errors import ClusterError, PeerError
-from cluster.requests.wallet_payloads import (
+from cluster.protocol.requests.wallet_payloads import (
     MAX_LISTED,
     MAX_SATS,
     BooksPart,

@@ -20,13 +20,13 @@ from cluster.admin.draft_facts import payment_options
 from cluster.admin.overruled import reported
 from cluster.admin.refusals import OwnView
 from cluster.errors import ClusterError, PeerError
-from cluster.messages.codec import encode
-from cluster.phone.first_device import OverviewRecord, overview_facts, payment_facts
-from cluster.phone.known_channels import KnownChannels
-from cluster.phone.stored_alarms import StoredAlarms
-from cluster.requests.channel_payloads import ChannelsShown, GetChannels
-from cluster.requests.phone_requests import MAX_HISTORY
-from cluster.requests.wallet_payloads import (
+from cluster.features.phone.device.first_device import OverviewRecord, overview_facts, payment_facts
+from cluster.features.phone.device.known_channels import KnownChannels
+from cluster.features.phone.device.stored_alarms import StoredAlarms
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.phone_requests import MAX_HISTORY
+from cluster.protocol.requests.wallet_payloads import (
     GetOverview,
     GetPayments,
     GetPrice,

@@ -22,9 +22,9 @@ from cluster.admin.pending import Approvals, ChangeShown, RequestShown
 from cluster.admin.refusals import ListRefusals, OwnView
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
 from cluster.errors import AuthenticationError, ClusterError, StateError
-from cluster.messages.states import Stage
 from cluster.process.device_connection import now
-from cluster.requests.subject import request_number
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.requests.subject import request_number
 
 __all__ = ["NodeSeat"]
 

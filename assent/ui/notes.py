@@ -8,10 +8,10 @@ from collections.abc import Mapping, Sequence
 from msgspec import DecodeError, msgpack
 
 from cluster.errors import StateError
-from cluster.phone.host import Journal
-from cluster.records.log import Record
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private
+from cluster.features.phone.device.host import Journal
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
+from cluster.protocol.records.log import Record
 
 __all__ = ["Notes"]
 

@@ -10,7 +10,7 @@ import sys
 import tempfile
 from pathlib import Path
 
-from cluster.storage.files import write_private
+from cluster.io.storage.files import write_private
 
 __all__ = ["Opener"]
 

@@ -33,15 +33,15 @@ from assent.phone.reports import HERE
 from assent.ui.passphrase import Owner
 from cluster.devices.activity import ListedRequest
 from cluster.errors import ClusterError, UsageError
-from cluster.messages.codec import decode, encode
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
 from cluster.process.party import Party, opened
-from cluster.requests import wallet_payloads as payloads
-from cluster.requests.channel_payloads import ChannelsShown, GetChannels
-from cluster.requests.invoice_payloads import InvoiceWishes, PayQuoted
-from cluster.requests.phone_requests import Result, Wish
-from cluster.storage.datadir import DataDir
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.requests import wallet_payloads as payloads
+from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.invoice_payloads import InvoiceWishes, PayQuoted
+from cluster.protocol.requests.phone_requests import Result, Wish
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import RECEIVE, WalletPath
 
 __all__ = ["OwnService"]

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from assent._calls import UnlockedKeys
 from cluster.errors import AuthenticationError, WrongPassphrase
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 __all__ = ["Owner", "Passphrases"]
 

@@ -16,11 +16,11 @@ from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
 from cluster.admin.draft_verbs import DraftWeighed, WeighDraft
 from cluster.errors import ClusterError, PeerError, StateError
-from cluster.phone.drafts import Drafts, Shown
-from cluster.requests import wallet_payloads as payloads
-from cluster.requests.phone_requests import Wanted, Wish, expect
-from cluster.requests.subject import Subject
-from cluster.wallets.wallet import Wallet
+from cluster.features.phone.device.drafts import Drafts, Shown
+from cluster.protocol.requests import wallet_payloads as payloads
+from cluster.protocol.requests.phone_requests import Wanted, Wish, expect
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import SpendOutput
 
 __all__ = ["Paying"]

@@ -19,9 +19,9 @@ from assent.ui.passphrase import Owner
 from cluster.admin.refusals import OwnView
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.errors import UsageError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import now
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
 
 __all__ = ["ClientSeat", "Condition", "DeviceShown", "Facts", "Seat", "devices_of", "not_allowed"]
 

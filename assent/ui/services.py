@@ -7,9 +7,9 @@ from typing import Protocol
 
 from assent._client.relayed.connection import OwnerProof, ServiceConnection
 from assent.ui.passphrase import Owner
-from cluster.requests.phone_requests import Result, Wanted, Wish, expect
-from cluster.storage.datadir import DataDir
-from cluster.wallets.wallet import Wallet
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.requests.phone_requests import Result, Wanted, Wish, expect
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["NodeRelay", "Service", "ask"]
 

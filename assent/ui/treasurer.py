@@ -30,16 +30,22 @@ from cluster.admin.overruled import own_view
 from cluster.admin.refusals import OwnView
 from cluster.devices.service_call import ServiceCall
 from cluster.errors import AuthenticationError, ClusterError, PeerError, StateError, UsageError
-from cluster.phone.own_freezes import OwnFreezes
-from cluster.phone.person_views import ApproverViews
-from cluster.process.carrier import carry
+from cluster.features.pairing.process.carrier import carry
+from cluster.features.phone.device.own_freezes import OwnFreezes
+from cluster.features.phone.device.person_views import ApproverViews
+from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import Party, opened
-from cluster.records.log import Record
-from cluster.requests.phone_requests import PhoneRequest, Result, Wish, open_result, write_phone_request
-from cluster.roster.roster import match_words
-from cluster.storage.datadir import DataDir
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.log import Record
+from cluster.protocol.requests.phone_requests import (
+    PhoneRequest,
+    Result,
+    Wish,
+    open_result,
+    write_phone_request,
+)
+from cluster.protocol.roster.roster import match_words
+from cluster.protocol.wallets.wallet import Wallet
 from policy.reading.alarms import MAX_FREEZE_MS
 
 __all__ = ["Treasurer"]

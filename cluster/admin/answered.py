@@ -7,9 +7,9 @@ from dataclasses import dataclass
 from itertools import islice
 from typing import Literal
 
-from cluster.messages.codec import header_of, stored_message
-from cluster.messages.kinds import ApproverReply, Decision, SignedMessage
-from cluster.records.journal import (
+from cluster.protocol.messages.codec import header_of, stored_message
+from cluster.protocol.messages.kinds import ApproverReply, Decision, SignedMessage
+from cluster.protocol.records.journal import (
     AnswerRecord,
     ApproverReplyRecord,
     FinalRecord,
@@ -17,12 +17,12 @@ from cluster.records.journal import (
     RequestRecord,
     SignedRecord,
 )
-from cluster.records.log import Body, Record
-from cluster.records.table import read
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.payment_orders import MAGIC
-from cluster.requests.subject import Subject, parse_request
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.payment_orders import MAGIC
+from cluster.protocol.requests.subject import Subject, parse_request
+from cluster.protocol.wallets.wallet import Wallet
 from policy.judging.tags import OWNER_NO
 from taproot import Spend
 

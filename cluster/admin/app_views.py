@@ -11,13 +11,13 @@ from cluster.admin.policies import diff_facts, wallet_named, weighed
 from cluster.admin.replies import AddressShown, PolicyWords, Sentence, SignedHere, SignedSpends
 from cluster.admin.requests import DescribePolicy, GetAddress, ListSigned, WeighPolicy
 from cluster.errors import StateError, UsageError
-from cluster.judge.profiles import Texts
-from cluster.messages.states import Stage
-from cluster.node.node import Node
-from cluster.records.journal import FinalRecord, SignedRecord
-from cluster.records.log import Record
-from cluster.records.table import read
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.records.journal import FinalRecord, SignedRecord
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import read
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.profiles import Texts
+from cluster.signer.node.node import Node
 from taproot import RECEIVE, Network, Spend, WalletPath, payee_text
 
 __all__ = [

@@ -13,9 +13,9 @@ from cluster.admin.verbs import VerbTable, controlled, query, with_sections
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.keygens import Stage
-from cluster.machine.step import Now
-from cluster.members.copies import with_history
-from cluster.wallets.backup import backup_of, write_backup
+from cluster.protocol.machine.step import Now
+from cluster.protocol.members.copies import with_history
+from cluster.protocol.wallets.backup import backup_of, write_backup
 
 __all__ = ["CoordinatorHandler"]
 

@@ -8,13 +8,13 @@ from heapq import nsmallest
 from msgspec.structs import asdict, replace
 
 from cluster.admin.app_views import invoices_of
-from cluster.judge.judgement import Judge, OwnerReply, Replies
-from cluster.machine.step import Now
-from cluster.requests.subject import Subject
-from cluster.requests.wallet_payloads import PaymentShown
-from cluster.roster.roster import Roster
-from cluster.wallets.channel_wallet import channel_quorum, is_channel_wallet
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Now
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.requests.wallet_payloads import PaymentShown
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_wallet import channel_quorum, is_channel_wallet
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.judgement import Judge, OwnerReply, Replies
 from policy.judging.judge import judge as judge_by
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS
 from policy.profile.actions import Ask

@@ -14,12 +14,12 @@ from cluster.admin.facts import called
 from cluster.admin.request_fields import Flag, Hex, Id, Json, Text
 from cluster.admin.requests import Request, by_verb
 from cluster.errors import Refused
-from cluster.judge.judgement import NO_REPLIES, Judge
-from cluster.judge.policy_judge import PolicyJudge
-from cluster.machine.step import Now
-from cluster.node.node import Node
-from cluster.requests.draft_checks import check_bump, check_cancel, read_draft
-from cluster.requests.subject import Subject
+from cluster.protocol.machine.step import Now
+from cluster.protocol.requests.draft_checks import check_bump, check_cancel, read_draft
+from cluster.protocol.requests.subject import Subject
+from cluster.signer.judge.judgement import NO_REPLIES, Judge
+from cluster.signer.judge.policy_judge import PolicyJudge
+from cluster.signer.node.node import Node
 from taproot import Spend
 
 __all__ = ["CheckCancel", "DraftWeighed", "FindPsbt", "GetPayee", "WeighDraft", "answer_request"]

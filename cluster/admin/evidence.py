@@ -12,28 +12,28 @@ from cluster.admin.request_fields import Json
 from cluster.admin.requests import GetEvidence
 from cluster.admin.status_replies import EvidenceShown
 from cluster.errors import StateError, UsageError
-from cluster.evidence.collecting import Archive, Caught
-from cluster.evidence.file import AnyEvidence, write_evidence
-from cluster.evidence.oracles import OracleEvidence, oracle_name
-from cluster.evidence.proof import FORKED, MAX_INDEX, Evidence
-from cluster.members.copies import (
+from cluster.protocol.evidence.collecting import Archive, Caught
+from cluster.protocol.evidence.file import AnyEvidence, write_evidence
+from cluster.protocol.evidence.oracles import OracleEvidence, oracle_name
+from cluster.protocol.evidence.proof import FORKED, MAX_INDEX, Evidence
+from cluster.protocol.members.copies import (
     all_time_roster,
     has_changed_nodes,
     verified_history,
     with_distinct_names,
     with_history,
 )
-from cluster.members.history import History
-from cluster.messages.codec import encode, header_of, open_inner
-from cluster.messages.kinds import Kind, SignedMessage
-from cluster.records.heads import PeerDoubted
-from cluster.records.journal import ComplaintRecord, RequestRecord
-from cluster.records.log import Record
-from cluster.records.oracles import ORACLE_CONFLICT, OracleConflict
-from cluster.records.table import read
-from cluster.roster.roster import Roster
-from cluster.wallets.backup import Backup
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.members.history import History
+from cluster.protocol.messages.codec import encode, header_of, open_inner
+from cluster.protocol.messages.kinds import Kind, SignedMessage
+from cluster.protocol.records.heads import PeerDoubted
+from cluster.protocol.records.journal import ComplaintRecord, RequestRecord
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.oracles import ORACLE_CONFLICT, OracleConflict
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.backup import Backup
+from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 
 __all__ = ["EvidenceHandler", "WalletWithBackup"]

@@ -8,11 +8,11 @@ from typing import Protocol, TypeVar
 from cluster.admin.replies import AddressWindow, GrantLeftHere, GrantShown
 from cluster.admin.status_replies import Complaint
 from cluster.errors import StateError, UsageError
-from cluster.requests.drills import DRILL_DUE_MS
-from cluster.roster.roster import Roster
-from cluster.wallets.channel_wallet import covered, meant
-from cluster.wallets.charter import Charter
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.requests.drills import DRILL_DUE_MS
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_wallet import covered, meant
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.wallet import Wallet
 from policy.judging.grants import Grant
 from taproot import CHANGE, RECEIVE, Network, payee_text
 

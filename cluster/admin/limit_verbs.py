@@ -23,16 +23,16 @@ from cluster.admin.policies import change_texts, wallet_named, weighed
 from cluster.admin.request_fields import Json, OptionalHex, Text
 from cluster.admin.requests import Request, by_verb
 from cluster.errors import StateError, UsageError
-from cluster.inputs.forms import amount_error, form_sats
-from cluster.judge.judgement import Judge
-from cluster.judge.policy_judge import PolicyJudge
-from cluster.judge.profiles import Texts, texts_of
-from cluster.machine.step import Now
-from cluster.node.node import Node
-from cluster.records.log import NO_WALLET
-from cluster.requests.policy_changes import rule_of
-from cluster.settings.limit_fields import Limit, limits_of, with_limits
-from cluster.wallets.wallet import Wallet
+from cluster.io.settings.limit_fields import Limit, limits_of, with_limits
+from cluster.protocol.inputs.forms import amount_error, form_sats
+from cluster.protocol.machine.step import Now
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.policy_changes import rule_of
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.judge.policy_judge import PolicyJudge
+from cluster.signer.judge.profiles import Texts, texts_of
+from cluster.signer.node.node import Node
 from policy.comparing.diff import compare
 from policy.judging.velocity import node_part
 from policy.profile.profile import Profile

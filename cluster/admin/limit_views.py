@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from cluster.admin.limit_replies import ActionShown, LimitShown, LimitsShown, TierShown, Usage
-from cluster.roster.roster import Roster
-from cluster.settings.limit_fields import Limit, limits_of
+from cluster.io.settings.limit_fields import Limit, limits_of
+from cluster.protocol.roster.roster import Roster
 from policy.budget.book import Book
 from policy.budget.bookings import WALLET
 from policy.budget.clock import ClockReading

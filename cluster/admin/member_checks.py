@@ -6,11 +6,11 @@ from collections.abc import Iterable
 
 from cluster.admin.member_replies import MemberChange, MemberShown, MembersShown
 from cluster.errors import StateError, UsageError, one_line
-from cluster.members.board import Board, Change
-from cluster.members.proposing import ChangeOpen, check_free
-from cluster.members.statements import MAX_EDITS, Edits
-from cluster.messages.codec import decode, encode
-from cluster.roster.roster import RosterError
+from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.proposing import ChangeOpen, check_free
+from cluster.protocol.members.statements import MAX_EDITS, Edits
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.roster.roster import RosterError
 
 __all__ = ["change_with", "check_proposal", "member_named", "removal", "resumption", "spare_keys"]
 

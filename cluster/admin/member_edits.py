@@ -1,4 +1,4 @@
-"""The edits of a change of members as data. `cluster.members.describing` has the same as sentences."""
+"""The edits of a change of members as data. `cluster.protocol.members.describing` has the same as sentences."""
 
 from __future__ import annotations
 
@@ -6,9 +6,9 @@ from collections.abc import Iterator
 
 from msgspec import Struct
 
-from cluster.members.board import Board
-from cluster.members.nodes import Exit
-from cluster.members.statements import Edits
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import Edits
 
 __all__ = ["EditShown", "edits_shown"]
 

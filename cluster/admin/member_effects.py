@@ -13,16 +13,16 @@ from itertools import zip_longest
 from msgspec import Struct
 
 from cluster.errors import Refused
-from cluster.members.board import Board
-from cluster.members.effective import current_charter
-from cluster.members.epoch import with_members
-from cluster.members.holders import targets_of
-from cluster.members.nodes import Exit
-from cluster.members.statements import NO_EDITS, Edits, NodeEdits
-from cluster.roster.roster import NodeEntry
-from cluster.wallets.channel_wallet import is_channel_wallet
-from cluster.wallets.charter import Charter
-from cluster.wallets.parties import membership_of
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.effective import current_charter
+from cluster.protocol.members.epoch import with_members
+from cluster.protocol.members.holders import targets_of
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import NO_EDITS, Edits, NodeEdits
+from cluster.protocol.roster.roster import NodeEntry
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.parties import membership_of
 from policy.linting.losses import Abilities, Can, Membership, Signer, abilities
 from policy.linting.overview import overview
 from policy.profile.later_nodes import with_later_roles

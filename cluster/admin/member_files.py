@@ -10,14 +10,14 @@ from msgspec import Meta, Struct
 
 from cluster.admin.member_replies import BoardCopy
 from cluster.errors import UsageError
-from cluster.members.board import Board
-from cluster.members.exchange import Offer, accept, everything
-from cluster.messages.codec import decode, encode
-from cluster.messages.members import MAX_INVENTORY, MAX_LINKS, Link, Statement
-from cluster.records.members import LinkRecord
-from cluster.roster.roster import Roster, digest
-from cluster.wallets.charter import Charter
-from cluster.wallets.origin import Origin
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.exchange import Offer, accept, everything
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.members import MAX_INVENTORY, MAX_LINKS, Link, Statement
+from cluster.protocol.records.members import LinkRecord
+from cluster.protocol.roster.roster import Roster, digest
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.origin import Origin
 
 __all__ = [
     "MAX_FILE_BYTES",

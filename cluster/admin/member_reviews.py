@@ -11,11 +11,11 @@ from cluster.admin.member_effects import KnownPolicies, WalletEffect, check_effe
 from cluster.admin.node_changes import node_change
 from cluster.admin.resharing_replies import NodeChange
 from cluster.errors import Refused
-from cluster.judge.judgement import Judge
-from cluster.members.board import Board, Change
-from cluster.members.describing import fingerprint
-from cluster.messages.codec import encode
-from cluster.roster.roster import digest
+from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.describing import fingerprint
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.roster.roster import digest
+from cluster.signer.judge.judgement import Judge
 
 __all__ = ["ChangeReview", "ReportedAge", "own_policies", "review_of"]
 

@@ -12,20 +12,20 @@ from cluster.admin.member_replies import MembersProposal, MembersShown
 from cluster.admin.member_views import AtNode, members_shown
 from cluster.admin.requests import Request
 from cluster.errors import UsageError
-from cluster.judge.judgement import Judge
-from cluster.machine.step import Now, Step
-from cluster.members.statements import Edits, NodeEdits
-from cluster.messages.codec import decode
-from cluster.messages.states import Stage
-from cluster.node.node import Node
-from cluster.node.owner_commands import (
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.members.statements import Edits, NodeEdits
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.wallets.origin import Origin, origin_of
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.node import Node
+from cluster.signer.node.owner_commands import (
     MembersAnswered,
     MembersImported,
     MembersProposed,
     OwnerCommand,
     Suspend,
 )
-from cluster.wallets.origin import Origin, origin_of
 
 __all__ = ["answer_request", "members_at", "origins_at"]
 

@@ -10,19 +10,19 @@ from msgspec.structs import replace
 
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
 from cluster.admin.resharing_replies import ResharingShown
-from cluster.machine.member_sync import MemberSync
-from cluster.members.board import Board, Change
-from cluster.members.describing import lines
-from cluster.members.holders import LIMIT
-from cluster.members.quorum import majority, quorum_with
-from cluster.members.statements import NO_EDITS, Answer, Edits, Member
-from cluster.roster.roster import NodeEntry
+from cluster.protocol.machine.member_sync import MemberSync
+from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.describing import lines
+from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.quorum import majority, quorum_with
+from cluster.protocol.members.statements import NO_EDITS, Answer, Edits, Member
+from cluster.protocol.roster.roster import NodeEntry
 from policy.profile.wording import duration, remaining_of
 
 if TYPE_CHECKING:
-    from cluster.node.dealing import Duty
-    from cluster.node.members import Standing
-    from cluster.node.share_book import ShareBook
+    from cluster.signer.node.dealing import Duty
+    from cluster.signer.node.members import Standing
+    from cluster.signer.node.share_book import ShareBook
 
 __all__ = ["AtNode", "members_shown"]
 

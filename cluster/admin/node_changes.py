@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING
 from cluster.admin.resharing_advice import for_distrusted, too_few_dealers
 from cluster.admin.resharing_replies import NewcomerShown, NodeChange, Risk, WalletLeftOut
 from cluster.errors import Refused
-from cluster.members.board import Board
-from cluster.members.effective import current_charter
-from cluster.members.holders import LIMIT, key_holders, targets_of
-from cluster.members.nodes import Exit
-from cluster.members.statements import Edits, NewNode, NodeEdits
-from cluster.wallets.channel_wallet import is_channel_wallet
-from cluster.wallets.origin import Origin, resharing_obstacle
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.effective import current_charter
+from cluster.protocol.members.holders import LIMIT, key_holders, targets_of
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import Edits, NewNode, NodeEdits
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.origin import Origin, resharing_obstacle
 
 if TYPE_CHECKING:
     from cluster.admin.member_effects import KnownPolicies
@@ -105,7 +105,7 @@ def _left_out(board: Board, edits: Edits) -> Iterator[WalletLeftOut]:
             board, [member.identity for member in charter.members], (*edits.lost, *edits.stolen)
         )
         if is_channel_wallet(first):
-            from cluster.members.channel_changes import CLOSE_FIRST, change_obstacle
+            from cluster.protocol.members.channel_changes import CLOSE_FIRST, change_obstacle
 
             why = change_obstacle(board, first, edits) or (
                 "a successor, the threshold or a member's release does not allow it, or the proposer is no member"

@@ -22,22 +22,22 @@ from cluster.admin.status_replies import (
 from cluster.admin.verbs import controlled
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.errors import StateError
-from cluster.judge.grants import ActiveGrant
-from cluster.judge.judgement import Judge
-from cluster.judge.policy_judge import PolicyJudge
-from cluster.machine.parts import RESTART_NEEDED
-from cluster.machine.step import Now
-from cluster.members.copies import with_history
-from cluster.members.history import History
-from cluster.messages.kinds import NO_ID
-from cluster.messages.states import UNPROVEN
-from cluster.node.freezes import Issued
-from cluster.node.node import Node
-from cluster.node.wallet_proposals import WalletProposal
-from cluster.peers.heads import ROLLBACK
-from cluster.peers.heartbeats import PEER_HIDDEN, Peer
-from cluster.requests.subject import Subject
-from cluster.wallets.backup import backup_of, write_backup
+from cluster.protocol.machine.parts import RESTART_NEEDED
+from cluster.protocol.machine.step import Now
+from cluster.protocol.members.copies import with_history
+from cluster.protocol.members.history import History
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.states import UNPROVEN
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.backup import backup_of, write_backup
+from cluster.signer.judge.grants import ActiveGrant
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.judge.policy_judge import PolicyJudge
+from cluster.signer.node.freezes import Issued
+from cluster.signer.node.node import Node
+from cluster.signer.node.wallet_proposals import WalletProposal
+from cluster.signer.peers.heads import ROLLBACK
+from cluster.signer.peers.heartbeats import PEER_HIDDEN, Peer
 from policy.profile.spend_words import Earlier
 from taproot import script_to_address
 

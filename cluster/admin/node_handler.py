@@ -24,11 +24,12 @@ from cluster.admin.request_fields import Json
 from cluster.admin.sessions import Sessions, passphrase_required
 from cluster.admin.verbs import Check, Proof, Result, Verb, VerbTable, controlled
 from cluster.errors import StateError, UsageError
-from cluster.judge.judgement import Judge
-from cluster.judge.shadow import SetShadow
-from cluster.machine.step import Now, Step
-from cluster.node.node import Node
-from cluster.node.owner_commands import (
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.records.log import NO_WALLET, Record
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.judge.shadow import SetShadow
+from cluster.signer.node.node import Node
+from cluster.signer.node.owner_commands import (
     AddressesUsed,
     Answer,
     BackupShown,
@@ -42,7 +43,6 @@ from cluster.node.owner_commands import (
     QuarantineEnded,
     Thaw,
 )
-from cluster.records.log import NO_WALLET, Record
 from policy.budget.clock import SLACK_MS
 from policy.reading.alarms import MAX_FREEZE_MS
 

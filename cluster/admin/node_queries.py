@@ -24,14 +24,14 @@ from cluster.admin.pending import (
 from cluster.admin.policies import change_texts, changes_shown, find_changes, policy_shown
 from cluster.admin.request_fields import Json
 from cluster.admin.verbs import Verb, query, with_sections
-from cluster.judge.judgement import Judge
-from cluster.machine.step import Now
-from cluster.messages.codec import encode
-from cluster.messages.states import Stage
-from cluster.node.node import Node
-from cluster.node.ticket import Ticket, TicketTrace
-from cluster.node.wallet_proposals import WalletProposal
-from cluster.records.log import Record
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.records.log import Record
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.node import Node
+from cluster.signer.node.ticket import Ticket, TicketTrace
+from cluster.signer.node.wallet_proposals import WalletProposal
 
 if TYPE_CHECKING:
     from cluster.admin.answered import Answered

@@ -14,8 +14,8 @@ from msgspec.structs import replace
 from cluster.admin.answered import Answered, Asked
 from cluster.admin.pending import Payment
 from cluster.admin.refusals import Overruled, OwnView, Transfer
-from cluster.requests.wallet_payloads import PaymentShown, TransactionShown
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.requests.wallet_payloads import PaymentShown, TransactionShown
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import Spend
 
 __all__ = ["alarms_of", "own_view", "reported", "shown_alarm"]

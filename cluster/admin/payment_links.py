@@ -6,7 +6,7 @@ import re
 
 import segno
 
-from cluster.inputs.forms import form_sats, form_text
+from cluster.protocol.inputs.forms import form_sats, form_text
 from taproot.spend import COIN_SATS
 
 __all__ = ["MAX_LABEL_CHARS", "payment_link"]

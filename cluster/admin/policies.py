@@ -14,16 +14,16 @@ from cluster.admin.replies import ChangeTexts, PayeeFiles
 from cluster.admin.requests import SetPolicy, SetShadow, Simulate
 from cluster.admin.status_replies import PolicyShown
 from cluster.errors import StateError, UsageError
-from cluster.judge.profiles import ProfileComparison, Texts, texts_of
-from cluster.messages.kinds import NO_ID
-from cluster.messages.states import ChangeState
-from cluster.node.node import Node
-from cluster.node.own_changes import Pending
-from cluster.node.peer_changes import PeerChange
-from cluster.records.journal import PolicyRecord
-from cluster.records.log import NO_WALLET
-from cluster.requests.policy_changes import Terms
-from cluster.roster.roster import Roster
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.states import ChangeState
+from cluster.protocol.records.journal import PolicyRecord
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.policy_changes import Terms
+from cluster.protocol.roster.roster import Roster
+from cluster.signer.judge.profiles import ProfileComparison, Texts, texts_of
+from cluster.signer.node.node import Node
+from cluster.signer.node.own_changes import Pending
+from cluster.signer.node.peer_changes import PeerChange
 from policy.profile.payee_lists import PayeeLists, payees_digest, unpacked
 from policy.profile.wording import duration, remaining_of
 

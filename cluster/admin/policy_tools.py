@@ -29,19 +29,19 @@ from cluster.admin.reports import (
 )
 from cluster.admin.requests import Explain, GetBudgets, GetPayeeLists, GetShadowReport, Simulate
 from cluster.errors import StateError
-from cluster.judge.history import history_of
-from cluster.judge.judgement import Judge
-from cluster.judge.policy_judge import PolicyJudge
-from cluster.judge.profiles import Texts
-from cluster.judge.shadow import Shadow
-from cluster.machine.step import Now
-from cluster.messages.kinds import NO_ID, Decision
-from cluster.node.node import Node
-from cluster.node.ticket import Ticket, TicketTrace
-from cluster.records.listed import MemoryLog
-from cluster.records.log import Record
-from cluster.records.shadows import ShadowDifference
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.kinds import NO_ID, Decision
+from cluster.protocol.records.listed import MemoryLog
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.shadows import ShadowDifference
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.history import history_of
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.judge.policy_judge import PolicyJudge
+from cluster.signer.judge.profiles import Texts
+from cluster.signer.judge.shadow import Shadow
+from cluster.signer.node.node import Node
+from cluster.signer.node.ticket import Ticket, TicketTrace
 from policy.explaining.budgets import Budget, assumed, bar, budgets
 from policy.explaining.verdict import Explained, explain, explained
 from policy.judging.granting import GrantLeft, left_of, until

@@ -9,7 +9,7 @@ from nacl.exceptions import BadSignatureError
 from nacl.signing import VerifyKey
 
 from cluster.errors import AuthenticationError
-from cluster.machine.step import Now
+from cluster.protocol.machine.step import Now
 from curve import tagged_hash
 
 __all__ = ["Challenges", "proof_message", "proof_of"]

@@ -12,17 +12,17 @@ from msgspec.structs import replace
 
 from cluster.admin.app_views import payments_of
 from cluster.admin.pending import Approvals, BalanceUsed, Payment, RequesterSays
-from cluster.judge.judgement import NO_REPLIES, Judge, Judgement
-from cluster.machine.step import Now
-from cluster.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
-from cluster.messages.kinds import Decision, Verdict
-from cluster.messages.states import StatusState
-from cluster.node.node import Node
-from cluster.node.ticket import Ticket
-from cluster.requests.notes import read_note
-from cluster.requests.subject import Subject
-from cluster.roster.roster import Roster
-from cluster.wallets.channel_wallet import channel_quorum
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
+from cluster.protocol.messages.kinds import Decision, Verdict
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.notes import read_note
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_wallet import channel_quorum
+from cluster.signer.judge.judgement import NO_REPLIES, Judge, Judgement
+from cluster.signer.node.node import Node
+from cluster.signer.node.ticket import Ticket
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, awaits_chain
 
 if TYPE_CHECKING:

@@ -14,12 +14,12 @@ from cluster.admin.request_details import (
     payment_progress,
     requester_says,
 )
-from cluster.judge.judgement import Judge
-from cluster.machine.step import Now
-from cluster.messages.kinds import Decision
-from cluster.node.node import Node
-from cluster.node.ticket import Ticket, TicketTrace
-from cluster.requests.match_words import request_words
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.requests.match_words import request_words
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.node import Node
+from cluster.signer.node.ticket import Ticket, TicketTrace
 from policy.profile.spend_words import Unusual, describe
 
 __all__ = ["ended_request", "request_shown"]

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 
-from cluster.members.holders import KeyHolders
-from cluster.members.nodes import Exit
-from cluster.members.targets import Target
+from cluster.protocol.members.holders import KeyHolders
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.targets import Target
 
 NO_CHOICE = "a coordinator must choose among the dealers; start one, with this release of Assent"
 

@@ -10,17 +10,17 @@ from msgspec.structs import replace
 
 from cluster.admin import resharing_advice as advice
 from cluster.admin.resharing_replies import DeclineShown, LieShown, ResharingShown, ResharingStage
-from cluster.members.attempt import Attempt
-from cluster.members.board import Board
-from cluster.members.dealing_statements import Declined
-from cluster.members.holders import holder_names, holders_between
-from cluster.members.nodes import Exit
-from cluster.members.share_chain import ShareChain
-from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.members.attempt import Attempt
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.dealing_statements import Declined
+from cluster.protocol.members.holders import holder_names, holders_between
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.share_chain import ShareChain
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 if TYPE_CHECKING:
-    from cluster.node.dealing import Duty
-    from cluster.node.share_book import ShareBook
+    from cluster.signer.node.dealing import Duty
+    from cluster.signer.node.share_book import ShareBook
 
 __all__ = ["OwnPart", "resharings_shown"]
 
@@ -174,6 +174,6 @@ def _awaits_handover(board: Board, wallet_id: bytes) -> bool:
     first = board.charters.get(wallet_id)
     if first is None or not is_channel_wallet(first):
         return False
-    from cluster.members.channel_changes import is_handed_over
+    from cluster.protocol.members.channel_changes import is_handed_over
 
     return not is_handed_over(board, first)

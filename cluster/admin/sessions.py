@@ -20,10 +20,10 @@ from cluster.admin.proofs import Challenges
 from cluster.admin.requests import GetClientSecret, GetSessionChallenge, Lock, SignAsClient, Unlock
 from cluster.admin.verbs import Check, Proof, Result, Verb
 from cluster.errors import AuthenticationError, UsageError
-from cluster.machine.step import Now
-from cluster.messages.codec import SIGNATURE_DOMAIN, BadMessage, Identity, header_of
-from cluster.messages.kinds import Kind
-from cluster.messages.offline import ROUND_TRIP_MS
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import SIGNATURE_DOMAIN, BadMessage, Identity, header_of
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.offline import ROUND_TRIP_MS
 from curve import tagged_hash
 
 __all__ = ["LONGEST_MS", "SIGNABLE_KINDS", "Sessions", "passphrase_required", "token_digest"]

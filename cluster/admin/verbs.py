@@ -14,8 +14,8 @@ from cluster.admin.request_fields import Json
 from cluster.admin.requests import Request
 from cluster.admin.status_replies import Alarm
 from cluster.errors import UsageError
-from cluster.machine.parts import Feature, M, Parts
-from cluster.machine.step import Now, Step
+from cluster.protocol.machine.parts import Feature, M, Parts
+from cluster.protocol.machine.step import Now, Step
 
 __all__ = ["Check", "Controlled", "Proof", "Result", "Verb", "VerbTable", "query"]
 

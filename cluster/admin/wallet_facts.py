@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 from cluster.admin.status_replies import WalletShown
-from cluster.messages.states import Stage
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.wallets.wallet import Wallet
 
 
 def wallet_facts(wallet: Wallet, stage: str) -> WalletShown:

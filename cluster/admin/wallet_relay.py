@@ -5,14 +5,14 @@ from __future__ import annotations
 from cluster.admin.replies import WalletCall
 from cluster.admin.requests import GetWalletCall, StartWalletCall
 from cluster.errors import PeerError, StateError, UsageError
-from cluster.machine.step import Now, Step
-from cluster.machine.turn import Turn
-from cluster.messages.codec import decode
-from cluster.messages.hello import too_old_text
-from cluster.messages.kinds import Kind
-from cluster.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelay
-from cluster.node.node import Node
-from cluster.requests.phone_requests import PhoneRequest, needs_owner, write_phone_request
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.hello import too_old_text
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelay
+from cluster.protocol.requests.phone_requests import PhoneRequest, needs_owner, write_phone_request
+from cluster.signer.node.node import Node
 
 __all__ = ["may_move_funds", "poll_call", "start_call"]
 

@@ -11,13 +11,13 @@ from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.presence import Presence
-from cluster.machine.turn import Turn
-from cluster.messages.activity import MAX_ENTRIES, Activity, ActivityEntry, ActivityQuery
-from cluster.messages.codec import Message, encode
-from cluster.messages.kinds import KINDS, Kind, SignedMessage
-from cluster.records.journal import FinalRecord
-from cluster.records.log import Body
-from cluster.roster.roster import Roster
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.activity import MAX_ENTRIES, Activity, ActivityEntry, ActivityQuery
+from cluster.protocol.messages.codec import Message, encode
+from cluster.protocol.messages.kinds import KINDS, Kind, SignedMessage
+from cluster.protocol.records.journal import FinalRecord
+from cluster.protocol.records.log import Body
+from cluster.protocol.roster.roster import Roster
 
 PAGE_BYTES = KINDS[Kind.ACTIVITY].cap - 1_024
 """The most bytes of entries in one message, which leaves space for its header."""

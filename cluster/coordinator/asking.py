@@ -14,11 +14,11 @@ from cluster.coordinator.job import Job, State, nodes_of
 from cluster.coordinator.news import PaymentNotifier
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing_replies import SigningReplies
-from cluster.machine.step import Now
-from cluster.machine.turn import Turn
-from cluster.messages.kinds import Decision, Final, Kind, Propose
-from cluster.wallets.routes import Route
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.kinds import Decision, Final, Kind, Propose
+from cluster.protocol.wallets.routes import Route
+from cluster.protocol.wallets.wallet import Wallet
 
 PATIENCE_MS = 1_000
 """The minimum time that the first nodes have to complete the signature before the others are asked."""

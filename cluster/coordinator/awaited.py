@@ -8,10 +8,10 @@ from typing import TYPE_CHECKING
 
 from cluster.coordinator.job import Job
 from cluster.coordinator.keygens import Stage
-from cluster.machine.step import Now
-from cluster.members.board import Board
-from cluster.members.statements import Answer
-from cluster.messages.kinds import Decision, SignedMessage
+from cluster.protocol.machine.step import Now
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.statements import Answer
+from cluster.protocol.messages.kinds import Decision, SignedMessage
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE
 
 if TYPE_CHECKING:

@@ -16,11 +16,11 @@ from collections.abc import Container, Iterator
 from cluster.coordinator.job import Job
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.quorum import Candidate, choose, choose_exact
-from cluster.machine.step import Now
-from cluster.messages.kinds import Decision
-from cluster.requests.approvals import conditions_of
-from cluster.requests.request_store import SPARE_SESSIONS
-from cluster.roster.roster import Roster
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.requests.approvals import conditions_of
+from cluster.protocol.requests.request_store import SPARE_SESSIONS
+from cluster.protocol.roster.roster import Roster
 from policy.quorum import Seat
 
 PATIENCE_MS = 8_000

@@ -12,13 +12,13 @@ from cluster.coordinator.job import State
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing import SigningHandler
 from cluster.coordinator.signing_replies import REPEAT_MS
-from cluster.machine.turn import Topic, Turn
-from cluster.messages.closing import WITHDRAWN, CloseReceipt, CloseRelay
-from cluster.messages.codec import BadMessage, Message
-from cluster.messages.kinds import Decision, Kind, Verdict
-from cluster.records.journal import ClosingRecord
-from cluster.records.log import Body
-from cluster.roster.roster import Roster
+from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.messages.closing import WITHDRAWN, CloseReceipt, CloseRelay
+from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.kinds import Decision, Kind, Verdict
+from cluster.protocol.records.journal import ClosingRecord
+from cluster.protocol.records.log import Body
+from cluster.protocol.roster.roster import Roster
 
 MAX_KEPT = 1_024
 """The most closed requests per client that are remembered for the nodes. The oldest is forgotten first."""

@@ -31,19 +31,26 @@ from cluster.coordinator.relays import (
 )
 from cluster.coordinator.signing import SigningHandler
 from cluster.coordinator.wallet_relay import WalletForwarder
-from cluster.machine.complaints import Complaints
-from cluster.machine.lie_watch import LieWatch
-from cluster.machine.member_sync import MemberSync
-from cluster.machine.parts import Feature, Guard, Pace, Parts
-from cluster.machine.restoring import replaying
-from cluster.machine.scheduler import SIGNING, HandlerScheduler
-from cluster.machine.step import Now, Step
-from cluster.machine.turn import Turn
-from cluster.members.board import Board
-from cluster.members.quorum import proof_of
-from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message
-from cluster.messages.hello import REVISION
-from cluster.messages.kinds import (
+from cluster.protocol.machine.complaints import Complaints
+from cluster.protocol.machine.lie_watch import LieWatch
+from cluster.protocol.machine.member_sync import MemberSync
+from cluster.protocol.machine.parts import Feature, Guard, Pace, Parts
+from cluster.protocol.machine.restoring import replaying
+from cluster.protocol.machine.scheduler import SIGNING, HandlerScheduler
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.quorum import proof_of
+from cluster.protocol.messages.codec import (
+    BadMessage,
+    Identity,
+    Message,
+    MessageSigner,
+    MessageVerifier,
+    open_message,
+)
+from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.kinds import (
     DRILL_KINDS,
     KEYGEN_KINDS,
     KINDS,
@@ -53,15 +60,15 @@ from cluster.messages.kinds import (
     Hello,
     Kind,
 )
-from cluster.messages.members import WalletProof
-from cluster.messages.wallet_relay import WalletRelayReply
-from cluster.records.clocks import BootRecord
-from cluster.records.log import Body, Head
-from cluster.records.past import RecordLog
-from cluster.records.standing import snapshot_of
-from cluster.records.table import read
-from cluster.roster.roster import Roster
-from cluster.wallets.scheme_table import SCHEMES
+from cluster.protocol.messages.members import WalletProof
+from cluster.protocol.messages.wallet_relay import WalletRelayReply
+from cluster.protocol.records.clocks import BootRecord
+from cluster.protocol.records.log import Body, Head
+from cluster.protocol.records.past import RecordLog
+from cluster.protocol.records.standing import snapshot_of
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.scheme_table import SCHEMES
 
 _HELD_KINDS = [kind for kind in Kind if Kind.HELD_LIST <= kind <= Kind.HELD_FINAL]
 _POLICY_KINDS = (Kind.POLICY_CHANGE, Kind.POLICY_CONSENT, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT)

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from cluster.machine.turn import Turn
-from cluster.members.board import Board
-from cluster.members.dealing_statements import DealersChosen
-from cluster.members.exchange import publish
-from cluster.messages.codec import Identity
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.dealing_statements import DealersChosen
+from cluster.protocol.members.exchange import publish
+from cluster.protocol.messages.codec import Identity
 
 TURN_MS = 60_000
 """How long a coordinator leaves the choice to each one before it in the roster. Two choices can stall a change."""

@@ -9,9 +9,9 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 
 from cluster.coordinator.presence import Presence
-from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message
-from cluster.messages.drills import (
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.drills import (
     MAX_ROUNDS,
     DrillFinal,
     DrillNonces,
@@ -20,12 +20,12 @@ from cluster.messages.drills import (
     DrillPsigs,
     DrillRound,
 )
-from cluster.messages.kinds import Body, Busy, Kind, Status
-from cluster.messages.states import StatusState
-from cluster.requests.drills import Entry, challenge, next_signers, read_request, signers_of
-from cluster.roster.roster import Roster
-from cluster.wallets.scheme import Blame
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.kinds import Body, Busy, Kind, Status
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.drills import Entry, challenge, next_signers, read_request, signers_of
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.scheme import Blame
+from cluster.protocol.wallets.wallet import Wallet
 
 PATIENCE_MS = 8_000
 """How long a round waits for nonces, and then again for partial signatures."""

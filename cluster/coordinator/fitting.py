@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from cluster.messages.codec import Message
-from cluster.messages.kinds import KINDS, Kind
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import parse_request
-from cluster.wallets.routes import Route
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import KINDS, Kind
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import parse_request
+from cluster.protocol.wallets.routes import Route
+from cluster.protocol.wallets.wallet import Wallet
 
 BEHIND = frozenset({"input-beyond-gap", "change-beyond-gap", "foreign-input"})
 """Error codes that a valid request can get if the coordinator does not know the wallet's latest used addresses."""

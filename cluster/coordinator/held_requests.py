@@ -8,13 +8,13 @@ from cluster.coordinator.fitting import fault_of
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.sessions import Sessions
-from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import HeldFinal, HeldParts, Kind, SignedMessage
-from cluster.records.journal import RequestRecord
-from cluster.requests.payment_orders import carries_order
-from cluster.roster.roster import Roster
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.kinds import HeldFinal, HeldParts, Kind, SignedMessage
+from cluster.protocol.records.journal import RequestRecord
+from cluster.protocol.requests.payment_orders import carries_order
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
 
 MAX_RESTORE_MESSAGES = 64
 """The maximum number of restore messages per node and request. An honest node sends half as many at once."""

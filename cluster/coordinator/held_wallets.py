@@ -7,23 +7,18 @@ from dataclasses import dataclass, field
 from msgspec.structs import replace
 
 from cluster.coordinator.keygens import MAX_KEYGENS, Keygen, Keygens, Stage
-from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message, decode, header_of, open_inner
-from cluster.messages.kinds import (
-    HeldWallet,
-    HeldWalletId,
-    KeygenRequest,
-    Kind,
-)
-from cluster.records.held import WalletHeld
-from cluster.records.journal import CopyConfirmed, KeygenFailed, UsedRecord, WalletComplete
-from cluster.records.log import Body
-from cluster.roster.roster import Roster, RosterError, digest
-from cluster.wallets.charter import Charter, check_charter
-from cluster.wallets.origin import holders_in
-from cluster.wallets.scheme import KeygenError
-from cluster.wallets.used import vouched_indexes
-from cluster.wallets.wallet import Wallet, known_keys, read_wallet
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message, decode, header_of, open_inner
+from cluster.protocol.messages.kinds import HeldWallet, HeldWalletId, KeygenRequest, Kind
+from cluster.protocol.records.held import WalletHeld
+from cluster.protocol.records.journal import CopyConfirmed, KeygenFailed, UsedRecord, WalletComplete
+from cluster.protocol.records.log import Body
+from cluster.protocol.roster.roster import Roster, RosterError, digest
+from cluster.protocol.wallets.charter import Charter, check_charter
+from cluster.protocol.wallets.origin import holders_in
+from cluster.protocol.wallets.scheme import KeygenError
+from cluster.protocol.wallets.used import vouched_indexes
+from cluster.protocol.wallets.wallet import Wallet, known_keys, read_wallet
 
 MAX_UNPROVEN = 64
 """The maximum number of unacknowledged wallets kept in memory for each node that offered them."""

@@ -8,9 +8,9 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from cluster.machine.step import Now
-from cluster.messages.activity import Activity, ActivityEntry
-from cluster.messages.kinds import (
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.activity import Activity, ActivityEntry
+from cluster.protocol.messages.kinds import (
     Decision,
     Final,
     Kind,
@@ -20,11 +20,11 @@ from cluster.messages.kinds import (
     SignerPart,
     Verdict,
 )
-from cluster.requests.age_reports import wait_in
-from cluster.requests.subject import Subject
-from cluster.wallets.routes import Route
-from cluster.wallets.scheme import Signer
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.requests.age_reports import wait_in
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.routes import Route
+from cluster.protocol.wallets.scheme import Signer
+from cluster.protocol.wallets.wallet import Wallet
 
 NONCE_MARGIN_MS = 15_000
 """Nonces and verdicts that expire within this time are not used for a new signing session."""

@@ -2,7 +2,7 @@
 
 A request starts `open`, may become `cosigning` (waiting for an external cosigner to sign last), and ends as
 `final` (a verified transaction), `refused` (no quorum remains), `expired` or `closed`. Of an ended request only
-a short summary, its trace, is kept (see `cluster.requests.request_store`).
+a short summary, its trace, is kept (see `cluster.protocol.requests.request_store`).
 
 To save time, a request is forwarded to the nodes before the coordinator parses it. Until it is parsed, at the
 next event, it is `unread`. If it turns out to be invalid, it is dropped from memory and only its records
@@ -15,11 +15,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
 from cluster.coordinator.job import Job, State
-from cluster.messages.closing import PAYMENT_PAID
-from cluster.messages.codec import header_of, open_inner, stored_message
-from cluster.messages.kinds import Final, Kind, SignedMessage, SignerPart
-from cluster.records.channels import HostPaymentRecord
-from cluster.records.journal import (
+from cluster.protocol.messages.closing import PAYMENT_PAID
+from cluster.protocol.messages.codec import header_of, open_inner, stored_message
+from cluster.protocol.messages.kinds import Final, Kind, SignedMessage, SignerPart
+from cluster.protocol.records.channels import HostPaymentRecord
+from cluster.protocol.records.journal import (
     ApproverReplyRecord,
     ClosedRecord,
     ClosingRecord,
@@ -28,13 +28,13 @@ from cluster.records.journal import (
     FinalRecord,
     RequestRecord,
 )
-from cluster.records.log import Body
-from cluster.records.past import RecordLog
-from cluster.records.snapshots import SnapshotRecord
-from cluster.requests.payment_orders import carries_order
-from cluster.requests.request_store import FAILED_WINDOW_MS, RequestStore, Trace
-from cluster.requests.subject import parse_request
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.past import RecordLog
+from cluster.protocol.records.snapshots import SnapshotRecord
+from cluster.protocol.requests.payment_orders import carries_order
+from cluster.protocol.requests.request_store import FAILED_WINDOW_MS, RequestStore, Trace
+from cluster.protocol.requests.subject import parse_request
+from cluster.protocol.wallets.wallet import Wallet
 
 MAX_OPEN = 4_000
 """The maximum number of open requests. Further ones are answered with `Busy`."""

@@ -5,9 +5,9 @@ from __future__ import annotations
 from cluster.coordinator.keygen_replies import REPEAT_MS, KeygenReplies, final_of
 from cluster.coordinator.keygens import Keygen, Keygens, Stage
 from cluster.coordinator.presence import Presence
-from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import (
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.kinds import (
     NO_ID,
     KeygenConsent,
     KeygenFault,
@@ -17,8 +17,8 @@ from cluster.messages.kinds import (
     RecoveryAck,
     WalletState,
 )
-from cluster.messages.states import Stage as NodeStage
-from cluster.records.journal import (
+from cluster.protocol.messages.states import Stage as NodeStage
+from cluster.protocol.records.journal import (
     CharterRecord,
     ComplaintRecord,
     KeygenFailed,
@@ -27,11 +27,11 @@ from cluster.records.journal import (
     WalletComplete,
     WalletRecord,
 )
-from cluster.requests.approvals import member_consent_fault
-from cluster.roster.roster import Roster, RosterError, digest
-from cluster.wallets.scheme import KeygenError
-from cluster.wallets.scheme_table import gather
-from cluster.wallets.wallet import known_keys, read_wallet
+from cluster.protocol.requests.approvals import member_consent_fault
+from cluster.protocol.roster.roster import Roster, RosterError, digest
+from cluster.protocol.wallets.scheme import KeygenError
+from cluster.protocol.wallets.scheme_table import gather
+from cluster.protocol.wallets.wallet import known_keys, read_wallet
 
 SESSION_LIFE_MS = 60_000
 """How long a running session waits for the members' first messages before it restarts."""

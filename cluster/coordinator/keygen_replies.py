@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from cluster.coordinator.keygens import Keygen, Stage
 from cluster.coordinator.presence import Presence
-from cluster.machine.turn import Turn
-from cluster.messages.codec import Message
-from cluster.messages.kinds import (
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import (
     KeygenCertificate,
     KeygenFault,
     KeygenFinal,
@@ -17,8 +17,8 @@ from cluster.messages.kinds import (
     NodeStatus,
     Status,
 )
-from cluster.messages.states import StatusState
-from cluster.roster.roster import Roster
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.roster.roster import Roster
 
 REPEAT_MS = 2_000
 """How long to wait for a reply before resending a message."""

@@ -11,11 +11,11 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import StrEnum
 
-from cluster.messages.codec import Message, decode, header_of
-from cluster.messages.kinds import NO_ID, Kind, SignedMessage, WalletShown
-from cluster.messages.people import MAX_LISTED_WALLETS
-from cluster.records.held import WalletHeld
-from cluster.records.journal import (
+from cluster.protocol.messages.codec import Message, decode, header_of
+from cluster.protocol.messages.kinds import NO_ID, Kind, SignedMessage, WalletShown
+from cluster.protocol.messages.people import MAX_LISTED_WALLETS
+from cluster.protocol.records.held import WalletHeld
+from cluster.protocol.records.journal import (
     CharterRecord,
     CopyConfirmed,
     FinalRecord,
@@ -26,13 +26,13 @@ from cluster.records.journal import (
     WalletComplete,
     WalletRecord,
 )
-from cluster.records.log import Body
-from cluster.roster.roster import Roster, RosterError, digest
-from cluster.wallets.charter import Charter, check_charter
-from cluster.wallets.origin import as_in
-from cluster.wallets.scheme import KeygenCoordinator
-from cluster.wallets.scheme_table import check_new, gather
-from cluster.wallets.wallet import Wallet, check_named_wallets, finished, known_keys, read_wallet
+from cluster.protocol.records.log import Body
+from cluster.protocol.roster.roster import Roster, RosterError, digest
+from cluster.protocol.wallets.charter import Charter, check_charter
+from cluster.protocol.wallets.origin import as_in
+from cluster.protocol.wallets.scheme import KeygenCoordinator
+from cluster.protocol.wallets.scheme_table import check_new, gather
+from cluster.protocol.wallets.wallet import Wallet, check_named_wallets, finished, known_keys, read_wallet
 
 NO_REQUEST = SignedMessage(b"", bytes(64))
 """The placeholder request of a wallet whose proposer is unknown."""

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 
-from cluster.messages.codec import Message
-from cluster.messages.kinds import Kind
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import Kind
 
 
 @dataclass(slots=True)

@@ -11,9 +11,9 @@ from collections.abc import Container
 
 from cluster.coordinator.job import Job
 from cluster.coordinator.signing_replies import SigningReplies
-from cluster.machine.step import Now
-from cluster.machine.turn import Turn
-from cluster.messages.kinds import Decision, Final, Kind, Propose
+from cluster.protocol.machine.step import Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.kinds import Decision, Final, Kind, Propose
 
 RUN = 3
 BATCH_MS = 250

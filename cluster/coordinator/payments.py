@@ -12,17 +12,17 @@ from cluster.coordinator.closing import ClosingHandler
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.relays import HeadForwarder
 from cluster.coordinator.signing import SigningHandler
-from cluster.machine.step import Now
-from cluster.machine.turn import Turn
-from cluster.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
-from cluster.messages.codec import Message
-from cluster.messages.kinds import Decision, SignedMessage
-from cluster.records.channels import HostPaymentRecord
-from cluster.records.log import Body
-from cluster.records.past import RecordLog, ending_mark
-from cluster.records.snapshots import SnapshotRecord
-from cluster.records.table import read
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.closing import PAYMENT_FAILED, PAYMENT_PAID
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import Decision, SignedMessage
+from cluster.protocol.records.channels import HostPaymentRecord
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.past import RecordLog, ending_mark
+from cluster.protocol.records.snapshots import SnapshotRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.wallets.wallet import Wallet
 
 
 class PaymentRecords:
@@ -74,7 +74,7 @@ class PaymentRecords:
 
 
 class PaymentDesk:
-    """The coordinator's side of `cluster.host.desk.Desk`."""
+    """The coordinator's side of `cluster.features.channels.host.desk.Desk`."""
 
     def __init__(
         self,

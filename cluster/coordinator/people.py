@@ -14,10 +14,10 @@ from cluster.coordinator.keygens import Keygens
 from cluster.coordinator.mailbox import Mail, Mailbox
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.signing_replies import REPEAT_MS, SigningReplies
-from cluster.machine.turn import Turn
-from cluster.messages.activity import MAX_VOTES, Activity, ActivityEntry
-from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import (
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.activity import MAX_VOTES, Activity, ActivityEntry
+from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.kinds import (
     NO_ID,
     ApproverReply,
     Kind,
@@ -31,10 +31,10 @@ from cluster.messages.kinds import (
     Status,
     StatusQuery,
 )
-from cluster.records.journal import ApproverReplyRecord
-from cluster.records.log import Body
-from cluster.requests.approvals import check_person_about, read_person
-from cluster.roster.roster import Roster
+from cluster.protocol.records.journal import ApproverReplyRecord
+from cluster.protocol.records.log import Body
+from cluster.protocol.requests.approvals import check_person_about, read_person
+from cluster.protocol.roster.roster import Roster
 
 MAX_REPLIES = 16
 """The maximum number of replies per approver and request. Beyond it, only a change to a rejection is accepted."""

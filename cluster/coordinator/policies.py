@@ -12,10 +12,10 @@ from collections.abc import Container, Mapping
 from dataclasses import dataclass
 
 from cluster.coordinator.mailbox import Mail, Mailbox
-from cluster.machine.step import Now
-from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message, WrongParty, stored_message
-from cluster.messages.kinds import (
+from cluster.protocol.machine.step import Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message, WrongParty, stored_message
+from cluster.protocol.messages.kinds import (
     ChangeList,
     Kind,
     PolicyChange,
@@ -26,13 +26,13 @@ from cluster.messages.kinds import (
     Status,
     StatusQuery,
 )
-from cluster.messages.offline import ROUND_TRIP_MS
-from cluster.messages.policies import MAX_ANNOUNCED, OpenChange
-from cluster.messages.states import StatusState
-from cluster.records.changes import ChangeAnnounced, ChangeEnded, ConsentRecord
-from cluster.records.log import Body
-from cluster.requests.policy_changes import Terms, terms_of
-from cluster.roster.roster import Roster
+from cluster.protocol.messages.offline import ROUND_TRIP_MS
+from cluster.protocol.messages.policies import MAX_ANNOUNCED, OpenChange
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.records.changes import ChangeAnnounced, ChangeEnded, ConsentRecord
+from cluster.protocol.records.log import Body
+from cluster.protocol.requests.policy_changes import Terms, terms_of
+from cluster.protocol.roster.roster import Roster
 
 RETENTION_MS = 15 * 60_000
 """The longest time that an online node's announcement is kept. The node repeats it three times in this period."""

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from cluster.machine.member_sync import MemberSync
-from cluster.machine.turn import MESSAGE_LIFE_MS
-from cluster.messages.codec import Message
-from cluster.messages.hello import RESTART_EVERY_MS, reads_revocations
-from cluster.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
-from cluster.messages.tails import TAIL_REVISION
-from cluster.roster.roster import Roster
+from cluster.protocol.machine.member_sync import MemberSync
+from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.hello import RESTART_EVERY_MS, reads_revocations
+from cluster.protocol.messages.kinds import PROTOCOL_VERSION, Header, Heartbeat, Hello, SignedMessage
+from cluster.protocol.messages.tails import TAIL_REVISION
+from cluster.protocol.roster.roster import Roster
 
 SILENT_AFTER_MS = 15_000
 """A peer that has sent nothing for this long counts as unreachable."""

@@ -11,11 +11,11 @@ from cluster.coordinator.presence import Presence
 from cluster.coordinator.rebuilding import RebuildingHandler
 from cluster.coordinator.relays import HeadForwarder
 from cluster.coordinator.signing import SigningHandler
-from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message
-from cluster.messages.kinds import NO_ID, Kind, NodeStatus, OpenList, Status, StatusQuery
-from cluster.messages.states import StatusState
-from cluster.roster.roster import Roster
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.kinds import NO_ID, Kind, NodeStatus, OpenList, Status, StatusQuery
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.roster.roster import Roster
 
 
 @dataclass(frozen=True, slots=True)

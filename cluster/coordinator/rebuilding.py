@@ -13,9 +13,9 @@ from dataclasses import dataclass
 from cluster.coordinator.held_wallets import HeldWallets
 from cluster.coordinator.people import PeopleHandler
 from cluster.coordinator.signing import SigningHandler
-from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message
-from cluster.messages.kinds import (
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.kinds import (
     HeldAsk,
     HeldFinal,
     HeldList,
@@ -31,7 +31,7 @@ from cluster.messages.kinds import (
     SignedMessage,
     Status,
 )
-from cluster.messages.states import Stage, StatusState
+from cluster.protocol.messages.states import Stage, StatusState
 
 ASKED_AT_ONCE = 4
 """The maximum number of items requested from one node at a time."""

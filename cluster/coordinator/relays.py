@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Container
 
 from cluster.coordinator.mailbox import Mail, Mailbox
-from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message, WrongParty
-from cluster.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
-from cluster.messages.heads import BEATS_AT_ONCE
-from cluster.messages.kinds import (
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message, WrongParty
+from cluster.protocol.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
+from cluster.protocol.messages.heads import BEATS_AT_ONCE
+from cluster.protocol.messages.kinds import (
     Beats,
     Busy,
     ClockAsk,
@@ -24,10 +24,10 @@ from cluster.messages.kinds import (
     Kind,
     SignedMessage,
 )
-from cluster.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
-from cluster.requests.query_limit import QueryLimit
-from cluster.requests.request_store import HasQuota
-from cluster.roster.roster import Roster
+from cluster.protocol.messages.swaps import SwapsAsk, SwapsRelay, SwapsReply
+from cluster.protocol.requests.query_limit import QueryLimit
+from cluster.protocol.requests.request_store import HasQuota
+from cluster.protocol.roster.roster import Roster
 
 MAX_KEPT = 8
 """The most freezes of unknown wallets that are kept in memory for each node or approver that issues them."""

@@ -2,7 +2,7 @@
 more.
 
 It runs under the identity of a node or client in the roster whose seed the owner still has. A node accepts it
-only if that node's owner has allowed that identity, and then only for rescues (see `cluster.node.rescue_gate`).
+only if that node's owner has allowed that identity, and then only for rescues (see `cluster.signer.node.rescue_gate`).
 
 It stores nothing on disk. After a restart it makes the request again. The owners' approvals still count,
 because they refer to the transaction and not to the request. If the nodes tell it of other nodes or shares
@@ -18,19 +18,19 @@ from msgspec import msgpack
 from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.job import Job
 from cluster.coordinator.jobs import JobTrace
-from cluster.machine.parts import Feature
-from cluster.machine.step import Now, Step
-from cluster.machine.turn import Turn
-from cluster.members.effective import effective_roster
-from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, open_inner
-from cluster.messages.kinds import NO_ID, Kind, Request
-from cluster.messages.members import Link
-from cluster.records.listed import MemoryLog
-from cluster.records.members import LinkRecord
-from cluster.requests.subject import Subject, describe
-from cluster.roster.roster import Roster
-from cluster.wallets.origin import as_in, holders_in
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.parts import Feature
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.effective import effective_roster
+from cluster.protocol.messages.codec import BadMessage, Identity, Message, MessageSigner, open_inner
+from cluster.protocol.messages.kinds import NO_ID, Kind, Request
+from cluster.protocol.messages.members import Link
+from cluster.protocol.records.listed import MemoryLog
+from cluster.protocol.records.members import LinkRecord
+from cluster.protocol.requests.subject import Subject, describe
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.origin import as_in, holders_in
+from cluster.protocol.wallets.wallet import Wallet
 
 _FROM_NODES = {
     Kind.HELLO, Kind.VERDICT, Kind.NONCES, Kind.PARTIAL_SIGNATURES, Kind.GONE, Kind.BUSY, Kind.WITHDRAW,

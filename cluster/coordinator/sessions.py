@@ -13,9 +13,9 @@ from cluster.coordinator.choice import QuorumSelector
 from cluster.coordinator.job import Job, Session, State
 from cluster.coordinator.jobs import Jobs
 from cluster.coordinator.signing_replies import SigningReplies
-from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message
-from cluster.messages.kinds import (
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.kinds import (
     NO_ID,
     Cosigned,
     Final,
@@ -29,11 +29,11 @@ from cluster.messages.kinds import (
     SignedMessage,
     SignerPart,
 )
-from cluster.records.journal import ClosedRecord, ComplaintRecord, CosigningRecord, FinalRecord
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.request_store import max_sessions
-from cluster.requests.subject import Signed, Subject, ended
-from cluster.wallets.scheme import Blame, Signer
+from cluster.protocol.records.journal import ClosedRecord, ComplaintRecord, CosigningRecord, FinalRecord
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.request_store import max_sessions
+from cluster.protocol.requests.subject import Signed, Subject, ended
+from cluster.protocol.wallets.scheme import Blame, Signer
 
 MAX_HELD_SESSIONS = 4
 """The maximum number of sessions per request that one node may restore to the coordinator."""

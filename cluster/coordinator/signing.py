@@ -18,10 +18,10 @@ from cluster.coordinator.jobs import SENSELESS, Jobs
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.sessions import Sessions
 from cluster.coordinator.signing_replies import REPEAT_MS, SigningReplies
-from cluster.machine.turn import Turn
-from cluster.messages.closing import WITHDRAWN, CloseRelay
-from cluster.messages.codec import BadMessage, Message, header_of
-from cluster.messages.kinds import (
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.closing import WITHDRAWN, CloseRelay
+from cluster.protocol.messages.codec import BadMessage, Message, header_of
+from cluster.protocol.messages.kinds import (
     MAX_INPUTS,
     NO_ID,
     Busy,
@@ -38,19 +38,19 @@ from cluster.messages.kinds import (
     Verdict,
     Withdraw,
 )
-from cluster.records.journal import (
+from cluster.protocol.records.journal import (
     ClosedRecord,
     ClosingRecord,
     ComplaintRecord,
     CosigningRecord,
     RequestRecord,
 )
-from cluster.records.past import RecordLog
-from cluster.requests.approvals import CLOCK_SKEW_MS, read_verdict
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.payment_orders import carries_order
-from cluster.roster.roster import Roster
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.past import RecordLog
+from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, read_verdict
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.payment_orders import carries_order
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
 
 MAX_RETRY_MS = 60_000
 """The longest wait before a node that replied `Busy` is asked again."""

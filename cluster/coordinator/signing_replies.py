@@ -5,10 +5,10 @@ from __future__ import annotations
 from cluster.coordinator.job import Job, State
 from cluster.coordinator.jobs import JobTrace
 from cluster.coordinator.presence import Presence
-from cluster.machine.step import Now
-from cluster.machine.turn import Turn
-from cluster.messages.codec import Message
-from cluster.messages.kinds import (
+from cluster.protocol.machine.step import Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import (
     NO_ID,
     Final,
     Header,
@@ -20,9 +20,9 @@ from cluster.messages.kinds import (
     Propose,
     Status,
 )
-from cluster.messages.states import StatusState
-from cluster.requests.approvals import NONCE_LIFE_MS
-from cluster.wallets.charter import Charter
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.approvals import NONCE_LIFE_MS
+from cluster.protocol.wallets.charter import Charter
 
 REPEAT_MS = 2_000
 """How long to wait for a reply before resending a message."""

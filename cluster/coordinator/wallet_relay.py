@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from cluster.machine.turn import Turn
-from cluster.messages.codec import Message
-from cluster.messages.kinds import Kind
-from cluster.messages.wallet_relay import WalletRelayReply
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.wallet_relay import WalletRelayReply
 
 MAX_OPEN = 8
 """The most requests of one node that may wait for the wallet service."""

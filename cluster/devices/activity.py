@@ -9,15 +9,15 @@ from collections.abc import Iterable
 from contextlib import suppress
 from dataclasses import dataclass
 
-from cluster.machine.turn import Topic, Turn
-from cluster.messages.activity import Activity, ActivityEntry, ActivityQuery
-from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import NO_ID, Kind, Request
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Signed, Subject, read_once
-from cluster.requests.votes import Votes
-from cluster.roster.roster import Roster
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.messages.activity import Activity, ActivityEntry, ActivityQuery
+from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.kinds import NO_ID, Kind, Request
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import Signed, Subject, read_once
+from cluster.protocol.requests.votes import Votes
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["ActivitySearch", "ListedRequest", "read_activity"]
 

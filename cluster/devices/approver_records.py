@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from cluster.machine.restoring import replaying
-from cluster.members.board import later_roster
-from cluster.messages.codec import decode, open_inner
-from cluster.messages.kinds import ApproverReply, Kind
-from cluster.records.changes import ChangeAnswered
-from cluster.records.journal import ApproverReplyRecord, WalletRecord
-from cluster.records.log import Body, Record
-from cluster.records.table import read
-from cluster.roster.roster import Roster
-from cluster.wallets.charter import Charter
-from cluster.wallets.origin import as_in
-from cluster.wallets.wallet import Wallet, known_keys, read_wallet
+from cluster.protocol.machine.restoring import replaying
+from cluster.protocol.members.board import later_roster
+from cluster.protocol.messages.codec import decode, open_inner
+from cluster.protocol.messages.kinds import ApproverReply, Kind
+from cluster.protocol.records.changes import ChangeAnswered
+from cluster.protocol.records.journal import ApproverReplyRecord, WalletRecord
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.origin import as_in
+from cluster.protocol.wallets.wallet import Wallet, known_keys, read_wallet
 
 
 @dataclass(slots=True)

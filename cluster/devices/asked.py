@@ -9,15 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
-from cluster.machine.restoring import replaying
-from cluster.messages.codec import open_inner
-from cluster.messages.kinds import Kind, Request, SignedMessage, SignerPart
-from cluster.records.journal import ClosedRecord, CosigningRecord, FinalRecord, RequestRecord
-from cluster.records.log import Body, Record
-from cluster.records.table import read
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Signed, Subject, read_once
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.restoring import replaying
+from cluster.protocol.messages.codec import open_inner
+from cluster.protocol.messages.kinds import Kind, Request, SignedMessage, SignerPart
+from cluster.protocol.records.journal import ClosedRecord, CosigningRecord, FinalRecord, RequestRecord
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import Signed, Subject, read_once
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["ClientRequest", "requests_spending", "same_request", "stored_request"]
 

@@ -13,11 +13,11 @@ from datetime import UTC, datetime
 
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import UsageError
-from cluster.messages.kinds import NO_ID
-from cluster.roster.roster import NAME
-from cluster.wallets.channel_wallet import is_channel_wallet, spec_for_channels
-from cluster.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME, Charter, LeafPlan, Outsider
-from cluster.wallets.scheme_table import spec_of
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.roster.roster import NAME
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet, spec_for_channels
+from cluster.protocol.wallets.charter import FROST_SCHEME, MUSIG2_SCHEME, Charter, LeafPlan, Outsider
+from cluster.protocol.wallets.scheme_table import spec_of
 from taproot import OLDER_IS_TIME
 
 _TIMED = re.compile(r"and_v\(v:(?P<inner>.+),(?P<lock>older|after)\((?P<until>[^()]+)\)\)")

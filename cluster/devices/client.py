@@ -24,14 +24,14 @@ from cluster.devices.closing import Closing
 from cluster.devices.device import REPEAT_MS, Enrolled
 from cluster.devices.dry_run import DryRunVerdicts
 from cluster.devices.inquiries import InquiringDevice
-from cluster.machine.step import Now, Outgoing, Step
-from cluster.machine.turn import Topic, Turn
-from cluster.messages.activity import Activity
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.closing import WITHDRAWN, CloseReceipt
-from cluster.messages.codec import BadMessage, Message, encode, header_of
-from cluster.messages.drills import DrillFinal, DrillRequest
-from cluster.messages.kinds import (
+from cluster.protocol.machine.step import Now, Outgoing, Step
+from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.messages.activity import Activity
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.closing import WITHDRAWN, CloseReceipt
+from cluster.protocol.messages.codec import BadMessage, Message, encode, header_of
+from cluster.protocol.messages.drills import DrillFinal, DrillRequest
+from cluster.protocol.messages.kinds import (
     NO_ID,
     Busy,
     Cosigned,
@@ -48,13 +48,13 @@ from cluster.messages.kinds import (
     Status,
     WalletShown,
 )
-from cluster.messages.offline import BundleReply
-from cluster.messages.statements import read_beat
-from cluster.messages.states import StatusState
-from cluster.messages.swaps import SwapsRelay
-from cluster.messages.wallet_relay import WalletRelayReply
-from cluster.records.drills import DrillPassed
-from cluster.records.journal import (
+from cluster.protocol.messages.offline import BundleReply
+from cluster.protocol.messages.statements import read_beat
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.messages.swaps import SwapsRelay
+from cluster.protocol.messages.wallet_relay import WalletRelayReply
+from cluster.protocol.records.drills import DrillPassed
+from cluster.protocol.records.journal import (
     CharterRecord,
     ClosedRecord,
     CosigningRecord,
@@ -64,12 +64,12 @@ from cluster.records.journal import (
     WalletComplete,
     WalletRecord,
 )
-from cluster.records.log import Body
-from cluster.requests.drills import DRILL_LIFE_MS, drill_id
-from cluster.requests.subject import Subject, read_once
-from cluster.roster.roster import digest
-from cluster.wallets.charter import Charter
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.log import Body
+from cluster.protocol.requests.drills import DRILL_LIFE_MS, drill_id
+from cluster.protocol.requests.subject import Subject, read_once
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.wallet import Wallet
 
 REQUEST_LIFE_MS = 24 * 3_600_000
 """The default time that a request may wait for its quorum."""

@@ -10,10 +10,10 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.devices.asked import ClientRequest
-from cluster.machine.turn import MESSAGE_LIFE_MS
-from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.drills import DrillFinal, DrillNonces, DrillRequest
-from cluster.messages.kinds import (
+from cluster.protocol.machine.turn import MESSAGE_LIFE_MS
+from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.drills import DrillFinal, DrillNonces, DrillRequest
+from cluster.protocol.messages.kinds import (
     PROTOCOL_VERSION,
     Decision,
     Final,
@@ -26,17 +26,17 @@ from cluster.messages.kinds import (
     Status,
     Verdict,
 )
-from cluster.messages.statements import read_beat
-from cluster.messages.states import StatusState
-from cluster.requests.approvals import read_verdict
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.drills import proven
-from cluster.requests.subject import Signed, Subject, check_parts
-from cluster.requests.votes import Votes
-from cluster.wallets.charter import Charter
-from cluster.wallets.scheme import Blame, KeygenError, Known
-from cluster.wallets.scheme_table import SCHEMES
-from cluster.wallets.wallet import Wallet, read_wallet
+from cluster.protocol.messages.statements import read_beat
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.approvals import read_verdict
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.drills import proven
+from cluster.protocol.requests.subject import Signed, Subject, check_parts
+from cluster.protocol.requests.votes import Votes
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.scheme import Blame, KeygenError, Known
+from cluster.protocol.wallets.scheme_table import SCHEMES
+from cluster.protocol.wallets.wallet import Wallet, read_wallet
 from taproot import SignedTransaction
 
 ENDED = frozenset(

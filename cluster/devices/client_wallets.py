@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
-from cluster.machine.restoring import replaying
-from cluster.members.board import later_roster
-from cluster.messages.codec import decode, encode, open_inner
-from cluster.messages.kinds import Kind, SignedMessage
-from cluster.records.channels import HostNamed
-from cluster.records.drills import DrillPassed
-from cluster.records.held import WalletHeld
-from cluster.records.journal import (
+from cluster.protocol.machine.restoring import replaying
+from cluster.protocol.members.board import later_roster
+from cluster.protocol.messages.codec import decode, encode, open_inner
+from cluster.protocol.messages.kinds import Kind, SignedMessage
+from cluster.protocol.records.channels import HostNamed
+from cluster.protocol.records.drills import DrillPassed
+from cluster.protocol.records.held import WalletHeld
+from cluster.protocol.records.journal import (
     AddressRecord,
     CharterRecord,
     CopyConfirmed,
@@ -23,17 +23,17 @@ from cluster.records.journal import (
     WalletCreationTime,
     WalletRecord,
 )
-from cluster.records.log import Body, Record
-from cluster.records.members import LaneRecord
-from cluster.records.moves import MoveRecord
-from cluster.records.table import read
-from cluster.roster.roster import Roster, digest
-from cluster.wallets.channel_wallet import meant
-from cluster.wallets.charter import Charter
-from cluster.wallets.lanes import Lane
-from cluster.wallets.origin import as_in
-from cluster.wallets.scheme import Known
-from cluster.wallets.wallet import Wallet, known_keys, read_wallet
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.members import LaneRecord
+from cluster.protocol.records.moves import MoveRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import Roster, digest
+from cluster.protocol.wallets.channel_wallet import meant
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.lanes import Lane
+from cluster.protocol.wallets.origin import as_in
+from cluster.protocol.wallets.scheme import Known
+from cluster.protocol.wallets.wallet import Wallet, known_keys, read_wallet
 
 __all__ = ["NO_REQUEST", "Proposed", "ClientWallets", "full_name"]
 

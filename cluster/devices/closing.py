@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from itertools import islice
 
-from cluster.machine.turn import Topic, Turn
-from cluster.messages.closing import CloseReceipt, CloseRequest
-from cluster.messages.codec import Message
-from cluster.messages.kinds import Kind
+from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.messages.closing import CloseReceipt, CloseRequest
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import Kind
 
 AT_ONCE = 32
 """The most unanswered messages to one coordinator, which keeps a long list within its rate limit."""

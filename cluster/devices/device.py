@@ -15,17 +15,24 @@ from msgspec.structs import replace
 from cluster.devices.failover import Failover
 from cluster.devices.greetings import Greetings
 from cluster.errors import one_line
-from cluster.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
-from cluster.machine.member_sync import MemberSync
-from cluster.machine.step import Now, Outgoing, Step
-from cluster.machine.turn import Turn
-from cluster.members.board import Board
-from cluster.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier, open_message
-from cluster.messages.hello import REVISION
-from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, StatusQuery
-from cluster.records.log import Body, Head
-from cluster.roster.roster import Roster
-from cluster.wallets.scheme_table import SCHEMES
+from cluster.protocol.machine.clock_skew import ClockSkew, PeerClocks, diagnose_skew
+from cluster.protocol.machine.member_sync import MemberSync
+from cluster.protocol.machine.step import Now, Outgoing, Step
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.board import Board
+from cluster.protocol.messages.codec import (
+    BadMessage,
+    Identity,
+    Message,
+    MessageSigner,
+    MessageVerifier,
+    open_message,
+)
+from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, StatusQuery
+from cluster.protocol.records.log import Body, Head
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.scheme_table import SCHEMES
 
 REPEAT_MS = 2_000
 """How long to wait for a reply before retrying."""

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import DryRunRelay, DryRunReply, Kind
-from cluster.requests.subject import Subject
+from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.kinds import DryRunRelay, DryRunReply, Kind
+from cluster.protocol.requests.subject import Subject
 
 
 @dataclass(slots=True)

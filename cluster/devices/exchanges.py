@@ -9,8 +9,8 @@ from cluster.devices.activity import ActivitySearch
 from cluster.devices.closing import Closing
 from cluster.devices.greetings import Greetings
 from cluster.devices.host_call import HostCall
-from cluster.machine.turn import Turn
-from cluster.messages.codec import Message
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import Message
 
 CLOSING_LIFE_MS = 24 * 3_600_000
 """How long a process retries a closing at an unreachable coordinator."""

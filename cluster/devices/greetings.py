@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.messages.hello import is_too_old
-from cluster.messages.kinds import Header, Kind
+from cluster.protocol.messages.hello import is_too_old
+from cluster.protocol.messages.kinds import Header, Kind
 
 
 class Greetings:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.machine.turn import MESSAGE_LIFE_MS, Topic, Turn
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.codec import Message
-from cluster.messages.kinds import Kind
+from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Topic, Turn
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import Kind
 
 
 @dataclass(eq=False, slots=True)

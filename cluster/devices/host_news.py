@@ -6,12 +6,12 @@ from collections import deque
 from dataclasses import dataclass, field
 
 from cluster.devices.client_views import SigningView
-from cluster.machine.turn import Topic, Turn
-from cluster.messages.activity import Activity
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.codec import Message
-from cluster.messages.kinds import Kind, Status, StatusQuery
-from cluster.roster.roster import Roster
+from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.messages.activity import Activity
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import Kind, Status, StatusQuery
+from cluster.protocol.roster.roster import Roster
 
 _MOST_KEPT = 256
 """The most unread messages. What a flood pushes out is asked for again."""

@@ -12,12 +12,12 @@ from cluster.devices.host_news import HostNews
 from cluster.devices.service_call import ServiceCall
 from cluster.devices.swap_search import SwapSearch
 from cluster.devices.wallet_search import WalletSearch
-from cluster.machine.courier import Courier
-from cluster.machine.step import Now, Step
-from cluster.machine.turn import Turn
-from cluster.messages.offline import BundleAsk
-from cluster.records.channels import HostNamed
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.courier import Courier
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.offline import BundleAsk
+from cluster.protocol.records.channels import HostNamed
+from cluster.protocol.wallets.wallet import Wallet
 
 
 class InquiringDevice(Device):

@@ -18,20 +18,14 @@ from cluster.devices.person_changes import PolicyChangeViews
 from cluster.devices.person_freezes import FreezeRequests, FreezeView
 from cluster.devices.person_requests import RequestView
 from cluster.devices.service_call import ServiceCall
-from cluster.machine.step import Now, Outgoing, Step
-from cluster.machine.turn import Turn
-from cluster.members.exchange import Offer, accept
-from cluster.members.proposing import answer, propose
-from cluster.members.statements import Edits
-from cluster.messages.activity import Activity
-from cluster.messages.codec import (
-    BadMessage,
-    Message,
-    decode,
-    encode,
-    open_inner,
-)
-from cluster.messages.kinds import (
+from cluster.protocol.machine.step import Now, Outgoing, Step
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.exchange import Offer, accept
+from cluster.protocol.members.proposing import answer, propose
+from cluster.protocol.members.statements import Edits
+from cluster.protocol.messages.activity import Activity
+from cluster.protocol.messages.codec import BadMessage, Message, decode, encode, open_inner
+from cluster.protocol.messages.kinds import (
     NO_ID,
     ApproverReply,
     Busy,
@@ -47,20 +41,20 @@ from cluster.messages.kinds import (
     Status,
     WalletShown,
 )
-from cluster.messages.statements import read_beat
-from cluster.messages.states import StatusState
-from cluster.messages.wallet_relay import WalletRelayReply
-from cluster.records.journal import ApproverReplyRecord, RequestRecord, WalletComplete, WalletRecord
-from cluster.records.log import Body
-from cluster.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.policy_changes import ReadTexts
-from cluster.requests.subject import parse_request
-from cluster.roster.roster import RosterError
-from cluster.wallets.charter import Charter, check_charter
-from cluster.wallets.origin import as_in
-from cluster.wallets.scheme import KeygenError
-from cluster.wallets.wallet import Wallet, known_keys, read_wallet
+from cluster.protocol.messages.statements import read_beat
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.messages.wallet_relay import WalletRelayReply
+from cluster.protocol.records.journal import ApproverReplyRecord, RequestRecord, WalletComplete, WalletRecord
+from cluster.protocol.records.log import Body
+from cluster.protocol.requests.approvals import CLOCK_SKEW_MS, PERSON_LIFE_MS
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.policy_changes import ReadTexts
+from cluster.protocol.requests.subject import parse_request
+from cluster.protocol.roster.roster import RosterError
+from cluster.protocol.wallets.charter import Charter, check_charter
+from cluster.protocol.wallets.origin import as_in
+from cluster.protocol.wallets.scheme import KeygenError
+from cluster.protocol.wallets.wallet import Wallet, known_keys, read_wallet
 
 MAX_FETCHED = 8
 """The maximum number of messages to fetch at once. Each can be 512 kB."""

@@ -12,9 +12,9 @@ from dataclasses import dataclass
 
 from cluster.devices.device import REPEAT_MS
 from cluster.devices.failover import Failover
-from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message
-from cluster.messages.kinds import (
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.kinds import (
     ChangeList,
     Kind,
     PolicyChange,
@@ -24,11 +24,11 @@ from cluster.messages.kinds import (
     PolicyRelay,
     StatusQuery,
 )
-from cluster.messages.policies import MAX_ANNOUNCED, OpenChange
-from cluster.messages.states import ChangeState
-from cluster.records.changes import ChangeAnswered
-from cluster.requests.approvals import PERSON_LIFE_MS, check_cluster, open_relayed
-from cluster.requests.policy_changes import (
+from cluster.protocol.messages.policies import MAX_ANNOUNCED, OpenChange
+from cluster.protocol.messages.states import ChangeState
+from cluster.protocol.records.changes import ChangeAnswered
+from cluster.protocol.requests.approvals import PERSON_LIFE_MS, check_cluster, open_relayed
+from cluster.protocol.requests.policy_changes import (
     Reading,
     ReadTexts,
     Terms,
@@ -37,7 +37,7 @@ from cluster.requests.policy_changes import (
     read_change,
     terms_of,
 )
-from cluster.roster.roster import Roster
+from cluster.protocol.roster.roster import Roster
 
 _CARRIED = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT})
 

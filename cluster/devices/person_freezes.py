@@ -5,12 +5,12 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.devices.failover import Failover
-from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, open_inner
-from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeRequest
-from cluster.messages.kinds import Kind
-from cluster.roster.roster import Roster
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, open_inner
+from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeRequest
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
 
 
 @dataclass(slots=True)

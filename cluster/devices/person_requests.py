@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from cluster.devices.client_views import NodeView, receive_nodes
-from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import ApproverReply, Kind, PersonReceipt, SignedMessage, Status
-from cluster.messages.states import StatusState
-from cluster.requests.subject import Subject
-from cluster.requests.votes import Votes
+from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.kinds import ApproverReply, Kind, PersonReceipt, SignedMessage, Status
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.requests.votes import Votes
 
 
 @dataclass(slots=True)

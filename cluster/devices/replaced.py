@@ -6,12 +6,12 @@ from collections.abc import Iterable, Mapping
 from itertools import pairwise
 
 from cluster.devices.asked import ClientRequest
-from cluster.messages.codec import open_inner
-from cluster.messages.kinds import ApproverReply, Kind, Request
-from cluster.records.journal import ApproverReplyRecord, RequestRecord
-from cluster.records.log import Record
-from cluster.records.table import read
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import open_inner
+from cluster.protocol.messages.kinds import ApproverReply, Kind, Request
+from cluster.protocol.records.journal import ApproverReplyRecord, RequestRecord
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import read
+from cluster.protocol.wallets.wallet import Wallet
 from policy.profile.spend_words import Earlier
 from taproot import PsbtFacts, Spend, inspect_psbt
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 
-from cluster.machine.turn import Turn
-from cluster.messages.kinds import Kind
-from cluster.messages.wallet_relay import WalletRelay, WalletRelayReply
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.wallet_relay import WalletRelay, WalletRelayReply
 
 
 @dataclass(slots=True)

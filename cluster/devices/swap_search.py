@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from cluster.machine.turn import Turn
-from cluster.messages.codec import BadMessage, Message, open_inner
-from cluster.messages.kinds import Kind
-from cluster.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
+from cluster.protocol.wallets.wallet import Wallet
 
 MAX_SWAPS = 200 * PAGE
 """The most swaps to fetch from each node, newest first. A malicious node could otherwise send them endlessly."""

@@ -14,8 +14,8 @@ from dataclasses import dataclass
 from decimal import Decimal
 
 from cluster.errors import UsageError
-from cluster.inputs.amounts import amount_sats
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.inputs.amounts import amount_sats
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import (
     DUST_SATS,
     Coin,

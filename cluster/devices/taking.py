@@ -6,13 +6,13 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Sequence
 
 from cluster.devices.client_wallets import ClientWallets, full_name
-from cluster.members.board import Board
-from cluster.records.held import WalletHeld
-from cluster.records.journal import CopyConfirmed, UsedRecord, WalletComplete
-from cluster.records.log import Body, Record
-from cluster.records.table import note
-from cluster.wallets.backup import Backup, BackupError, every_wallet
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.members.board import Board
+from cluster.protocol.records.held import WalletHeld
+from cluster.protocol.records.journal import CopyConfirmed, UsedRecord, WalletComplete
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.table import note
+from cluster.protocol.wallets.backup import Backup, BackupError, every_wallet
+from cluster.protocol.wallets.wallet import Wallet
 
 Read = tuple[Backup, Wallet]
 """A backup and its wallet, as returned by `validate_backup`."""

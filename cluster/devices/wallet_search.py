@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 
-from cluster.machine.turn import Turn
-from cluster.members.board import Board
-from cluster.members.copies import wallet_in, with_history
-from cluster.messages.codec import BadMessage, Message, decode, encode, open_inner
-from cluster.messages.held import HeldList, HeldWalletId
-from cluster.messages.kinds import (
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.copies import wallet_in, with_history
+from cluster.protocol.messages.codec import BadMessage, Message, decode, encode, open_inner
+from cluster.protocol.messages.held import HeldList, HeldWalletId
+from cluster.protocol.messages.kinds import (
     Kind,
     NodeStatus,
     OpenList,
@@ -24,12 +24,12 @@ from cluster.messages.kinds import (
     StatusQuery,
     WalletShown,
 )
-from cluster.messages.states import StatusState
-from cluster.requests.approvals import CLOCK_SKEW_MS
-from cluster.wallets.backup import VERSION, Backup, BackupError, in_order, others_of, validate_backup
-from cluster.wallets.charter import Charter
-from cluster.wallets.used import vouched_indexes
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.approvals import CLOCK_SKEW_MS
+from cluster.protocol.wallets.backup import VERSION, Backup, BackupError, in_order, others_of, validate_backup
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.used import vouched_indexes
+from cluster.protocol.wallets.wallet import Wallet
 
 MAX_FETCHED = 8
 """The maximum number of wallets to fetch at once from each coordinator."""

@@ -1,1 +1,1 @@
-"""Roster epochs: proposals to change the members, votes on them, and the chain of links that results."""
+"""Holds only the alias `cluster.members.copies`. The code is in `cluster.protocol.members`."""

@@ -12,16 +12,13 @@ from pathlib import Path
 
 from cluster.admin.node_facts import backup_file_of, channel_items
 from cluster.errors import ConfigError, StateError
-from cluster.judge.judgement import Judge
-from cluster.members.copies import history_of, joint_history, open_backup, with_history
-from cluster.members.history import History, id_of
-from cluster.members.share_chain import is_share_link
-from cluster.node.node import Node
-from cluster.node.wallet_proposals import WalletProposal
+from cluster.io.storage.files import move, read_file, write_private
 from cluster.process.party import Party
-from cluster.roster.roster import digest
-from cluster.storage.files import move, read_file, write_private
-from cluster.wallets.backup import (
+from cluster.protocol.members.copies import history_of, joint_history, open_backup, with_history
+from cluster.protocol.members.history import History, id_of
+from cluster.protocol.members.share_chain import is_share_link
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.backup import (
     MAX_FILE_BYTES,
     Backup,
     BackupError,
@@ -31,8 +28,11 @@ from cluster.wallets.backup import (
     made_ms_in,
     write_backup,
 )
-from cluster.wallets.backup_channels import channels_in
-from cluster.wallets.backup_swaps import swaps_in
+from cluster.protocol.wallets.backup_channels import channels_in
+from cluster.protocol.wallets.backup_swaps import swaps_in
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.node import Node
+from cluster.signer.node.wallet_proposals import WalletProposal
 
 __all__ = ["refresh_backups"]
 

@@ -16,22 +16,22 @@ from typing import TYPE_CHECKING
 
 from chain.source import ChainFault, Disagreement, Source, Tip, unsigned
 from cluster.errors import ClusterError
-from cluster.judge.chain_report import SPENT_BLOCKS, ChainReport, Spent, WalletOnChain, spent_by
-from cluster.machine.step import Now
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.backends import connect_backends
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.sync import follow
 from cluster.process.config import Config
 from cluster.process.driver import system_clock
 from cluster.process.party import Party
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.backends import connect_backends
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.sync import follow
-from cluster.wallets.channel_wallet import channel_spec
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Now
+from cluster.protocol.wallets.channel_wallet import channel_spec
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.chain_report import SPENT_BLOCKS, ChainReport, Spent, WalletOnChain, spent_by
 from policy.judging.facts import CoinFacts
 from taproot import OutPoint
 
 if TYPE_CHECKING:
-    from cluster.node.node import Node
+    from cluster.signer.node.node import Node
 
 __all__ = ["ChainWatch", "Watched", "start_chain_watch", "watched_wallets"]
 

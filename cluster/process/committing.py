@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import TYPE_CHECKING
 
-from cluster.records.log import Head, Record
-from cluster.storage.anchor import Anchor
-from cluster.storage.store import Store
+from cluster.io.storage.anchor import Anchor
+from cluster.io.storage.store import Store
+from cluster.protocol.records.log import Head, Record
 
 if TYPE_CHECKING:
-    from cluster.node.node import Node
-    from cluster.state_store.mirror import Mirror
+    from cluster.io.state_store.mirror import Mirror
+    from cluster.signer.node.node import Node
 
 
 def anchor_updater(anchor: Anchor | None, node: Node) -> Callable[[Head], None]:

@@ -12,18 +12,18 @@ from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING
 
 from cluster.errors import ConfigError
-from cluster.roster.roster import NAME
-from cluster.settings.reading import read_settings_text
-from cluster.settings.strict_yaml import SettingsError, parse_settings
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import check_private_file
+from cluster.io.settings.reading import read_settings_text
+from cluster.io.settings.strict_yaml import SettingsError, parse_settings
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import check_private_file
+from cluster.protocol.roster.roster import NAME
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, need_text
 from policy.profile.tree import Mapping as Group
 
 if TYPE_CHECKING:
+    from cluster.io.state_store.config import StoreLocation
+    from cluster.io.walletdb.backend_config import BackendConfig
     from cluster.process.gateway_config import GatewayConfig
-    from cluster.state_store.config import StoreLocation
-    from cluster.walletdb.backend_config import BackendConfig
 
 __all__ = ["COMPANION_ROLES", "FIRST_ROLES", "ROLES", "Config", "parse_config", "read_config", "write_config"]
 
@@ -114,8 +114,8 @@ class Config:
 
 def write_config(config: Config) -> bytes:
     """Serialize a configuration as a commented config.yaml."""
+    from cluster.io.state_store.config import quoted, write_store_location
     from cluster.process.gateway_config import write_gateway, written_list
-    from cluster.state_store.config import quoted, write_store_location
 
     lines = [
         "# Settings of this data directory. Its keys belong to this name and network, so do not change those.",
@@ -146,7 +146,7 @@ def write_config(config: Config) -> bytes:
         ]
         lines += [f"  {name}: {endpoint}" for name, endpoint in config.coordinators.items()]
     if config.chain:
-        from cluster.walletdb.backend_config import write_chain
+        from cluster.io.walletdb.backend_config import write_chain
 
         lines += write_chain(config.chain)
     if config.oracle or config.oracle_from is not None or config.oracles:
@@ -274,13 +274,13 @@ def _check_places(fields: Fields, role: str) -> None:
 
 
 def _store(tree: Node) -> StoreLocation:
-    from cluster.state_store.config import read_store_location
+    from cluster.io.state_store.config import read_store_location
 
     return read_store_location(tree)
 
 
 def _chain(tree: Node) -> tuple[BackendConfig, ...]:
-    from cluster.walletdb.backend_config import read_chain
+    from cluster.io.walletdb.backend_config import read_chain
 
     return read_chain(tree)
 
@@ -313,7 +313,7 @@ def _address(tree: Node | None, hint: str, *, listen: bool = False) -> str:
     if tree is None:
         return ""
     where = need_text(tree, hint)
-    from cluster.transport import check_endpoint
+    from cluster.io.transport import check_endpoint
 
     try:
         check_endpoint(f"tcp://{where}")  # unlike an address to listen at, it must have a fixed port
@@ -327,7 +327,7 @@ def _endpoint(tree: Node | None) -> str:
     if tree is None:
         return ""
     where = need_text(tree, _MEMBER)
-    from cluster.transport import check_endpoint
+    from cluster.io.transport import check_endpoint
 
     with suppress(ConfigError):
         if len(where) <= _MAX_ENDPOINT:
@@ -341,7 +341,7 @@ def _moved(tree: Node | None) -> Mapping[str, str]:
         return {}
     if not isinstance(tree, Group):
         raise ProfileError(tree.line, tree.path, _MOVED)
-    from cluster.transport import check_endpoint
+    from cluster.io.transport import check_endpoint
 
     endpoints = {}
     for entry in tree.entries:

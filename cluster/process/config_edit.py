@@ -6,13 +6,13 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import replace
 
+from cluster.io.settings.reading import read_settings_text
+from cluster.io.settings.strict_yaml import SettingsError, parse_settings
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
+from cluster.io.walletdb.backend_config import BackendConfig, write_chain
 from cluster.process.config import Config, parse_config, read_config, write_config
 from cluster.process.gateway_config import GatewayConfig, write_gateway
-from cluster.settings.reading import read_settings_text
-from cluster.settings.strict_yaml import SettingsError, parse_settings
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
-from cluster.walletdb.backend_config import BackendConfig, write_chain
 from policy.profile.tree import Mapping
 
 __all__ = ["store_allow_mainnet", "store_chain", "store_gateway", "store_member_listen"]

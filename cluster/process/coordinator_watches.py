@@ -9,16 +9,18 @@ from typing import Protocol
 
 from cluster.coordinator.awaited import awaited, peer_verdicts
 from cluster.coordinator.coordinator import Coordinator
-from cluster.messages.kinds import SignedMessage
+from cluster.io.transport import Links
 from cluster.process.driver import system_clock
-from cluster.transport import Links
+from cluster.protocol.messages.kinds import SignedMessage
 
 LOOK_MS = 1_000
 """How often the coordinator checks which members still have to reply to a request, in order to notify them."""
 
 
 class PhoneLinks(Links, Protocol):
-    """The interface through which a coordinator talks to phones, defined here to avoid importing `cluster.gateway`."""
+    """The interface through which a coordinator talks to phones, defined here to avoid importing
+    `cluster.features.phone.gateway`.
+    """
 
     where: str
 

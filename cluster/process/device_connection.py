@@ -16,19 +16,19 @@ from cluster.devices.device import Enrolled
 from cluster.devices.person import Person
 from cluster.devices.replaced import approved_before
 from cluster.errors import AuthenticationError, PeerError, StateError
-from cluster.keys.seed import ConnectionKeys
-from cluster.machine.clock_skew import ClockSkew
-from cluster.machine.member_sync import MemberSync
-from cluster.machine.step import Now, Step
-from cluster.messages.hello import too_old_text
-from cluster.messages.members import Held
+from cluster.io.settings.files import profile_of_texts
+from cluster.io.transport import NodeEndpoint, NodeLinks
+from cluster.io.transport.connector import LinkState
 from cluster.process.driver import Driver, Machine, Memory, system_clock
 from cluster.process.party import Party
-from cluster.records.log import Record
-from cluster.roster.roster import CoordinatorEntry
-from cluster.settings.files import profile_of_texts
-from cluster.transport import NodeEndpoint, NodeLinks
-from cluster.transport.connector import LinkState
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.machine.clock_skew import ClockSkew
+from cluster.protocol.machine.member_sync import MemberSync
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.messages.hello import too_old_text
+from cluster.protocol.messages.members import Held
+from cluster.protocol.records.log import Record
+from cluster.protocol.roster.roster import CoordinatorEntry
 from policy.profile.spend_words import Earlier
 from taproot import Spend
 

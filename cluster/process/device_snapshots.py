@@ -5,7 +5,8 @@ from __future__ import annotations
 import time
 from collections.abc import Iterator
 
-from cluster.records.journal import (
+from cluster.io.storage.store import Store
+from cluster.protocol.records.journal import (
     AddressRecord,
     ApproverReplyRecord,
     ClosedRecord,
@@ -14,8 +15,8 @@ from cluster.records.journal import (
     FinalRecord,
     RequestRecord,
 )
-from cluster.records.log import Body
-from cluster.records.payments import (
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
     AttemptRecord,
@@ -26,10 +27,9 @@ from cluster.records.payments import (
     SettledRecord,
     StopRecord,
 )
-from cluster.records.snapshots import EVERY, SnapshotRecord
-from cluster.records.standing import Needs, snapshot_of
-from cluster.records.table import note
-from cluster.storage.store import Store
+from cluster.protocol.records.snapshots import EVERY, SnapshotRecord
+from cluster.protocol.records.standing import Needs, snapshot_of
+from cluster.protocol.records.table import note
 
 LATER_EVERY = 50
 """The number of records between snapshots after the first. Every command verifies and replays these anew."""

@@ -21,10 +21,10 @@ from typing import Protocol
 
 import zmq
 
-from cluster.machine.step import ApprovalPrompt, Notice, Now, Outgoing, Step
+from cluster.io.transport import Arrived, Links, Oversize, Pollable, check_size
 from cluster.process.control_socket import ControlServer
-from cluster.records.log import Record
-from cluster.transport import Arrived, Links, Oversize, Pollable, check_size
+from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Outgoing, Step
+from cluster.protocol.records.log import Record
 
 __all__ = [
     "Clock",
@@ -70,14 +70,14 @@ class Machine(Protocol):
 
 
 class Memory(Protocol):
-    """The durable store for a state machine's records (`cluster.storage.store`)."""
+    """The durable store for a state machine's records (`cluster.io.storage.store`)."""
 
     def append(self, records: Sequence[Record]) -> object:
         """Commit the records atomically before returning."""
 
 
 class Transcript(Protocol):
-    """A log of sent and received messages (`cluster.storage.transcript_file`)."""
+    """A log of sent and received messages (`cluster.io.storage.transcript_file`)."""
 
     def heard(self, sender: bytes, message: bytes, signature: bytes, at_ms: int) -> None:
         """Record a message received from the identity key `sender`."""

@@ -11,8 +11,8 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 from cluster.errors import UsageError
+from cluster.io.state_store.config import file_at, is_loopback, quoted, text_at, wrong_at
 from cluster.process.defaults import DEFAULT_GATEWAY
-from cluster.state_store.config import file_at, is_loopback, quoted, text_at, wrong_at
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, need_text
 
 __all__ = [

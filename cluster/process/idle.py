@@ -6,10 +6,10 @@ from collections.abc import Callable
 from typing import Protocol
 
 from cluster.errors import StateError
-from cluster.machine.step import Now, Step
+from cluster.io.storage.archive import Archive
+from cluster.io.storage.store import Store
 from cluster.process.driver import Driver
-from cluster.storage.archive import Archive
-from cluster.storage.store import Store
+from cluster.protocol.machine.step import Now, Step
 
 VERIFIED_AT_ONCE = 64
 """The number of old records verified between two polls of the connections, about a millisecond of work."""

@@ -11,14 +11,14 @@ from pathlib import Path
 from cluster.admin.requests import GetClientSecret, R, Request, SignAsClient
 from cluster.admin.sessions import LONGEST_MS, Sessions, token_digest
 from cluster.errors import AuthenticationError, StateError
-from cluster.keys.seed import Keys, TransportKey
-from cluster.messages.codec import Identity
-from cluster.messages.kinds import NO_ID
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
 from cluster.process.control_socket import control_call
 from cluster.process.party import Party
 from cluster.process.shells import current_shell, is_shell_running
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private
+from cluster.protocol.keys.seed import Keys, TransportKey
+from cluster.protocol.messages.codec import Identity
+from cluster.protocol.messages.kinds import NO_ID
 
 __all__ = ["LentKeys", "store_token", "stored_token", "lent_keys", "terminals", "token_file"]
 
@@ -96,7 +96,9 @@ def stored_token(node: DataDir) -> bytes:
 
 def lent_keys(client: DataDir, public: bytes) -> LentKeys | None:
     """Return an object that signs through the running node, or None if this terminal has not been unlocked."""
-    from cluster.requests.instructions import sign_instruction  # imported late: a node never needs it
+    from cluster.protocol.requests.instructions import (
+        sign_instruction,  # imported late: a node never needs it
+    )
 
     node = DataDir(client.root.parent, client.network)
     if client.root.name != "client" or not node.config_file.exists():

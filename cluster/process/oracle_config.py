@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from cluster.errors import ConfigError
-from cluster.messages.oracles import MAX_ORACLES
+from cluster.protocol.messages.oracles import MAX_ORACLES
 from policy.profile.tree import Fields, Node, ProfileError, Scalar, need_items, need_text
 
 MAX_HEIGHT = 2**31 - 1
@@ -49,7 +49,7 @@ def read_height(tree: Node | None) -> int | None:
 
 
 def _endpoints(tree: Node) -> tuple[str, ...]:
-    from cluster.transport import check_endpoint
+    from cluster.io.transport import check_endpoint
 
     endpoints = []
     for item in need_items(tree, _ENDPOINTS):

@@ -12,22 +12,22 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from cluster.errors import ConfigError, StateError, Waiting, WrongPassphrase
-from cluster.keys.sealed import NONCE_BYTES, SALT_BYTES, KdfCost, seal, unseal
-from cluster.keys.seed import Keys, Seed
-from cluster.members.board import Board
-from cluster.messages.codec import encode
-from cluster.messages.kinds import NO_ID
+from cluster.io.storage.datadir import DataDir, DataDirLock
+from cluster.io.storage.files import read_file, read_private
+from cluster.io.storage.store import Store
 from cluster.process.config import Config, read_config
 from cluster.process.control_socket import process_at
-from cluster.records.journal import PolicyRecord
-from cluster.records.log import NO_WALLET, Body, Head, Record
-from cluster.records.snapshots import EVERY
-from cluster.records.table import note, read
-from cluster.roster.public_part import PublicPart, own_entry, read_public_part
-from cluster.roster.roster import CoordinatorEntry, Roster, RosterError, check_roster, digest
-from cluster.storage.datadir import DataDir, DataDirLock
-from cluster.storage.files import read_file, read_private
-from cluster.storage.store import Store
+from cluster.protocol.keys.sealed import NONCE_BYTES, SALT_BYTES, KdfCost, seal, unseal
+from cluster.protocol.keys.seed import Keys, Seed
+from cluster.protocol.members.board import Board
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.records.journal import PolicyRecord
+from cluster.protocol.records.log import NO_WALLET, Body, Head, Record
+from cluster.protocol.records.snapshots import EVERY
+from cluster.protocol.records.table import note, read
+from cluster.protocol.roster.public_part import PublicPart, own_entry, read_public_part
+from cluster.protocol.roster.roster import CoordinatorEntry, Roster, RosterError, check_roster, digest
 
 __all__ = [
     "Party",

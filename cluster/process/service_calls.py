@@ -11,12 +11,12 @@ from threading import Thread
 
 from cluster.coordinator.coordinator import Coordinator
 from cluster.errors import AuthenticationError, ClusterError, StateError, Waiting
-from cluster.machine.step import Now, Step
-from cluster.messages.codec import Message
-from cluster.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelay, WalletRelayReply
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport import Arrived
 from cluster.process.control_socket import control_call
-from cluster.storage.datadir import DataDir
-from cluster.transport import Arrived
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES, WalletRelay, WalletRelayReply
 
 __all__ = ["ServiceCalls", "call_service"]
 

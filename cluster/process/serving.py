@@ -19,13 +19,13 @@ from cluster.errors import ConfigError, StateError
 from cluster.process.control_socket import ControlServer, Reply
 from cluster.process.driver import Driver, NoTranscript, Transcript, system_clock
 from cluster.process.party import Party
-from cluster.requests.request_store import HasQuota
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.requests.request_store import HasQuota
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import BackendMissing, require_c_backend
 
 if TYPE_CHECKING:
     from cluster.admin.verbs import VerbTable
-    from cluster.machine.parts import Guard
+    from cluster.protocol.machine.parts import Guard
 
 __all__ = [
     "Assembled",
@@ -152,7 +152,7 @@ def transcript_at(path: Path | None, me: bytes, stack: ExitStack) -> Transcript:
     """Open the optional file that logs every message sent and received. With no `path`, nothing is logged."""
     if path is None:
         return NoTranscript()
-    from cluster.storage.transcript_file import TranscriptFile
+    from cluster.io.storage.transcript_file import TranscriptFile
 
     file = TranscriptFile(path, me)
     stack.callback(file.close)

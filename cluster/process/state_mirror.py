@@ -9,16 +9,16 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from cluster.errors import ConfigError
-from cluster.keys.seed import Keys
+from cluster.io.settings.user_files import unwrapped
+from cluster.io.state_store import DirectoryStore, StateStore
+from cluster.io.state_store.config import DirectoryLocation, StoreLocation, VssLocation, address_of
+from cluster.io.state_store.mark_file import MarkFile
+from cluster.io.state_store.mirror import Mirror
+from cluster.io.state_store.sealing import Sealer, default_store_id
+from cluster.io.state_store.writing import Writer
+from cluster.io.storage.files import read_private
 from cluster.process.party import Party
-from cluster.settings.user_files import unwrapped
-from cluster.state_store import DirectoryStore, StateStore
-from cluster.state_store.config import DirectoryLocation, StoreLocation, VssLocation, address_of
-from cluster.state_store.mark_file import MarkFile
-from cluster.state_store.mirror import Mirror
-from cluster.state_store.sealing import Sealer, default_store_id
-from cluster.state_store.writing import Writer
-from cluster.storage.files import read_private
+from cluster.protocol.keys.seed import Keys
 from curve import SecretScalar
 
 __all__ = ["START_BOUND_S", "start_mirror", "marks_of", "open_store", "sealer_of", "where_of", "writer_of"]
@@ -48,13 +48,13 @@ def open_store(location: StoreLocation, keys: Keys) -> StateStore:
     if isinstance(location, DirectoryLocation):
         return DirectoryStore(location.path, store_id)
     try:
-        from cluster.state_store.vss import VssStore, bearer_login, signature_login
+        from cluster.io.state_store.vss import VssStore, bearer_login, signature_login
     except ImportError:
         raise ConfigError(
             "`kind: vss` needs the package protobuf, which is not installed; install assent[vss]",
             code="missing-extra",
         ) from None
-    from cluster.state_store.http_connection import HttpConnection
+    from cluster.io.state_store.http_connection import HttpConnection
 
     connection = HttpConnection(address_of(location.url), timeout_s=ANSWER_S, ca_file=location.ca_file)
     if location.token_file is not None:

@@ -1,1 +1,1 @@
-"""Wallet definitions: charters, signature schemes, spend paths and backups."""
+"""Holds only the alias `cluster.wallets.backup`. The code is in `cluster.protocol.wallets`."""

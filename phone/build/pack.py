@@ -29,24 +29,30 @@ ROOTS = (
     "_btclib_secp256k1",
     "btclib_secp256k1",
     "tzdata",
-    "cluster.phone.browser",
-    "cluster.wallets.scheme_table",
+    "cluster.features.phone.device.browser",
+    "cluster.protocol.wallets.scheme_table",
     "taproot.uri",
+    # A phone checks the charter of a channel wallet, though `NOT_HERE` names the package.
+    "cluster.features.channels.signer.keygen",
     # `taproot.__getattr__` imports these two by name, which the search for imports cannot see.
     "taproot.build",
     "taproot.describe_psbt",
 )
 OURS = ("cluster", "policy", "taproot", "frost", "musig2", "curve")
 NOT_HERE = {
+    "cluster.features.channels.admin.facts",
+    "cluster.features.channels.admin.hosts",
+    "cluster.features.channels.process",
+    "cluster.features.channels.signer",
+    "cluster.features.oracles.process",
+    "cluster.features.pairing.process",
+    "cluster.features.phone.gateway",
+    "cluster.io.storage",
+    "cluster.io.transport",
+    "cluster.main",
     "cluster.process",
-    "cluster.storage",
-    "cluster.transport",
-    "cluster.gateway",
-    "cluster.admin.channel_facts",
-    "cluster.admin.channel_hosts",
-    "cluster.node.channels",
-    "zmq",
     "click",
+    "zmq",
 }
 """Modules that are never packed, even if code that the phone never runs imports them."""
 

@@ -12,7 +12,7 @@ from importlib.metadata import distribution
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.joining.set_ups import READY_NAMES
+from cluster.features.pairing.protocol.set_ups import READY_NAMES
 from phone.build.inputs import HERE, ROOT, BuildError, Inputs, cache, run, whole
 
 OURS = ("cluster", "curve", "frost", "musig2", "taproot", "policy")
@@ -106,7 +106,7 @@ def lay_out(inputs: Inputs, tree: Path) -> None:
     shutil.copytree(
         HERE.parent / "standins", tree, ignore=shutil.ignore_patterns("__pycache__"), dirs_exist_ok=True
     )
-    ready = tree / "cluster" / "phone" / "ready"
+    ready = tree / "cluster" / "features" / "phone" / "device" / "ready"
     ready.mkdir()
     for name in READY_NAMES:
         shutil.copyfile(ROOT / "configs" / f"{name}.yaml", ready / f"{name}.yaml")

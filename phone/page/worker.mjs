@@ -28,7 +28,7 @@ const line = new Line({
   up: (up) => tell("line", { up }),
 });
 
-// The I/O that Python calls (cluster/phone/host.py).
+// The I/O that Python calls (cluster/features/phone/device/host.py).
 const world = {
   commit: (records, things) => journal.commit(plain(records), plain(things)),
   ask_table: (where, message) => table.ask(where, plain(message)),
@@ -43,7 +43,7 @@ async function load() {
   const [{ records, things }, library, archive] = await Promise.all([journal.all(), file("libassent.wasm"), file("assent.zip")]);
   const options = { indexURL: new URL("pyodide/", import.meta.url).href, env: { HOME: "/home/pyodide" } };
   const python = await begin({ loadPyodide, initWally, options, library, archive });
-  phone = python.pyimport("cluster.phone.browser").BrowserPhone(world, python.toPy(records), python.toPy(things));
+  phone = python.pyimport("cluster.features.phone.device.browser").BrowserPhone(world, python.toPy(records), python.toPy(things));
   turn();
 }
 const loaded = load();

@@ -1,6 +1,6 @@
 """A settings file as a tree in which every node has its line and path.
 
-`cluster.settings.files` builds trees from YAML. The parsers in `policy.reading` turn them into typed
+`cluster.io.settings.files` builds trees from YAML. The parsers in `policy.reading` turn them into typed
 values.
 """
 

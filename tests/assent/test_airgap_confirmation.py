@@ -6,8 +6,8 @@ import pytest
 
 from assent._device.airgap.confirmation import AddressCheck, AmountCheck, NumberCheck, checks_for
 from assent.cli.terminal import btc_and_sat
-from cluster.messages.kinds import NO_ID
-from cluster.requests.subject import request_number
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.requests.subject import request_number
 
 
 @pytest.mark.parametrize("sats", [1, 546, 1_000, 123_456, 5_000_000, 100_000_000, 2_100_000_000_000_000])

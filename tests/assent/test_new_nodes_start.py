@@ -12,10 +12,10 @@ from assent._device.joining.ready import built_in_policy_texts
 from assent._device.members.starting_policies import PolicySource
 from assent._device.renewal import Retirement, retirement_of
 from cluster.errors import UsageError
-from cluster.joining.set_ups import ready_policy
-from cluster.judge.first_policies import starting_policy
-from cluster.judge.profiles import Texts
-from cluster.members.nodes import Exit
+from cluster.features.pairing.protocol.set_ups import ready_policy
+from cluster.features.pairing.signer import starting_policy
+from cluster.protocol.members.nodes import Exit
+from cluster.signer.judge.profiles import Texts
 
 RESCUE = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
 

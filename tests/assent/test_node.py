@@ -28,13 +28,13 @@ from cluster.admin.proofs import proof_message
 from cluster.admin.replies import BundleJobStatus
 from cluster.admin.sessions import Sessions
 from cluster.errors import AuthenticationError, StateError, UsageError
-from cluster.judge.profiles import Texts
-from cluster.members.statements import Edits, NodeEdits
-from cluster.messages.offline import BundleAsk
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.config import Config, write_config
 from cluster.process.lending import LentKeys
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
+from cluster.protocol.members.statements import Edits, NodeEdits
+from cluster.protocol.messages.offline import BundleAsk
+from cluster.signer.judge.profiles import Texts
 
 ID = "ab" * 32
 ENVELOPE = {"challenge", "proof"}

@@ -12,8 +12,8 @@ from assent.cli.commands import run
 from assent.node import Coordinator
 from cluster.admin.status_replies import Complaint, CoordinatorStatus
 from cluster.errors import PeerError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import ControlServer, Reply
-from cluster.storage.datadir import DataDir
 
 STATUS = CoordinatorStatus(
     "coordinator", "home", "regtest", 1, "00", (), (), {}, (Complaint("a", "b", 1),), ()

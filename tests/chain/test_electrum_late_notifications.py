@@ -12,8 +12,8 @@ from worlds.paper_peer import with_block
 from chain.agreeing import CrossChecked
 from chain.electrum import Electrum
 from chain.nodes import Nodes
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.sync import follow
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
 WALLET = PublicWallet.of_key(

@@ -18,8 +18,8 @@ from worlds.waiting import polls
 
 from chain.electrum import Electrum
 from chain.wire import TextConnection
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.sync import follow
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = [

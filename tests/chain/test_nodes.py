@@ -18,10 +18,10 @@ from chain.connection import PeerConnection
 from chain.nodes import Nodes
 from chain.source import ChainFault
 from cluster.errors import StateError
-from cluster.walletdb.backend_config import NodeBackend
-from cluster.walletdb.backends import connect_backends
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.sync import follow
+from cluster.io.walletdb.backend_config import NodeBackend
+from cluster.io.walletdb.backends import connect_backends
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
 WALLET = PublicWallet.of_key(

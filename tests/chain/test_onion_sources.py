@@ -14,8 +14,8 @@ from chain.announced import Announcements
 from chain.connector import TOR, Connector
 from chain.seeds import SEEDS
 from chain.source import ChainFault
-from cluster.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
-from cluster.walletdb.backends import connect_backends
+from cluster.io.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
+from cluster.io.walletdb.backends import connect_backends
 from taproot import Network
 
 NAME = "a" * 56 + ".onion"

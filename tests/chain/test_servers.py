@@ -17,10 +17,10 @@ from worlds.waiting import polls
 
 from chain.agreeing import CrossChecked
 from chain.source import ChainFault, Disagreement, NotTaken, Source
-from cluster.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
-from cluster.walletdb.backends import connect_backends
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.sync import follow
+from cluster.io.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
+from cluster.io.walletdb.backends import connect_backends
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
 pytestmark = [

@@ -16,12 +16,12 @@ from worlds.outside import outside_data
 from bench.blocks import ANYONE, Blocks, transaction
 from chain.blocks import transactions
 from chain.spend_filters import spend_filter
-from cluster.machine.step import Now
-from cluster.messages.oracles import AttestationsQuery
-from cluster.oracles.attestations import Attestation, attest, hash256
-from cluster.process.attester import Attester
-from cluster.walletdb.backend_config import NodeBackend
-from cluster.walletdb.backends import connect_backends
+from cluster.features.oracles.process.attester import Attester
+from cluster.io.walletdb.backend_config import NodeBackend
+from cluster.io.walletdb.backends import connect_backends
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.oracles import AttestationsQuery
+from cluster.protocol.oracles.attestations import Attestation, attest, hash256
 from curve import SecretScalar
 
 pytestmark = pytest.mark.slow

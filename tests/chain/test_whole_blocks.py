@@ -11,8 +11,8 @@ from worlds.core_double import COOKIE, CoreDouble
 
 from bench.blocks import ANYONE, Blocks, transaction
 from chain.blocks import raw_block, without_witness
-from cluster.walletdb.backend_config import CoreBackend, NodeBackend
-from cluster.walletdb.backends import connect_backends
+from cluster.io.walletdb.backend_config import CoreBackend, NodeBackend
+from cluster.io.walletdb.backends import connect_backends
 
 pytestmark = [pytest.mark.slow, pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers")]
 

@@ -30,25 +30,25 @@ from worlds.world import World
 
 from assent._client.psbt_text import decode_psbt
 from cluster.errors import StateError, WrongPassphrase
-from cluster.keys import sealed
-from cluster.messages.codec import SIGNATURE_DOMAIN, BadMessage, encode, open_message
-from cluster.records.log import Head, Record
-from cluster.records.table import read
-from cluster.roster.file import read_roster_file, write_roster_file
-from cluster.roster.public_part import read_public_part
-from cluster.roster.roster import RosterError
-from cluster.settings.files import profile_of_text
-from cluster.settings.strict_yaml import SettingsError
-from cluster.settings.user_files import unwrapped
-from cluster.state_store import KeyValue, KeyVersion, NoSuchKey, Page, vss_messages
-from cluster.state_store.batches import Batch, Position, StoreHead
-from cluster.state_store.findings import Code, StoreFault
-from cluster.state_store.reading import look, read_chain
-from cluster.state_store.sealing import HEAD_ROLE, Sealer, batch_role
-from cluster.transport import CoordinatorEndpoint
-from cluster.wallets.backup import Backup, BackupError, read_backup, write_backup
-from cluster.wallets.scheme import KeygenError
-from cluster.wallets.wallet import Wallet, read_wallet
+from cluster.io.settings.files import profile_of_text
+from cluster.io.settings.strict_yaml import SettingsError
+from cluster.io.settings.user_files import unwrapped
+from cluster.io.state_store import KeyValue, KeyVersion, NoSuchKey, Page, vss_messages
+from cluster.io.state_store.batches import Batch, Position, StoreHead
+from cluster.io.state_store.findings import Code, StoreFault
+from cluster.io.state_store.reading import look, read_chain
+from cluster.io.state_store.sealing import HEAD_ROLE, Sealer, batch_role
+from cluster.io.transport import CoordinatorEndpoint
+from cluster.protocol.keys import sealed
+from cluster.protocol.messages.codec import SIGNATURE_DOMAIN, BadMessage, encode, open_message
+from cluster.protocol.records.log import Head, Record
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.file import read_roster_file, write_roster_file
+from cluster.protocol.roster.public_part import read_public_part
+from cluster.protocol.roster.roster import RosterError
+from cluster.protocol.wallets.backup import Backup, BackupError, read_backup, write_backup
+from cluster.protocol.wallets.scheme import KeygenError
+from cluster.protocol.wallets.wallet import Wallet, read_wallet
 from curve import tagged_hash
 from taproot import Payment, PsbtRefused, build_psbt, read_spend, same_wallet, without_previous
 

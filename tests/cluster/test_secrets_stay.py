@@ -19,11 +19,11 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import World
 
-import cluster.keys.seed
-from cluster.keys.sealed import MINIMUM_COST, unseal
-from cluster.keys.seed import Seed
+import cluster.protocol.keys.seed
 from cluster.process.driver import ENTROPY_BYTES
 from cluster.process.party import seal_seed
+from cluster.protocol.keys.sealed import MINIMUM_COST, unseal
+from cluster.protocol.keys.seed import Seed
 from curve import SecretBytes, SecretScalar
 from curve.context import ffi
 from frost.vss import VSS
@@ -31,7 +31,7 @@ from frost.vss import VSS
 if TYPE_CHECKING:
     from _typeshed import TraceFunction
 
-ROOT_PREFIX = cluster.keys.seed.__file__.removesuffix("cluster/keys/seed.py")
+ROOT_PREFIX = cluster.protocol.keys.seed.__file__.removesuffix("cluster/protocol/keys/seed.py")
 PACKAGES = tuple(
     f"{ROOT_PREFIX}{name}/"
     for name in ("curve", "frost", "musig2", "taproot", "chain", "lightning", "policy", "cluster", "assent")
@@ -164,7 +164,7 @@ def test_no_traceback_of_keygen_and_signing_shows_a_secret(notes: Notes, scheme:
 def test_no_share_of_a_resharing_or_recovery_reaches_a_traceback_file_or_message(
     notes: Notes, tmp_path, monkeypatch
 ) -> None:
-    monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 64 * 1024)
+    monkeypatch.setattr("cluster.protocol.roster.roster.WORDS_MEMORY_BYTES", 64 * 1024)
     dealt, value_for = set[bytes](), VSS.secshare_for
 
     def noting(self: VSS, receiver: int) -> SecretScalar:

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 from pages.typed_commands import found
 
-from cluster.keys.sealed import MAXIMUM_COST
+from cluster.protocol.keys.sealed import MAXIMUM_COST
 from tools import deploy_units
 
 DEPLOY = Path(__file__).resolve().parents[2] / "deploy"

@@ -18,14 +18,14 @@ import msgspec
 from e2e.crash_launcher import LEAVE_S, Crasher
 
 from assent.cli.commands import run
-from cluster.channels.orders import Orders
-from cluster.channels.reports import Replies
-from cluster.host.peers import Peers
-from cluster.host.ports import Received, Send
-from cluster.messages.kinds import Kind
-from cluster.process.peer_links import PeerLinks
-from cluster.storage.store import Store
-from cluster.transport import CoordinatorLinks, NodeLinks
+from cluster.features.channels.host.peers import Peers
+from cluster.features.channels.host.ports import Received, Send
+from cluster.features.channels.process.peer_links import PeerLinks
+from cluster.features.channels.protocol.orders import Orders
+from cluster.features.channels.protocol.reports import Replies
+from cluster.io.storage.store import Store
+from cluster.io.transport import CoordinatorLinks, NodeLinks
+from cluster.protocol.messages.kinds import Kind
 from lightning.values import decode
 
 _PERIODIC = ("HELLO", "HEARTBEAT", "BEATS", "HEAD_", "CLOCK_", "Report")

@@ -16,8 +16,8 @@ from pathlib import Path
 from e2e.crash_launcher import Crasher
 
 from assent.cli.commands import run
-from cluster.host.ports import Received, Send
-from cluster.process.peer_links import PeerLinks
+from cluster.features.channels.host.ports import Received, Send
+from cluster.features.channels.process.peer_links import PeerLinks
 
 
 class Cutter(Crasher):

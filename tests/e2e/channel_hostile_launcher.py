@@ -13,11 +13,11 @@ from pathlib import Path
 from e2e.channel_cut_launcher import Cutter
 
 from assent.cli.commands import run
-from cluster.channels.orders import AskClaimNonces, AskLog, CatchUp, Orders
-from cluster.host.wallet import HostedWallet
-from cluster.machine.turn import Turn
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.kinds import Kind
+from cluster.features.channels.host.wallet import HostedWallet
+from cluster.features.channels.protocol.orders import AskClaimNonces, AskLog, CatchUp, Orders
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.kinds import Kind
 from lightning.values import decode, encode
 
 STALE_EVERY_MS = 2_000

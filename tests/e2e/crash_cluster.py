@@ -21,9 +21,11 @@ from worlds.bitcoin_rules import core_accepts, prevouts
 from worlds.waiting import PATIENCE_S, polls
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
-from cluster.messages.codec import open_message
-from cluster.messages.kinds import Kind, Nonces, PartialSignatures
-from cluster.records.journal import (
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.protocol.messages.codec import open_message
+from cluster.protocol.messages.kinds import Kind, Nonces, PartialSignatures
+from cluster.protocol.records.journal import (
     ComplaintRecord,
     CopyConfirmed,
     FinalRecord,
@@ -31,12 +33,10 @@ from cluster.records.journal import (
     SignedRecord,
     WalletComplete,
 )
-from cluster.records.log import Body
-from cluster.records.table import read
-from cluster.roster.public_part import read_public_part
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
-from cluster.wallets.backup import read_backup
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.public_part import read_public_part
+from cluster.protocol.wallets.backup import read_backup
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, PublicWallet, WalletPath, build_psbt
 

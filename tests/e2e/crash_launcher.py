@@ -87,11 +87,11 @@ class Crasher:
 
     def install(self) -> None:
         """Install the wrappers."""
-        from cluster.judge.policy_judge import PolicyJudge
-        from cluster.records.log import Head, Record
-        from cluster.requests import subject as subjects
-        from cluster.storage.store import Store
-        from cluster.transport import CoordinatorLinks, NodeLinks
+        from cluster.io.storage.store import Store
+        from cluster.io.transport import CoordinatorLinks, NodeLinks
+        from cluster.protocol.records.log import Head, Record
+        from cluster.protocol.requests import subject as subjects
+        from cluster.signer.judge.policy_judge import PolicyJudge
 
         append = Store.append
 
@@ -128,7 +128,7 @@ class Crasher:
 
     def sending(self, send: Callable[..., bool]) -> Callable[..., bool]:
         """Wrap a `send` method."""
-        from cluster.messages.kinds import Kind
+        from cluster.protocol.messages.kinds import Kind
 
         def sent(links: object, addressee: bytes, message: bytes, signature: bytes) -> bool:
             kind = Kind(msgspec.msgpack.decode(message)[0][1]).name

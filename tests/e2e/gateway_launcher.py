@@ -19,14 +19,14 @@ from websockets.sync.client import ClientConnection, connect
 from assent._device import program
 from assent._device.joining import driver, join
 from cluster.errors import PeerError
-from cluster.joining.gateway import PairingSeal, answer_to
-from cluster.process import serving_node
-from cluster.transport import SIGNATURE_BYTES, Frame, check_size
-from cluster.transport.connector import LinkState
+from cluster.features.pairing.protocol.gateway import PairingSeal, answer_to
+from cluster.io.transport import SIGNATURE_BYTES, Frame, check_size
+from cluster.io.transport.connector import LinkState
+from cluster.main import serving_node
 
 
 class GatewayEndpoint:
-    """A WebSocket replacement for `cluster.transport.NodeEndpoint` that reconnects when the connection drops."""
+    """A WebSocket replacement for `cluster.io.transport.NodeEndpoint` that reconnects when the connection drops."""
 
     def __init__(self, url, coordinator, identity) -> None:
         self._url, self._coordinator, self._identity = url, coordinator, identity
@@ -83,7 +83,7 @@ class GatewayEndpoint:
 
 
 class GatewayPairingConnection:
-    """A WebSocket replacement for `cluster.transport.pairing.PairingConnection`."""
+    """A WebSocket replacement for `cluster.io.transport.pairing.PairingConnection`."""
 
     def __init__(self, url, secret) -> None:
         self._url, self._seal = f"{url}/table", PairingSeal(secret)

@@ -13,9 +13,9 @@ from e2e.terminals import PROGRAM, Person, Terminal
 from e2e.tour import free_port
 
 from assent.demo.regtest import RegtestChain
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 COMMON = r"\n    ([a-z ]+?) +on every screen"

@@ -7,9 +7,9 @@ from e2e.warm import WarmCluster
 from assent.demo.local_cluster import NETWORK
 from cluster.admin.node_handler import proof_of
 from cluster.errors import ClusterError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import read_backup
 
 
 class Owners(WarmCluster):

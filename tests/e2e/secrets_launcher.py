@@ -11,7 +11,7 @@ import os
 import sys
 
 from assent.cli.commands import run
-from cluster.node.vault import Vault
+from cluster.signer.node.vault import Vault
 from frost.nonces import SecNonce
 from lightning import dealing
 

@@ -6,8 +6,8 @@ import os
 from pathlib import Path
 
 from assent.demo.local_cluster import NETWORK, LocalCluster
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
 
 
 def seed_phrase(cluster: LocalCluster, name: str) -> Path:

@@ -13,8 +13,8 @@ from worlds.releases import PROGRAMS, release
 from worlds.spends import STRANGER, payment
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.members.copies import open_backup
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.members.copies import open_backup
 
 pytestmark = pytest.mark.slow
 

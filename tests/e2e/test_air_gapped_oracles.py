@@ -12,11 +12,11 @@ from pages.balance_rule import oracle_config, signer_policy
 from worlds.phones import until
 
 from assent._device.airgap.answering import policy_proposal
-from cluster.judge.profiles import Profiles, Texts
+from cluster.io.settings.files import profile_of_texts
 from cluster.process.party import opened
-from cluster.records.log import NO_WALLET
-from cluster.requests.subject import request_number
-from cluster.settings.files import profile_of_texts
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.subject import request_number
+from cluster.signer.judge.profiles import Profiles, Texts
 
 pytestmark = pytest.mark.slow
 

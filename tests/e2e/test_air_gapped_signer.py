@@ -10,7 +10,7 @@ from e2e.offline_device import Safe, joins
 from e2e.terminals import PROGRAM
 from e2e.tour import free_port
 
-from cluster.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import read_backup
 
 pytestmark = pytest.mark.slow
 

@@ -9,7 +9,7 @@ from e2e.overheard import Overheard
 from worlds.spends import STRANGER, payment
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import read_backup
 
 pytestmark = pytest.mark.slow
 

@@ -19,8 +19,8 @@ from e2e.crash_cluster import NETWORK, CrashCluster, audit, profiles
 from worlds.waiting import PATIENCE_S
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
 
 pytestmark = pytest.mark.slow
 

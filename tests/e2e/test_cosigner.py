@@ -14,7 +14,7 @@ from e2e.warm import WarmCluster
 from worlds.bitcoin_rules import core_accepts, prevouts
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
-from cluster.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import read_backup
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, PublicWallet, WalletPath, build_psbt
 

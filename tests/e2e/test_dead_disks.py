@@ -16,9 +16,9 @@ from worlds.vss_double import VssDouble, vss_double
 from worlds.waiting import PATIENCE_S, polls
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
-from cluster.records.log import Record
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.protocol.records.log import Record
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, PublicWallet, WalletPath, build_psbt
 
@@ -90,7 +90,7 @@ class Stored(WarmCluster):
         return found
 
     def pay(self, label: str) -> Done:
-        from cluster.wallets.backup import read_backup
+        from cluster.protocol.wallets.backup import read_backup
 
         file = str(self.ask(COORDINATOR, {"do": "backup", "wallet": WALLET})["file"])
         public: PublicWallet = read_backup(file.encode())[1].public

@@ -24,10 +24,10 @@ from worlds.ports import free_port
 from assent.demo.demo import FRIEND, PAID_SATS, STRANGER
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
 from assent.demo.regtest import RegtestChain
-from cluster.keys.sealed import DEFAULT_COST, MINIMUM_COST, _read_header
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened, unseal_seed
-from cluster.records.table import read as read_record
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.sealed import DEFAULT_COST, MINIMUM_COST, _read_header
+from cluster.protocol.records.table import read as read_record
 from curve import schnorr_verify
 from taproot import Network, PublicWallet, address_to_script, read_spend, signing_tasks
 

@@ -11,8 +11,8 @@ from worlds.spends import STRANGER, payment
 from worlds.waiting import PATIENCE_S, eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.members.copies import open_backup
-from cluster.messages.hello import UPGRADE_ADVICE
+from cluster.protocol.members.copies import open_backup
+from cluster.protocol.messages.hello import UPGRADE_ADVICE
 
 pytestmark = pytest.mark.slow
 

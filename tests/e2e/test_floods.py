@@ -19,8 +19,8 @@ from worlds.waiting import PATIENCE_S, eventually
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from bench.flood import flood, flooder_words
 from bench.process import resident_mib
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
 

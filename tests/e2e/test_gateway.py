@@ -21,7 +21,7 @@ from worlds.waiting import PATIENCE_S
 
 from assent.cli.commands import run
 from assent.demo.local_cluster import COORDINATOR
-from cluster.joining.gateway import DONE, GatewayLink, answer_to
+from cluster.features.pairing.protocol.gateway import DONE, GatewayLink, answer_to
 
 pytestmark = pytest.mark.slow
 

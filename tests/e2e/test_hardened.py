@@ -14,9 +14,9 @@ import pytest
 from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.io.storage.datadir import DataDir
 from cluster.process.hardening import MEMORY_BYTES
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
 

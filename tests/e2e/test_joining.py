@@ -14,8 +14,8 @@ from e2e.terminals import PROGRAM, Terminal
 from e2e.tour import free_port
 
 from assent._client.addresses import last_address
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
-from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
 

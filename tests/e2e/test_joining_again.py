@@ -11,7 +11,7 @@ from e2e.tour import free_port
 from msgspec.structs import replace
 from worlds.waiting import eventually
 
-from cluster.wallets.backup import read_backup, write_backup
+from cluster.protocol.wallets.backup import read_backup, write_backup
 
 pytestmark = pytest.mark.slow
 

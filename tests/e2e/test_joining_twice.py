@@ -9,7 +9,7 @@ import pytest
 from e2e.joined import QUICK, Devices
 
 from assent._device.joining.progress import PROGRESS_VERSION, Progress, store_progress
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
 

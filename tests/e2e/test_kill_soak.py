@@ -31,10 +31,10 @@ from worlds.bitcoin_rules import core_accepts, prevouts
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.devices.client_views import SigningView
 from cluster.devices.client_wallets import ClientWallets
+from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import ClientConnection, now
 from cluster.process.party import opened, unseal_seed
-from cluster.storage.datadir import DataDir
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 
 pytestmark = [pytest.mark.slow, pytest.mark.patient]
 

@@ -17,8 +17,8 @@ from assent.demo.lightning import CHANNEL_SATS, MEMBERS, PAID_SATS, STOLEN_SATS,
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from assent.demo.regtest import RegtestChain
 from chain.source import ChainTx
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
 from taproot.invoices import read_invoice
 
 pytestmark = pytest.mark.slow

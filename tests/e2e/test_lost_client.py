@@ -14,8 +14,8 @@ from worlds.spends import STRANGER
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done, LocalCluster
 from cluster.coordinator.rebuilding import FRESH_MS
-from cluster.wallets.backup import read_backup
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.backup import read_backup
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 pytestmark = pytest.mark.slow

@@ -12,8 +12,8 @@ from worlds.swaps import invoice, locking, swap_for
 
 from assent.cli.commands import run
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.wallets.backup import read_backup
-from cluster.wallets.backup_swaps import swaps_in
+from cluster.protocol.wallets.backup import read_backup
+from cluster.protocol.wallets.backup_swaps import swaps_in
 from taproot.swaps import write_swap
 
 pytestmark = pytest.mark.slow

@@ -13,9 +13,9 @@ from e2e.joined import QUICK, Devices
 from worlds.mainnet_core import MainnetCore
 from worlds.ports import free_port
 
-from cluster.joining.mainnet import ACKNOWLEDGEMENT
+from cluster.features.pairing.protocol.mainnet import ACKNOWLEDGEMENT
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
 from taproot import Network, address_to_script
 
 pytestmark = pytest.mark.slow

@@ -18,9 +18,9 @@ from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
 from cluster.devices import device
+from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import ClientConnection, now
 from cluster.process.party import opened, unseal_seed
-from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
 

@@ -12,9 +12,9 @@ from worlds.waiting import eventually
 
 from assent._client.boards import barred_parties
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.members.describing import fingerprint
-from cluster.members.statements import Edits, Member
 from cluster.process.party import opened, unseal_seed
+from cluster.protocol.members.describing import fingerprint
+from cluster.protocol.members.statements import Edits, Member
 
 pytestmark = pytest.mark.slow
 

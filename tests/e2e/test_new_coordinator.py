@@ -14,12 +14,12 @@ from e2e.seed_phrases import seed_phrase
 from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.messages.codec import open_inner
-from cluster.messages.kinds import Kind
-from cluster.records.journal import RequestRecord
-from cluster.records.table import read
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.protocol.messages.codec import open_inner
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.journal import RequestRecord
+from cluster.protocol.records.table import read
 
 pytestmark = pytest.mark.slow
 

@@ -22,11 +22,11 @@ from assent._device.profile_files import first_policy
 from assent.demo.regtest import RegtestChain
 from assent.node import Node
 from cluster.errors import ClusterError
-from cluster.judge.profiles import Texts
 from cluster.process.control_socket import process_at
 from cluster.process.party import active_policies, opened, own_identity_beside
-from cluster.records.log import NO_WALLET
-from cluster.wallets.backup import decode_backup
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.wallets.backup import decode_backup
+from cluster.signer.judge.profiles import Texts
 
 pytestmark = pytest.mark.slow
 

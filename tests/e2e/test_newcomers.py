@@ -20,8 +20,8 @@ from worlds.spends import STRANGER, payment
 from assent._client.boards import known_members
 from assent._device.members.voters import NodeVoter
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import read_backup
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.wallets.backup import read_backup
 
 pytestmark = pytest.mark.slow
 

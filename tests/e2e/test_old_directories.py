@@ -13,11 +13,11 @@ from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.records.journal import ComplaintRecord
-from cluster.records.snapshots import EVERY
-from cluster.records.table import note
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.protocol.records.journal import ComplaintRecord
+from cluster.protocol.records.snapshots import EVERY
+from cluster.protocol.records.table import note
 
 pytestmark = pytest.mark.slow
 

@@ -12,8 +12,8 @@ from worlds.spends import STRANGER, payment
 from worlds.waiting import polls
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
-from cluster.wallets.backup import read_backup
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.backup import read_backup
+from cluster.protocol.wallets.wallet import Wallet
 
 pytestmark = pytest.mark.slow
 

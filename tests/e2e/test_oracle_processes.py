@@ -20,8 +20,8 @@ from worlds.waiting import PATIENCE_S, eventually
 
 from assent._device.program import program as assent
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.joining.mainnet import ACKNOWLEDGEMENT
-from cluster.process.attest_thread import NO_BLOCKS
+from cluster.features.oracles.process.attest_thread import NO_BLOCKS
+from cluster.features.pairing.protocol.mainnet import ACKNOWLEDGEMENT
 
 pytestmark = [
     pytest.mark.slow,

@@ -25,10 +25,10 @@ from worlds.ports import free_port
 from worlds.waiting import eventually
 
 from assent.demo.local_cluster import COORDINATOR
-from cluster.messages.codec import Message, open_message
-from cluster.messages.kinds import Kind
-from cluster.messages.transcripts import read_transcript
-from cluster.transport.profile import DEALER_OPTIONS
+from cluster.io.transport.profile import DEALER_OPTIONS
+from cluster.protocol.messages.codec import Message, open_message
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.transcripts import read_transcript
 
 pytestmark = pytest.mark.slow
 

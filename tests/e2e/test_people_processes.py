@@ -11,7 +11,7 @@ from worlds.spends import STRANGER, payment
 from worlds.waiting import polls
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, LocalCluster
-from cluster.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import read_backup
 
 pytestmark = pytest.mark.slow
 

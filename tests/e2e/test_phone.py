@@ -11,10 +11,10 @@ from worlds.phone_owner import PhoneOwner
 
 from assent.demo.regtest import RegtestChain
 from cluster.errors import AuthenticationError
-from cluster.joining.participant import NameTaken
-from cluster.machine.step import Now
-from cluster.phone.phone import OPEN_MS
-from cluster.wallets.backup import read_backup
+from cluster.features.pairing.protocol.participant import NameTaken
+from cluster.features.phone.device.phone import OPEN_MS
+from cluster.protocol.machine.step import Now
+from cluster.protocol.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 pytestmark = pytest.mark.slow

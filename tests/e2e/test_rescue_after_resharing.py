@@ -17,8 +17,8 @@ from assent._client.backup_copies import store_copy
 from assent._device.doctor import _check_backups
 from assent.demo.local_cluster import CLIENT, NETWORK
 from assent.node import Node
-from cluster.members.holders import LIMIT
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.members.holders import LIMIT
 
 pytestmark = pytest.mark.slow
 

@@ -12,7 +12,7 @@ from e2e.crash_cluster import NETWORK, CrashCluster, profiles
 from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
 

@@ -17,15 +17,15 @@ from worlds.waiting import eventually
 
 from assent.cli.commands import run
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
-from cluster.keys.seed import Keys, Seed
-from cluster.messages.codec import MessageSigner
-from cluster.messages.kinds import NO_ID, Body, KeygenRequest, Kind, StatusQuery
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport import NodeEndpoint
+from cluster.io.transport.connector import LinkState
 from cluster.process.driver import system_clock
 from cluster.process.party import opened, unseal_seed
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
-from cluster.transport import NodeEndpoint
-from cluster.transport.connector import LinkState
+from cluster.protocol.keys.seed import Keys, Seed
+from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.messages.kinds import NO_ID, Body, KeygenRequest, Kind, StatusQuery
+from cluster.protocol.roster.roster import Roster
 
 pytestmark = pytest.mark.slow
 
@@ -190,7 +190,7 @@ def test_a_coordinator_that_is_too_old_is_named(
     cluster.start(COORDINATOR)
     words = cluster.words(CLIENT, "status", "--json", passphrase=True)[len(cluster.program(CLIENT)) :]
     with monkeypatch.context() as patch:
-        patch.setattr("cluster.messages.hello.OLDEST_REVISION", 1_000)
+        patch.setattr("cluster.protocol.messages.hello.OLDEST_REVISION", 1_000)
         assert run(words) == 7
     error = json.loads(capsys.readouterr().out)["error"]
     assert error["code"] == "coordinator-too-old" and "0.13" in str(error)

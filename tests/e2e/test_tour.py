@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from e2e.tour import REPOSITORY, Block, Ran, Tour, blocks, json_of
 
-from cluster.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import read_backup
 from taproot import read_spend
 
 # Each block of the page has its own timeout. On a busy machine all of them take longer than a test may.

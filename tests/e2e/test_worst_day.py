@@ -15,10 +15,10 @@ from worlds.spends import STRANGER, payment, scanned
 from worlds.waiting import polls
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, Done, LocalCluster
+from cluster.io.storage.anchor import Anchor
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from cluster.storage.anchor import Anchor
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import qr_parts, read_backup
+from cluster.protocol.wallets.backup import qr_parts, read_backup
 from taproot import Network, OutPoint, WalletPath, address_to_script
 
 pytestmark = pytest.mark.slow

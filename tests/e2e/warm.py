@@ -29,17 +29,17 @@ from e2e import stretched
 from assent.cli.command_table import COMMANDS
 from assent.demo.local_cluster import LocalCluster
 from cluster.process import ownership
-from cluster.roster import roster
+from cluster.protocol.roster import roster
 from taproot import WalletPath, descriptors
 from taproot.wallet import _Derived
 
 FORKS = multiprocessing.get_context("forkserver")
 _LATE = (
     "btclib_wallet.psbt",
-    "cluster.process.serving_node",
+    "cluster.main.serving_node",
     "cluster.admin.coordinator_handler",
-    "cluster.node.node",
-    "cluster.process.serving_coordinator",
+    "cluster.signer.node.node",
+    "cluster.main.serving_coordinator",
     "cluster.process.ownership",
     "cluster.admin.node_handler",
     "btclib_wallet.descriptors",

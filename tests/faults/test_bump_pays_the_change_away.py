@@ -4,7 +4,7 @@ import pytest
 from worlds.btcd import MINER
 from worlds.paper_money import POLICY, Pocket, a_home
 
-from cluster.wallets.charter import LeafPlan
+from cluster.protocol.wallets.charter import LeafPlan
 from taproot import Network, address_to_script
 
 PAYEE = address_to_script(MINER, Network.REGTEST)

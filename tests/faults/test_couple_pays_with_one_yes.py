@@ -7,7 +7,7 @@ import pytest
 from worlds.air_gapped import DAY_MS
 from worlds.couples import ANN, BOB, SPARE, CoupleWorld
 
-from cluster.node.owner_commands import NothingToAnswer
+from cluster.signer.node.owner_commands import NothingToAnswer
 
 
 def test_nothing_large_is_paid_against_a_partners_rejection():

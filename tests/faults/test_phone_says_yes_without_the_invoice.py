@@ -18,16 +18,16 @@ from worlds.paper_money import POLICY, a_home
 from worlds.swaps import invoice, locking, swap_for, without_proof
 
 from cluster.errors import ClusterError, StateError
-from cluster.messages.codec import encode
-from cluster.messages.kinds import Decision
-from cluster.node.owner_commands import Answer
-from cluster.peers.heads import OBJECTION_MS
-from cluster.phone.host import Journal
-from cluster.phone.node import ANCHOR, AnchorRecord
-from cluster.phone.paying import Paying
-from cluster.phone.wallet_acts import Draft
-from cluster.records.log import Head
-from cluster.wallets.charter import LeafPlan
+from cluster.features.phone.device.host import Journal
+from cluster.features.phone.device.node import ANCHOR, AnchorRecord
+from cluster.features.phone.device.paying import Paying
+from cluster.features.phone.device.wallet_acts import Draft
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.records.log import Head
+from cluster.protocol.wallets.charter import LeafPlan
+from cluster.signer.node.owner_commands import Answer
+from cluster.signer.peers.heads import OBJECTION_MS
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 
@@ -39,7 +39,7 @@ def anchored(world, records, things):
 
 @pytest.fixture(autouse=True)
 def _impatient_and_anchored(monkeypatch):
-    monkeypatch.setattr("cluster.phone.paying.PATIENCE_MS", 200)
+    monkeypatch.setattr("cluster.features.phone.device.paying.PATIENCE_MS", 200)
     monkeypatch.setattr("money.test_phone_remembers.Journal", anchored)
 
 

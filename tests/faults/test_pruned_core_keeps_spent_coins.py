@@ -14,8 +14,8 @@ from worlds.paper_peer import a_chain
 from worlds.spends import STRANGER
 
 from chain.core import Core, Login
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.sync import follow
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.sync import follow
 from taproot import Network, PublicWallet, WalletPath
 
 WALLET = PublicWallet.of_key(

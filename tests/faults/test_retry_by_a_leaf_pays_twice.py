@@ -9,7 +9,7 @@ from worlds.paper_money import Pocket, a_home
 from assent.cli.commands import run
 from chain.source import NotTaken
 from cluster.errors import NoQuorum
-from cluster.wallets.charter import LeafPlan
+from cluster.protocol.wallets.charter import LeafPlan
 from taproot import Network, address_to_script
 
 PAYEE = address_to_script(MINER, Network.REGTEST)

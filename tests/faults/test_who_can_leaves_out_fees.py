@@ -12,7 +12,7 @@ from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER
 
 from assent.cli.commands import run
-from cluster.joining.set_ups import node_policies
+from cluster.features.pairing.protocol.set_ups import node_policies
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 PEOPLE = dict.fromkeys(("ann", "ben", "cara"), ("treasurer",))

@@ -4,8 +4,8 @@ import time
 
 from msgspec.structs import replace
 
-from cluster.phone.known_channels import KnownChannels
-from cluster.requests.channel_payloads import (
+from cluster.features.phone.device.known_channels import KnownChannels
+from cluster.protocol.requests.channel_payloads import (
     ChannelMemberShown,
     ChannelShown,
     ChannelsShown,

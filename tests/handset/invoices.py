@@ -6,8 +6,8 @@ import time
 from msgspec.structs import replace
 from worlds import swaps
 
-from cluster.phone.invoices import InvoiceActs
-from cluster.requests import invoice_payloads as payloads
+from cluster.features.phone.device.invoices import InvoiceActs
+from cluster.protocol.requests import invoice_payloads as payloads
 from taproot import Network
 
 HOSTILE = '<img src=x onerror="window.ran=1">”\u202e{text}'

@@ -12,9 +12,9 @@ from worlds.phone_owner import READY
 from worlds.seated_phone import SECRET
 
 from cluster.errors import ClusterError
-from cluster.phone.browser import BrowserPhone
-from cluster.phone.host import PhoneHost
-from cluster.phone.phone import Phone
+from cluster.features.phone.device.browser import BrowserPhone
+from cluster.features.phone.device.host import PhoneHost
+from cluster.features.phone.device.phone import Phone
 
 REAL = (
     *("state", "look", "acknowledge", "create", "recover", "differ"),

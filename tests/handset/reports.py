@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from worlds.btcd import MINER
 from worlds.first_device import PAYMENT
 
-from cluster.phone.first_device import OverviewRecord, overview_facts, payment_facts
-from cluster.requests.wallet_payloads import (
+from cluster.features.phone.device.first_device import OverviewRecord, overview_facts, payment_facts
+from cluster.protocol.requests.wallet_payloads import (
     AttemptShown,
     Funds,
     InvoiceShown,

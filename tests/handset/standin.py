@@ -22,8 +22,8 @@ from worlds.nodes import NodeWorld
 from cluster.admin.member_reviews import own_policies, review_of
 from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.errors import ClusterError
-from cluster.messages.codec import encode
-from cluster.phone.members import still_held, suspended_by
+from cluster.features.phone.device.members import still_held, suspended_by
+from cluster.protocol.messages.codec import encode
 
 HERE = Path(__file__).parent
 PAGE = HERE.parents[1] / "phone" / "page"

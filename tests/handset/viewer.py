@@ -11,8 +11,8 @@ from handset.standin import Home, Server, Worker
 from worlds.spends import STRANGER, payment
 
 from cluster.devices.client_views import SigningView
-from cluster.node.owner_commands import Answer
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer
 
 Look = Callable[..., None]
 

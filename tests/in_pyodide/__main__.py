@@ -41,8 +41,8 @@ ALL = (
     "tests/musig2",
     "tests/taproot",
     # These try the stand-ins for PyNaCl and PyYAML.
-    "tests/cluster/keys/test_sealed.py",
-    "tests/cluster/settings/test_settings_yaml.py",
+    "tests/cluster/protocol/keys/test_sealed.py",
+    "tests/cluster/io/settings/test_settings_yaml.py",
 )
 
 

@@ -17,12 +17,12 @@ from nacl.pwhash import argon2id
 from profiles.shipped import NAMES, texts
 from signers.reshare_runs import first, forge, hosts
 
-from cluster.keys.sealed import seal_with_key
-from cluster.keys.seed import Seed
-from cluster.phone.selfcheck import check_answers
-from cluster.settings.files import parse_settings, profile_of_texts
-from cluster.settings.time_zones import _names, zone_of
-from cluster.wallets.backup import qr_png
+from cluster.features.phone.device.selfcheck import check_answers
+from cluster.io.settings.files import parse_settings, profile_of_texts
+from cluster.io.settings.time_zones import _names, zone_of
+from cluster.protocol.keys.sealed import seal_with_key
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.wallets.backup import qr_png
 from frost.reshare import accuse, convicts
 from policy.explaining.prose import explain_profile
 from policy.trying.golden import run_cases
@@ -117,7 +117,7 @@ def forms() -> Answers:
     from cluster.admin.payment_links import payment_link
     from cluster.admin.pending import Payment
     from cluster.admin.refusals import Overruled, Transfer
-    from cluster.phone.stored_alarms import AlarmsRecord, msgpack
+    from cluster.features.phone.device.stored_alarms import AlarmsRecord, msgpack
     from policy.explaining.asking import asked_because
 
     yield "a link to pay", payment_link("bcrt1q", "٥٠٠\u202f000 sat", "café & co")

@@ -10,7 +10,7 @@ from worlds.pairings import raises_code
 from assent._client.batch import MAX_PAYEES
 from assent._client.payees import read_payees
 from cluster.errors import ConfigError, UsageError
-from cluster.settings import payee_files
+from cluster.io.settings import payee_files
 from taproot import (
     MAX_OUTPUTS,
     Coin,

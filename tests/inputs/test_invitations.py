@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.joining.invitation import Invitation
+from cluster.features.pairing.protocol.invitation import Invitation
 
 
 @pytest.mark.parametrize("where", ["127.0.0.1:7711", "[::1]:7711", "my-home.example:7711", "assent:7711"])

@@ -10,14 +10,14 @@ from worlds.paper_money import Pocket, a_home
 
 from assent._client.addresses import new_address
 from assent._client.records import wallet_of, wallets_of_client
-from cluster.messages.codec import encode
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
 from cluster.process.party import opened
-from cluster.records.held import WalletHeld
-from cluster.records.journal import RosterRecord, WalletComplete
-from cluster.records.table import note
-from cluster.roster.roster import ClientEntry
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.held import WalletHeld
+from cluster.protocol.records.journal import RosterRecord, WalletComplete
+from cluster.protocol.records.table import note
+from cluster.protocol.roster.roster import ClientEntry
 
 
 @pytest.fixture(scope="module")

@@ -14,8 +14,8 @@ from assent._client.payees import Payee, read_payees
 from assent._client.values import intended_payment, payee_of
 from assent._device.allow_payee import parse_payee
 from cluster.errors import UsageError
-from cluster.inputs.amounts import amount_sats
-from cluster.phone.typed import Typed
+from cluster.features.phone.device.typed import Typed
+from cluster.protocol.inputs.amounts import amount_sats
 from taproot import Network, address_to_script
 
 NET = Network.REGTEST

@@ -14,7 +14,7 @@ from worlds.lnd import Lnd
 from worlds.lnd import program as lnd_program
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
-from cluster.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import read_backup
 from taproot import PublicWallet
 
 PROFILE = """\

@@ -14,7 +14,7 @@ from worlds.contested import ANCHOR_SATS, INCOMING_SATS, SETTLED_SATS, UNSETTLED
 from worlds.lnd import Lnd
 
 from assent.demo.local_cluster import COORDINATOR
-from cluster.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import read_backup
 
 pytestmark = [pytest.mark.slow, pytest.mark.lnd]
 

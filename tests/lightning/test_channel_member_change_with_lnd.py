@@ -15,7 +15,7 @@ from worlds.nodes import OPEN
 from assent.demo.local_cluster import CLIENT, NETWORK
 from assent.node import Node
 from cluster.errors import ClusterError
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 IS_ON = os.environ.get("ASSENT_LND_RECOVERY") == "all"
 pytestmark = [

@@ -11,7 +11,7 @@ from worlds.channel_cluster import DEPTH, channel_cluster
 from worlds.lnd import Lnd, confirm
 
 from assent.demo.local_cluster import COORDINATOR, NETWORK
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 pytestmark = [
     pytest.mark.slow,

@@ -9,11 +9,11 @@ from worlds.channel_cluster import DEPTH, channel_cluster
 from worlds.lnd import Lnd, LndError
 
 from assent.demo.local_cluster import COORDINATOR, NETWORK
-from cluster.host.records import HostRecords
-from cluster.records.channels import ChannelHostRecord
-from cluster.records.table import read
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
+from cluster.features.channels.host.records import HostRecords
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.protocol.records.channels import ChannelHostRecord
+from cluster.protocol.records.table import read
 
 RECONNECTIONS = int(os.environ.get("ASSENT_CHANNEL_RECONNECTIONS", "6"))
 

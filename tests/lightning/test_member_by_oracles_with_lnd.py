@@ -12,9 +12,9 @@ from worlds.lnd import Lnd
 from worlds.waiting import polls
 
 from cluster.errors import Refused
-from cluster.node.node import HELLO_EVERY_MS
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
+from cluster.signer.node.node import HELLO_EVERY_MS
 
 pytestmark = [
     pytest.mark.slow,

@@ -24,8 +24,8 @@ from worlds.ports import free_port
 
 from assent._client.service_config import service_file
 from assent.demo.local_cluster import CLIENT, NETWORK
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
 from curve import SecretScalar
 from lightning.invoices import Hint, InvoiceTerms, write_invoice
 from lightning.node_key import NodeKey

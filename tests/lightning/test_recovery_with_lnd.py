@@ -9,8 +9,8 @@ from worlds.channel_cluster import WALLET, AnchoredCluster, channel_cluster
 from worlds.lnd import Lnd, confirm
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup_channels import channels_in
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.wallets.backup_channels import channels_in
 
 pytestmark = [
     pytest.mark.slow,

@@ -9,7 +9,7 @@ from worlds.channel_cluster import DEPTH, channel_cluster
 from worlds.lnd import Lnd
 
 from assent.demo.local_cluster import NETWORK
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 pytestmark = [
     pytest.mark.slow,

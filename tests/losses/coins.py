@@ -9,7 +9,7 @@ from btclib.tx import Tx
 from worlds.bitcoin_rules import Prevout, core_accepts
 from worlds.spends import scanned, sweep
 
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import Network, OutPoint, address_to_script, read_spend
 from taproot.build import REPLACEABLE
 

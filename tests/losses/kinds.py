@@ -10,7 +10,7 @@ from pathlib import Path
 from e2e.cosigner_process import expression
 from stored.archives import STORED
 
-from cluster.wallets.backup import read_backup
+from cluster.protocol.wallets.backup import read_backup
 
 NODES = ("home", "phone", "offline")
 OUTSIDER = expression()

@@ -12,8 +12,8 @@ from losses.kinds import Kind
 from worlds.waiting import eventually
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import qr_parts, read_backup
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.wallets.backup import qr_parts, read_backup
 
 
 @dataclass

@@ -21,7 +21,7 @@ from losses.routines import (
 from worlds.ports import free_port
 from worlds.started import RESCUE
 
-from cluster.joining.earlier_policies import EARLIER_POLICIES
+from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
 
 
 def pay_without_device(owners: Owners, lost: str) -> None:

@@ -20,8 +20,8 @@ from losses.routines import (
 from losses.set_ups import COUPLE, SOLO
 from worlds.ports import free_port
 
-from cluster.joining.earlier_policies import EARLIER_POLICIES
-from cluster.members.holders import LIMIT
+from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from cluster.protocol.members.holders import LIMIT
 
 PAGE = "replace-a-device"
 SUCCESSOR = "new"

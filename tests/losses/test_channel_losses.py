@@ -10,7 +10,7 @@ from worlds.channel_members import made
 from worlds.channel_returns import longer, roll_back
 from worlds.channels import Cluster
 
-from cluster.channels.host_requests import RecoverChannels, SetAddress
+from cluster.features.channels.protocol.host_requests import RecoverChannels, SetAddress
 
 
 def test_every_row_about_channels_names_a_test_that_exists():

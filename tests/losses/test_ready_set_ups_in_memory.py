@@ -12,10 +12,10 @@ from worlds.spends import STRANGER, payment
 from worlds.started import NODES, TREASURERS
 
 from cluster.errors import Waiting
-from cluster.joining.earlier_policies import EARLIER_POLICIES
-from cluster.joining.set_ups import ready_policy
-from cluster.members.nodes import Exit
-from cluster.node.owner_commands import Answer
+from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from cluster.features.pairing.protocol.set_ups import ready_policy
+from cluster.protocol.members.nodes import Exit
+from cluster.signer.node.owner_commands import Answer
 
 PHONE = {"solo": "phone", "shop": "phone"}
 

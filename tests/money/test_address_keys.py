@@ -18,9 +18,9 @@ from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import ignore
 from cluster.errors import ClusterError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
 
 CLIENT = DataDir(Path("client"), "regtest")
 

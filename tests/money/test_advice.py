@@ -18,8 +18,8 @@ from assent.cli.money.results import print_preview
 from assent.cli.output import Output
 from chain.source import ChainFault
 from cluster.errors import Refused, Waiting
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.backends import connect_backends
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.backends import connect_backends
 
 PAY = ("pay", MINER, "30,000", "sat", "--fee", "2sat/vB")
 OTHER = ("pay", MINER, "1,000", "sat", "--fee", "2sat/vB")

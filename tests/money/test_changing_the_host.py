@@ -11,9 +11,9 @@ from worlds.homely import PASS
 from assent._client.channels.host_search import known_host, note_appointment
 from assent._client.channels.news_line import news_line
 from assent.service.channels import ChannelWorker
-from cluster.channels.hosts import Appointment, approve
-from cluster.channels.payments import AskInvoices
 from cluster.errors import Refused, UsageError, Waiting
+from cluster.features.channels.protocol.hosts import Appointment, approve
+from cluster.features.channels.protocol.payments import AskInvoices
 
 pytestmark = pytest.mark.slow
 

@@ -24,17 +24,17 @@ from assent._client.tokens import TokenOrder, create_token
 from assent.events import ignore
 from assent.service.channels import drive_channels
 from assent.service.delivery.notices import event_notice
-from cluster.channels.orders import Refused
-from cluster.channels.payments import Progress
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import NoQuorum
-from cluster.messages.codec import encode
-from cluster.node.owner_commands import Answer
-from cluster.records.payments import PaymentKind
-from cluster.records.table import read
-from cluster.records.tokens import Scope
-from cluster.requests.request_store import Quota
-from cluster.walletdb.sqlite_file import SqliteFile
+from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.payments import Progress
+from cluster.io.walletdb.sqlite_file import SqliteFile
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.table import read
+from cluster.protocol.records.tokens import Scope
+from cluster.protocol.requests.request_store import Quota
+from cluster.signer.node.owner_commands import Answer
 from lightning.invoices import InvoiceTerms, read_payable, write_invoice
 from lightning.log.steps import End
 from taproot import Network, WalletPath

@@ -11,7 +11,7 @@ from assent._client.payments.listing import find_payment
 from assent._client.payments.renewing import reissue_instructions
 from assent._device.renewed_companions import share_board
 from cluster.process.party import opened, public_file
-from cluster.roster.public_part import write_public_part
+from cluster.protocol.roster.public_part import write_public_part
 
 pytestmark = pytest.mark.slow
 

@@ -25,12 +25,12 @@ from assent.cli.commands import run
 from assent.events import ignore
 from assent.phone.channels import channels_shown
 from assent.service.devices import DeviceRequests
-from cluster.channels.requests import MAX_SHOWN, Phase
-from cluster.coordinator.hosting import host_of
-from cluster.messages.codec import decode, encode
+from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.protocol.requests import MAX_SHOWN, Phase
 from cluster.process.control_socket import ControlServer
-from cluster.requests.channel_payloads import MAX_CHANNELS_SHOWN, ChannelsShown
-from cluster.wallets.channel_wallet import TRUSTED
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.requests.channel_payloads import MAX_CHANNELS_SHOWN, ChannelsShown
+from cluster.protocol.wallets.channel_wallet import TRUSTED
 from lightning.gossip.graph import Graph
 from lightning.views import Ending
 
@@ -202,11 +202,12 @@ WITHOUT = """
 import sys, pathlib, assent, assent.http.app, assent.service.serving
 from assent.phone.channels import channels_shown
 from assent.ui.dashboard import Dashboard
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 client = DataDir(pathlib.Path("client").resolve(), "regtest")
 assert assent.Wallet.open("client").channels() == channels_shown(client, None).wallets == ()
 assert Dashboard(client, print).act({"act": "channels", "wallet": "", "fresh": True}) == {"reply": {"wallets": []}}
-print([name for name in sys.modules if name.startswith(("lightning", "cluster.channels"))])
+optional = ("lightning", "cluster.features.channels.protocol")
+print([name for name in sys.modules if name.startswith(optional)])
 """
 
 

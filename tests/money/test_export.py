@@ -22,8 +22,8 @@ from assent.cli.known_wallet import known_wallet
 from assent.events import ignore
 from chain.source import ChainTx
 from cluster.errors import Waiting
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import Config
-from cluster.storage.datadir import DataDir
 from taproot import OutPoint
 
 CLIENT = DataDir(Path("client"), "regtest")

@@ -14,9 +14,9 @@ from assent.cli.commands import run
 from assent.node import Node
 from cluster.admin.sessions import Sessions
 from cluster.errors import Refused, Waiting
-from cluster.messages.wallet_relay import WalletRelayReply
-from cluster.requests.phone_requests import read_phone_request, write_result
-from cluster.requests.wallet_payloads import (
+from cluster.protocol.messages.wallet_relay import WalletRelayReply
+from cluster.protocol.requests.phone_requests import read_phone_request, write_result
+from cluster.protocol.requests.wallet_payloads import (
     AddressTaken,
     ConfirmDraft,
     DraftCancel,

@@ -21,14 +21,11 @@ from cluster.errors import (
     UsageError,
     Waiting,
 )
-from cluster.messages.kinds import NO_ID, Request
-from cluster.phone.typed import Typed
-from cluster.requests.phone_requests import (
-    read_result,
-    write_result,
-)
-from cluster.requests.subject import describe
-from cluster.requests.wallet_payloads import (
+from cluster.features.phone.device.typed import Typed
+from cluster.protocol.messages.kinds import NO_ID, Request
+from cluster.protocol.requests.phone_requests import read_result, write_result
+from cluster.protocol.requests.subject import describe
+from cluster.protocol.requests.wallet_payloads import (
     ConfirmDraft,
     DraftCancel,
     DraftTransfer,

@@ -18,9 +18,9 @@ from worlds.swaps import PROVIDER, SHOP, invoice, locking, preimage, swap_for
 from assent.cli.commands import run
 from chain.source import ChainFault, ChainTx
 from cluster.errors import Misbehaviour
-from cluster.phone.typed import Typed
-from cluster.requests.wallet_payloads import ConfirmDraft, DraftTransfer, GetOverview, Payee
-from cluster.wallets.backup_swaps import swap_lines
+from cluster.features.phone.device.typed import Typed
+from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, GetOverview, Payee
+from cluster.protocol.wallets.backup_swaps import swap_lines
 from taproot import Network, OutPoint, WalletPath, address_to_script, read_spend
 from taproot.build import build_refund
 from taproot.invoices import read_invoice
@@ -299,7 +299,7 @@ def test_a_false_offer_is_one_line_and_leaves_nothing(pocket, provider, monkeypa
     for _ in range(20):
         pocket.node.confirm()
     for name, (code, provider.lie, provider.answer) in FALSE.items():
-        monkeypatch.setattr("cluster.walletdb.provider.PATIENCE_S", 0.2 if name == "slow" else 60)
+        monkeypatch.setattr("cluster.io.walletdb.provider.PATIENCE_S", 0.2 if name == "slow" else 60)
         refused(pocket, code, fresh(), "--provider", provider.url)
     provider.server_close()
     assert "no offer" in refused(pocket, 7, fresh(), "--provider", provider.url)

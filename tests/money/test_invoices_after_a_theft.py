@@ -7,7 +7,7 @@ from worlds.channel_client import Purse, lay_down
 
 from assent.phone.lightning import DeviceLightning
 from cluster.errors import Refused
-from cluster.requests.invoice_payloads import MakeInvoice
+from cluster.protocol.requests.invoice_payloads import MakeInvoice
 
 pytestmark = pytest.mark.slow
 

@@ -29,14 +29,14 @@ from assent.events import ignore
 from assent.http.invoice_intake import InvoiceIntake
 from assent.phone.lightning import answer_dashboard
 from assent.ui.history import entries_of
-from cluster.channels.orders import Refused
-from cluster.channels.payments import PayTrouble
-from cluster.messages.codec import encode
+from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.payments import PayTrouble
 from cluster.process.party import opened, unseal_seed
-from cluster.requests.draft_checks import read_draft
-from cluster.requests.invoice_payloads import PayQuoted, QuoteInvoice
-from cluster.requests.payment_orders import PaymentOrder, write_order
-from cluster.requests.phone_requests import needs_owner
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.requests.draft_checks import read_draft
+from cluster.protocol.requests.invoice_payloads import PayQuoted, QuoteInvoice
+from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
+from cluster.protocol.requests.phone_requests import needs_owner
 from taproot.invoices import read_invoice
 
 pytestmark = pytest.mark.slow
@@ -222,7 +222,7 @@ def test_only_the_owners_phone_and_members_pay_and_each_quote_once(tmp_path, mon
     home, counter, text = app.pocket.home, app.counter, an_invoice()
     ScriptedHost(home, home.channel_wallet, monkeypatch)
     assert app.act("quote-invoice", wallet="vault", to=text)["code"] == "not-a-payer"
-    monkeypatch.setattr("cluster.wallets.channel_shape.PHONE_ROLE", app.world.roster.nodes[1].role)
+    monkeypatch.setattr("cluster.protocol.wallets.channel_shape.PHONE_ROLE", app.world.roster.nodes[1].role)
     quote = app.act("quote-invoice", wallet="vault", to=text)
     assert "error" in app.act("pay", spend=quote["spend"])
     paid = app.act("pay", spend=quote["spend"], proven=True)

@@ -12,7 +12,7 @@ from worlds.homely import PASS, Home
 from worlds.paper_money import Pocket, a_home
 
 from assent.cli.commands import run
-from cluster.walletdb.database import WalletDb
+from cluster.io.walletdb.database import WalletDb
 from taproot import Network, address_to_script
 
 pytestmark = pytest.mark.slow

@@ -19,12 +19,12 @@ from assent._client.payment_state.index import PaymentIndex
 from bench.history import RENT_SATS, History, Template
 from chain.source import ChainTx, NoEvidence
 from cluster.errors import Waiting
-from cluster.keys.sealed import passphrase_bytes
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.io.walletdb.sqlite_file import SqliteFile
 from cluster.process import device_snapshots
 from cluster.process.party import opened, unseal_seed
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
-from cluster.walletdb.sqlite_file import SqliteFile
+from cluster.protocol.keys.sealed import passphrase_bytes
 from taproot import choose
 
 TERMS = ("--fee", "2sat/vB", "--wait", "0s")
@@ -34,9 +34,9 @@ RENT = ("pay", MINER, f"{RENT_SATS}sat", *TERMS)
 @pytest.fixture
 def pocket(tmp_path, monkeypatch, capsys):
     # A long history has reached these bounds, which a test's history would not.
-    monkeypatch.setattr("cluster.walletdb.sync._MANY_SCRIPTS", 0)
+    monkeypatch.setattr("cluster.io.walletdb.sync._MANY_SCRIPTS", 0)
     monkeypatch.setattr("taproot.wallet.MOST_SEARCHED", 0)
-    monkeypatch.setattr("cluster.walletdb.scripts._PAGE", 10)
+    monkeypatch.setattr("cluster.io.walletdb.scripts._PAGE", 10)
     monkeypatch.setattr("bench.history._RETRIED", 10)
     return Pocket(a_home(tmp_path), monkeypatch, capsys)
 
@@ -219,4 +219,4 @@ def test_balance_loads_the_record_log_once(pocket):
 def test_a_client_imports_neither_the_relay_nor_the_judge_of_a_node(module):
     code = f"import sys, {module}; print(*sys.modules)"
     loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout
-    assert not {"assent._client.relayed", "cluster.judge.judgement"} & set(loaded.split())
+    assert not {"assent._client.relayed", "cluster.signer.judge.judgement"} & set(loaded.split())

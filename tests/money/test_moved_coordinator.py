@@ -7,7 +7,7 @@ import pytest
 
 from assent._client import coordinator
 from cluster.errors import PeerError
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 
 @pytest.fixture

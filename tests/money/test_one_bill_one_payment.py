@@ -17,10 +17,10 @@ from assent._client.state import KnownWallet, synced_wallet
 from assent.events import ignore
 from assent.phone.instructions import DeviceInstructions
 from cluster.errors import Refused
-from cluster.judge.profiles import Texts
-from cluster.phone.typed import Typed
-from cluster.records.payments import PaymentKind
-from cluster.requests.wallet_payloads import DraftTransfer, Payee
+from cluster.features.phone.device.typed import Typed
+from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee
+from cluster.signer.judge.profiles import Texts
 from taproot import Network, WalletPath
 
 SATS = 2_000

@@ -22,9 +22,15 @@ from assent.cli.call import Call, PassphraseSource
 from assent.cli.money.paying import paying
 from assent.cli.output import Output
 from cluster.admin.request_details import named_payments, requester_says
-from cluster.channels.orders import Refused as HostRefusal
-from cluster.channels.requests import CancelChannel, CloseChannel, FundChannel, OpenChannel, Phase
 from cluster.errors import Misbehaviour, Refused, Waiting
+from cluster.features.channels.protocol.orders import Refused as HostRefusal
+from cluster.features.channels.protocol.requests import (
+    CancelChannel,
+    CloseChannel,
+    FundChannel,
+    OpenChannel,
+    Phase,
+)
 from lightning.bolt3.tx import Tx
 from lightning.log.state import State
 from lightning.log.steps import FactKind

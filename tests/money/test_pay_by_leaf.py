@@ -8,7 +8,7 @@ import pytest
 from worlds.btcd import MINER
 from worlds.paper_money import Pocket, a_home
 
-from cluster.wallets.charter import LeafPlan
+from cluster.protocol.wallets.charter import LeafPlan
 from taproot.leaves import OLDER_IS_TIME
 
 pytestmark = pytest.mark.slow

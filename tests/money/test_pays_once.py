@@ -117,7 +117,7 @@ def test_the_first_is_mined_and_not_its_bump(pocket: Pocket) -> None:
 def test_a_bump_under_a_clock_that_went_back(pocket: Pocket, monkeypatch: pytest.MonkeyPatch) -> None:
     pocket(*PAY)
     clock = time.time
-    monkeypatch.setattr("cluster.walletdb.database.time.time", lambda: clock() - 3600)
+    monkeypatch.setattr("cluster.io.walletdb.database.time.time", lambda: clock() - 3600)
     told = pocket("bump", "--fee", "9sat/vB")
     assert told["state"] == "waiting"
     assert pocket(*PAY)["txid"] == told["txid"]

@@ -12,10 +12,10 @@ from worlds.seated_phone import SECRET
 
 from assent._client.price import Price
 from cluster.errors import AuthenticationError, PeerError, Refused
-from cluster.joining.gateway import DONE
-from cluster.requests import wallet_payloads as payloads
-from cluster.requests.draft_checks import read_draft
-from cluster.requests.phone_requests import open_result, read_phone_request, write_result
+from cluster.features.pairing.protocol.gateway import DONE
+from cluster.protocol.requests import wallet_payloads as payloads
+from cluster.protocol.requests.draft_checks import read_draft
+from cluster.protocol.requests.phone_requests import open_result, read_phone_request, write_result
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 from taproot.uri import read_link
 

@@ -10,8 +10,14 @@ from cluster.admin.node_handler import NodeHandler
 from cluster.admin.overruled import alarms_of
 from cluster.admin.refusals import ListRefusals
 from cluster.coordinator.awaited import awaited
-from cluster.node.owner_commands import Answer
-from cluster.requests.wallet_payloads import ConfirmDraft, DraftBump, DraftCancel, DraftTransfer, Payee
+from cluster.protocol.requests.wallet_payloads import (
+    ConfirmDraft,
+    DraftBump,
+    DraftCancel,
+    DraftTransfer,
+    Payee,
+)
+from cluster.signer.node.owner_commands import Answer
 
 FRIEND = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
 ASKS = POLICY.replace(

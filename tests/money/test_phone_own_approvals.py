@@ -11,11 +11,11 @@ from worlds.paper_money import a_home
 from worlds.spends import STRANGER, payment
 
 from cluster.errors import ClusterError
-from cluster.messages.kinds import Decision, Kind, Propose
-from cluster.phone.paying import Paying
-from cluster.phone.wallet_acts import Draft, DraftCancel
-from cluster.requests.draft_checks import check_cancel, read_draft
-from cluster.requests.wallet_payloads import ConfirmDraft
+from cluster.features.phone.device.paying import Paying
+from cluster.features.phone.device.wallet_acts import Draft, DraftCancel
+from cluster.protocol.messages.kinds import Decision, Kind, Propose
+from cluster.protocol.requests.draft_checks import check_cancel, read_draft
+from cluster.protocol.requests.wallet_payloads import ConfirmDraft
 from taproot import WalletPath
 
 
@@ -26,7 +26,7 @@ def home(tmp_path_factory):
 
 @pytest.fixture(autouse=True)
 def _impatient_and_anchored(monkeypatch):
-    monkeypatch.setattr("cluster.phone.paying.PATIENCE_MS", 0)
+    monkeypatch.setattr("cluster.features.phone.device.paying.PATIENCE_MS", 0)
     monkeypatch.setattr("money.test_phone_remembers.Journal", anchored)
 
 

@@ -9,18 +9,18 @@ from worlds.paper_money import a_home
 from worlds.phone_owner import SocketWorld
 from worlds.spends import payment
 
-from cluster.messages.codec import encode
-from cluster.node.owner_commands import AddressesUsed, Answer
-from cluster.node.vault import Vault
-from cluster.phone.host import Journal
-from cluster.phone.node import PhoneNode
-from cluster.phone.paying import Paying
-from cluster.phone.recovering import again
-from cluster.phone.vault import locked
-from cluster.phone.wallet_acts import Draft
+from cluster.features.phone.device.host import Journal
+from cluster.features.phone.device.node import PhoneNode
+from cluster.features.phone.device.paying import Paying
+from cluster.features.phone.device.recovering import again
+from cluster.features.phone.device.vault import locked
+from cluster.features.phone.device.wallet_acts import Draft
 from cluster.process.party import unseal_seed
-from cluster.records.journal import WalletRecord
-from cluster.records.table import note, read
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.journal import WalletRecord
+from cluster.protocol.records.table import note, read
+from cluster.signer.node.owner_commands import AddressesUsed, Answer
+from cluster.signer.node.vault import Vault
 from taproot import Network, address_to_script
 
 
@@ -78,7 +78,7 @@ def test_the_first_device_cannot_hide_that_the_same_was_signed_before(home):
 
 
 def test_typing_it_again_takes_back_the_owners_no(home, monkeypatch):
-    monkeypatch.setattr("cluster.phone.paying.PATIENCE_MS", 200)
+    monkeypatch.setattr("cluster.features.phone.device.paying.PATIENCE_MS", 200)
     world, psbt = home.world, rent(home, "third")
     world.stop("node1")
     world.stop("node2")

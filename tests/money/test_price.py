@@ -13,7 +13,7 @@ from assent._client.price.answers import price_in
 from assent._client.price.source import KNOWN_URLS, source_file, source_of
 from assent.cli.commands import run
 from cluster.errors import UsageError
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 HEAD = "version: 1\nrole: client\nname: laptop\nnetwork: regtest\n"
 ONION = "prices.onion"

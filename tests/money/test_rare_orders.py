@@ -19,9 +19,9 @@ from assent._client.state import KnownWallet, synced_wallet
 from assent.cli.commands import run
 from chain.source import ChainFault
 from cluster.errors import Refused, Waiting
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.records.payments import PaymentKind
-from cluster.storage.datadir import DataDir
+from cluster.protocol.records.payments import PaymentKind
 
 SWEEP = ("pay", MINER, "--all", "--fee", "2sat/vB", *NOW)
 

@@ -10,11 +10,11 @@ from worlds.homely import PASS
 
 from assent._client.channels.book_copies import BookCopies
 from assent._client.channels.health import health_of
-from cluster.admin.channel_health import member_health
-from cluster.channels.host_requests import RecoverChannels
 from cluster.errors import Refused, StateError
-from cluster.host import point_search
-from cluster.node.channels.claim_view import ClaimView
+from cluster.features.channels.admin.health import member_health
+from cluster.features.channels.host import point_search
+from cluster.features.channels.protocol.host_requests import RecoverChannels
+from cluster.features.channels.signer.claim_view import ClaimView
 from lightning.duties import Standing
 
 pytestmark = pytest.mark.slow

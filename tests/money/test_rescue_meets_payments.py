@@ -11,7 +11,7 @@ from worlds.spends import RESCUE
 
 from assent._client.payment_state.refused_coins import Objection
 from chain.source import ChainTx, NotTaken
-from cluster.node.owner_commands import Freeze, Thaw
+from cluster.signer.node.owner_commands import Freeze, Thaw
 from taproot import Network, script_to_address
 
 pytestmark = pytest.mark.slow

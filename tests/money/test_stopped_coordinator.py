@@ -8,8 +8,8 @@ import pytest
 
 from assent._client import coordinator
 from cluster.errors import PeerError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import ControlServer
-from cluster.storage.datadir import DataDir
 
 
 @pytest.fixture

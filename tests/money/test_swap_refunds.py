@@ -17,8 +17,8 @@ from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, synced_wallet
 from chain.source import ChainTx, NotTaken
 from cluster.errors import Refused
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
 from taproot import read_spend
 
 # ruff: noqa: F811 -- fixtures

@@ -15,7 +15,7 @@ from worlds.socks import proxy
 
 from chain.source import ChainTx
 from cluster.errors import NoQuorum
-from cluster.requests.wallet_payloads import GetOverview
+from cluster.protocol.requests.wallet_payloads import GetOverview
 
 # ruff: noqa: F811 -- fixtures
 

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.settings.reading import load_settings
-from cluster.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend, read_chain
+from cluster.io.settings.reading import load_settings
+from cluster.io.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend, read_chain
 from policy.profile.tree import Fields, ProfileError
 
 CORE = "kind: core, url: 'http://127.0.0.1:8332'"

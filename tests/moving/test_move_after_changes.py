@@ -13,8 +13,8 @@ from worlds.moving import MovingWorld
 from assent._client.service_config import HttpConfig
 from assent._device.airgap.answering import _finish_pairing
 from assent.http.server import serving_http
-from cluster.members.nodes import Exit
 from cluster.process.party import unseal_seed
+from cluster.protocol.members.nodes import Exit
 
 MOVE = ("wallet", "move", "--fee", "2sat/vB")
 BTC = 100_000_000

@@ -12,8 +12,8 @@ from worlds.moving import MovingWorld
 from worlds.spends import STRANGER
 
 from assent._client.payments.order import Order
-from cluster.node.owner_commands import Freeze, Thaw
-from cluster.records.payments import Origin
+from cluster.protocol.records.payments import Origin
+from cluster.signer.node.owner_commands import Freeze, Thaw
 
 BTC = 100_000_000
 MOVE = ("wallet", "move", "--fee", "2sat/vB")

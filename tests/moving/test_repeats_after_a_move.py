@@ -13,7 +13,7 @@ from assent.http.server import serving_http
 from assent.phone.instructions import DeviceInstructions
 from cluster.errors import AlreadyPaid
 from cluster.process.party import unseal_seed
-from cluster.requests.wallet_payloads import DraftTransfer, Payee, PaymentShown
+from cluster.protocol.requests.wallet_payloads import DraftTransfer, Payee, PaymentShown
 
 MOVE = ("wallet", "move", "--fee", "2sat/vB")
 PAY = ("pay", MINER, "10000sat", "--fee", "2sat/vB")

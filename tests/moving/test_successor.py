@@ -6,7 +6,7 @@ import pytest
 from worlds.homely import PASS
 from worlds.members import DAY_MS
 
-from cluster.node.owner_commands import Answer
+from cluster.signer.node.owner_commands import Answer
 
 MOVE = ("wallet", "move", "--fee", "2sat/vB")
 BRIEFLY = (*MOVE, "--timeout", "20s")

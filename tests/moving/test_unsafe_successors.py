@@ -12,8 +12,8 @@ from worlds.nodes import OPEN
 from assent._device import losses, successors
 from cluster.admin.requests import GetBackup, GetStatus, ListPolicies
 from cluster.errors import StateError
-from cluster.judge.profiles import Texts
-from cluster.members.nodes import Exit
+from cluster.protocol.members.nodes import Exit
+from cluster.signer.judge.profiles import Texts
 
 MOVE = ("wallet", "move", "--fee", "2sat/vB")
 NEEDS_PHONE = OPEN.replace("approve}", "approve, quorum: {roles: [phone]}}").replace(

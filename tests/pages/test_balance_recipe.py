@@ -7,8 +7,8 @@ import pytest
 from pages.balance_rule import ROOT, phone_policy, signer_policy
 from profiles.oracles import HOME, OFFICE
 
-from cluster.joining.set_ups import SET_UPS
-from cluster.settings.files import profile_of_text
+from cluster.features.pairing.protocol.set_ups import SET_UPS
+from cluster.io.settings.files import profile_of_text
 from policy.comparing.demands import at_least_the_quorum
 from policy.explaining.asking import asked_because
 from policy.judging.tags import CHAIN_QUORUM

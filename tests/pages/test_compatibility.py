@@ -4,7 +4,7 @@ import re
 from pathlib import Path
 
 from cluster import errors
-from cluster.records.table import all_kinds
+from cluster.protocol.records.table import all_kinds
 
 PAGE = Path(__file__).parents[2].joinpath("docs/compatibility.md").read_text()
 

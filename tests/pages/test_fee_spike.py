@@ -6,9 +6,9 @@ import pytest
 from worlds.pairings import READY
 from worlds.paper_money import Pocket, a_home
 
-from cluster.joining.set_ups import with_rescue
-from cluster.node.owner_commands import Answer
-from cluster.settings.files import profile_of_text
+from cluster.features.pairing.protocol.set_ups import with_rescue
+from cluster.io.settings.files import profile_of_text
+from cluster.signer.node.owner_commands import Answer
 from policy.trying.golden import run_cases
 
 RESCUE = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080"

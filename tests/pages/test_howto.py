@@ -18,10 +18,10 @@ from worlds.world import World
 
 from cluster.devices.charter_text import Shape, Template
 from cluster.errors import UsageError
-from cluster.roster.roster import RosterError
-from cluster.settings.files import parse_settings, profile_of_text
-from cluster.wallets.charter import Charter, check_charter
-from cluster.wallets.charter_summary import charter_lines
+from cluster.io.settings.files import parse_settings, profile_of_text
+from cluster.protocol.roster.roster import RosterError
+from cluster.protocol.wallets.charter import Charter, check_charter
+from cluster.protocol.wallets.charter_summary import charter_lines
 from policy.profile.tree import Mapping
 from policy.trying.golden import run_cases
 from policy.verdict import Outcome

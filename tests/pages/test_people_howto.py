@@ -15,7 +15,7 @@ from assent.cli.approvals import approve, refuse
 from assent.cli.commands import run
 from assent.cli.people import requests
 from assent.cli.setup import init, roster_accept
-from cluster.settings.files import profile_of_text
+from cluster.io.settings.files import profile_of_text
 
 PAGE = (Path(__file__).parents[2] / "docs" / "howto" / "approve-as-a-person.md").read_text(encoding="utf-8")
 COMMANDS: dict[tuple[str, ...], click.Command] = {

@@ -11,7 +11,7 @@ import pytest
 
 from assent.cli.commands import _assent
 from assent.cli.policy.history import read_history
-from cluster.settings.files import profile_of_text
+from cluster.io.settings.files import profile_of_text
 from policy.reading.cases import KEYS
 from policy.trying.golden import run_cases
 from policy.trying.simulate import simulate

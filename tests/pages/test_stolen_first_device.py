@@ -8,7 +8,7 @@ from worlds.pairings import READY
 from worlds.world import World
 
 from assent.cli.commands import run
-from cluster.joining.set_ups import node_policies
+from cluster.features.pairing.protocol.set_ups import node_policies
 
 TUTORIAL = Path(__file__).resolve().parents[2] / "docs" / "tutorial.md"
 PAYEE = "bcrt1qpzkfkf0usl6dmp2tatykfrg5rrt7re5cm3tygg"

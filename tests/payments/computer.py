@@ -20,11 +20,11 @@ from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from cluster.errors import ClusterError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import Party
-from cluster.records.log import Record
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
-from cluster.walletdb.database import WalletDb
+from cluster.protocol.records.log import Record
 
 _Kept = TypeVar("_Kept")
 

@@ -14,14 +14,14 @@ from chain.source import ChainTx
 from cluster.devices.activity import ListedRequest
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import NodeView, SigningView
-from cluster.messages.codec import Identity, MessageSigner
-from cluster.messages.kinds import NO_ID, Decision, Kind, Request
-from cluster.messages.states import StatusState
 from cluster.process.party import Party
-from cluster.records.journal import ClosedRecord, FinalRecord, RequestRecord
-from cluster.records.log import Body
-from cluster.requests.subject import Signed, Subject
-from cluster.requests.votes import Votes
+from cluster.protocol.messages.codec import Identity, MessageSigner
+from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, Request
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.records.journal import ClosedRecord, FinalRecord, RequestRecord
+from cluster.protocol.records.log import Body
+from cluster.protocol.requests.subject import Signed, Subject
+from cluster.protocol.requests.votes import Votes
 from taproot import SignedTransaction
 
 NODES = ("approve", "ask", "withhold", "refuse", "unproven refusal", "delay", "unreachable")

@@ -32,8 +32,8 @@ from assent._client.payments.starting import PaymentPlanner
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.errors import ChainError, ClusterError, UsageError
-from cluster.records.payments import PaymentKind, PaymentOutput, Role
-from cluster.requests.subject import Subject
+from cluster.protocol.records.payments import PaymentKind, PaymentOutput, Role
+from cluster.protocol.requests.subject import Subject
 from taproot import RECEIVE, OutPoint, WalletPath
 
 _AMOUNTS = {"large": 130_000, "sweep": 0}

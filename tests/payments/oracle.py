@@ -14,11 +14,18 @@ from payments.coordinator import Coordinator
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payments.results import PaymentInfo
 from chain.source import ChainTx
-from cluster.records.journal import FinalRecord
-from cluster.records.log import Body, Record
-from cluster.records.payments import AttemptRecord, Origin, PaymentKind, PaymentRecord, Role, StopRecord
-from cluster.records.table import read
-from cluster.requests.subject import Subject
+from cluster.protocol.records.journal import FinalRecord
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.payments import (
+    AttemptRecord,
+    Origin,
+    PaymentKind,
+    PaymentRecord,
+    Role,
+    StopRecord,
+)
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.subject import Subject
 from taproot import OutPoint
 
 FINAL = 6

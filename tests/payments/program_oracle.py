@@ -10,10 +10,10 @@ from payments.oracle import Noted, Oracle
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payments.order import Order
-from cluster.records.log import Body
-from cluster.records.payments import AttemptRecord, PaymentRecord, QueuedRecord
-from cluster.records.tokens import TokenRecord, TokenRevokedRecord
-from cluster.requests.subject import Subject
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.payments import AttemptRecord, PaymentRecord, QueuedRecord
+from cluster.protocol.records.tokens import TokenRecord, TokenRevokedRecord
+from cluster.protocol.requests.subject import Subject
 
 
 class ProgramOracle(Oracle):

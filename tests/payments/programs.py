@@ -19,8 +19,8 @@ from assent._client.payments.replacing import ReplacementPlanner
 from assent._client.payments.token_changes import change_payment
 from assent._client.state import SyncedWallet
 from cluster.errors import ClusterError
-from cluster.records.payments import Origin, Role
-from cluster.records.tokens import Scope, TokenRecord, TokenRevokedRecord
+from cluster.protocol.records.payments import Origin, Role
+from cluster.protocol.records.tokens import Scope, TokenRecord, TokenRevokedRecord
 
 _SYNC_S, _LONGEST_RETRY_S = 10, 600
 

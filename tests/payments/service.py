@@ -21,7 +21,7 @@ from assent.service.worker import WalletWorker
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import ENDED
 from cluster.errors import ClusterError
-from cluster.requests.subject import Subject
+from cluster.protocol.requests.subject import Subject
 
 SETTINGS = ServiceConfig(batch_every_s=15, batch_size=3)
 

@@ -17,16 +17,16 @@ from msgspec import msgpack
 from worlds.world import World
 
 from chain.source import ChainTx
-from cluster.messages.codec import encode
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import WalletDb
 from cluster.process.config import Config
-from cluster.records.held import WalletHeld
-from cluster.records.journal import WalletComplete
-from cluster.records.log import Head, Record
-from cluster.records.table import note
-from cluster.requests.subject import Signed, Subject
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.database import WalletDb
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.held import WalletHeld
+from cluster.protocol.records.journal import WalletComplete
+from cluster.protocol.records.log import Head, Record
+from cluster.protocol.records.table import note
+from cluster.protocol.requests.subject import Signed, Subject
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import Coin, Network, Payment, Spend, WalletPath, choose, script_to_address
 from taproot.spend import SpendInput, SpendOutput
 
@@ -47,7 +47,7 @@ _CLOCK_READERS = (
     "assent.service.worker",
     "cluster.process.device_connection",
     "cluster.process.driver",
-    "cluster.walletdb.database",
+    "cluster.io.walletdb.database",
 )
 
 
@@ -118,8 +118,8 @@ class Setting:
     def _simplify(self, patch: pytest.MonkeyPatch) -> None:
         patch.setattr("taproot.choose.build_psbt", _build_psbt)
         patch.setattr("taproot.choose._select", self._select)
-        patch.setattr("cluster.requests.subject.read_spend", _read_spend)
-        patch.setattr("cluster.requests.subject.signing_tasks", lambda *_: ())
+        patch.setattr("cluster.protocol.requests.subject.read_spend", _read_spend)
+        patch.setattr("cluster.protocol.requests.subject.signing_tasks", lambda *_: ())
         patch.setattr(ChainTx, "read", staticmethod(_read_transaction))
         patch.setattr(WalletDb, "opened", self._opened)
         for module in (

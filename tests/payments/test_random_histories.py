@@ -28,7 +28,7 @@ from payments.stand_ins import Setting
 
 from assent._client.payment_state.model import Status
 from assent._client.payments.results import Outcome
-from cluster.records.payments import StopReason
+from cluster.protocol.records.payments import StopReason
 
 HISTORIES = int(os.environ.get("ASSENT_PAYMENT_HISTORIES", "100"))
 SEED = int(os.environ.get("ASSENT_PAYMENT_SEED", "1"))

@@ -19,9 +19,9 @@ from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.drafting import read_payment
 from assent.service.worker import WalletWorker
-from cluster.records.payments import StopReason
-from cluster.walletdb.database import WalletDb
-from cluster.wallets.lanes import Lane
+from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.records.payments import StopReason
+from cluster.protocol.wallets.lanes import Lane
 
 WITHHOLD = Env("withhold")
 

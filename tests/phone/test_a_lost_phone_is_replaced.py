@@ -23,8 +23,8 @@ from worlds.btcd import FAUCET, Btcd, program
 from worlds.phone_owner import PhoneOwner, SocketWorld
 
 from cluster.errors import PeerError
-from cluster.gateway.phone_backups import PhoneBackups
-from cluster.machine.step import Now
+from cluster.features.phone.gateway.phone_backups import PhoneBackups
+from cluster.protocol.machine.step import Now
 
 pytestmark = [
     pytest.mark.slow,

@@ -21,9 +21,9 @@ from handset.viewer import SOLO, Viewer
 from msgspec.structs import replace
 from worlds.spends import STRANGER, payment
 
-from cluster.requests.match_words import request_words
-from cluster.requests.notes import write_note
-from cluster.requests.subject import request_number
+from cluster.protocol.requests.match_words import request_words
+from cluster.protocol.requests.notes import write_note
+from cluster.protocol.requests.subject import request_number
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
 
 pytestmark = pytest.mark.slow

@@ -18,18 +18,18 @@ from worlds.seated_phone import InvitedHost, MemoryHost
 
 from assent._device.joining.start import INVITATION_LIFE_MS
 from cluster.errors import Refused
-from cluster.joining import risks
-from cluster.joining.admission.inviter import INVITATION_MS
-from cluster.joining.admission.messages import Seat
-from cluster.joining.admission.vacancies import NodeVacancy, Place
-from cluster.joining.keygen import Awaited
-from cluster.joining.mainnet import ACKNOWLEDGEMENT
-from cluster.judge.first_policies import starting_policy
-from cluster.judge.profiles import Texts
-from cluster.members.nodes import Exit
-from cluster.phone.pairing import mainnet_warning
-from cluster.phone.plan import plan_shown
-from cluster.wallets.origin import origin_of
+from cluster.features.pairing.protocol import risks
+from cluster.features.pairing.protocol.admission.inviter import INVITATION_MS
+from cluster.features.pairing.protocol.admission.messages import Seat
+from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy, Place
+from cluster.features.pairing.protocol.keygen import Awaited
+from cluster.features.pairing.protocol.mainnet import ACKNOWLEDGEMENT
+from cluster.features.pairing.signer import starting_policy
+from cluster.features.phone.device.pairing import mainnet_warning
+from cluster.features.phone.device.plan import plan_shown
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.wallets.origin import origin_of
+from cluster.signer.judge.profiles import Texts
 
 pytestmark = pytest.mark.slow
 

@@ -13,11 +13,11 @@ from handset.viewer import SOLO
 from worlds.members import DAY_MS
 
 from assent.demo.local_cluster import COORDINATOR
-from cluster.members.node_edits import node_edits
-from cluster.members.nodes import Exit
-from cluster.members.statements import NO_EDITS
-from cluster.storage.datadir import DataDir
-from cluster.wallets.origin import origin_of
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.members.node_edits import node_edits
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import NO_EDITS
+from cluster.protocol.wallets.origin import origin_of
 
 pytestmark = pytest.mark.slow
 
@@ -101,7 +101,7 @@ def test_a_change_of_nodes_shows_the_holders_and_is_done_only_when_final(handler
     phone.tick("I accept that this protocol is unreviewed")
 
     # The stub worker has an ordinary node, which is made to wait for an unlock here.
-    monkeypatch.setattr("cluster.node.vault.Vault.is_open", False)
+    monkeypatch.setattr("cluster.signer.node.vault.Vault.is_open", False)
     phone.press("Approve")
     phone.sees("The new key shares wait for this phone")
     looked(phone, "nodes-locked")
@@ -110,7 +110,7 @@ def test_a_change_of_nodes_shows_the_holders_and_is_done_only_when_final(handler
     looked(phone, "nodes-prompt")
     phone.press("The new key shares wait for this phone")
     phone.sees("The new key shares wait for this phone")
-    monkeypatch.setattr("cluster.node.vault.Vault.is_open", True)
+    monkeypatch.setattr("cluster.signer.node.vault.Vault.is_open", True)
     at.worker.goes_on(lambda: world.settle(6_000))
     phone.reads("waits for offline to receive")
     phone.sees("New key shares are not final yet")

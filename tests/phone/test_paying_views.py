@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from worlds.btcd import MINER
 
 from cluster.errors import PeerError
-from cluster.requests.wallet_payloads import Funds
+from cluster.protocol.requests.wallet_payloads import Funds
 
 pytestmark = pytest.mark.slow
 

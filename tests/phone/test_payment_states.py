@@ -16,9 +16,9 @@ from assent._client.channel_results import ChannelPhase
 from assent._client.payment_state.model import InvoiceStage
 from cluster.admin.pending import InvoiceOrdered
 from cluster.errors import Refused
-from cluster.node.channels.funding_gate import FundingGate
-from cluster.records.payments import StopReason
-from cluster.requests.wallet_payloads import OutputShown, Status, VerdictShown
+from cluster.features.channels.signer.funding_gate import FundingGate
+from cluster.protocol.records.payments import StopReason
+from cluster.protocol.requests.wallet_payloads import OutputShown, Status, VerdictShown
 from policy.profile.wording import sats
 
 pytestmark = pytest.mark.slow

@@ -79,7 +79,7 @@ START = """
 import os, sys
 compiled = []
 sys.addaudithook(lambda event, given: event == "compile" and compiled.append(str(given[0])))
-import cluster.phone.browser
+import cluster.features.phone.device.browser
 count = lambda: sum("def __create_fn__" in source for source in compiled)
 print("dataclasses compiled:", count())
 print("files kept:", [path for path in ("/assent.zip", "/lib/python314.zip", "/assent/tzdata") if os.path.exists(path)])

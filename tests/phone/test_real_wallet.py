@@ -10,9 +10,9 @@ from handset.viewer import MAKE_PASSKEY, SOLO
 from worlds.btcd import MINER
 from worlds.phone_app import PhoneApp
 
-from cluster.node.owner_commands import Answer
-from cluster.requests.subject import request_number
-from cluster.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
+from cluster.protocol.requests.subject import request_number
+from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
+from cluster.signer.node.owner_commands import Answer
 
 pytestmark = pytest.mark.slow
 

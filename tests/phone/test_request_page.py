@@ -4,7 +4,7 @@ import pytest
 from worlds.spends import STRANGER
 
 from cluster.coordinator.presence import Presence
-from cluster.requests.notes import write_note
+from cluster.protocol.requests.notes import write_note
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
 
 pytestmark = pytest.mark.slow

@@ -14,10 +14,10 @@ from worlds.members import DAY_MS
 from worlds.pairings import READY
 from worlds.spends import STRANGER, payment
 
-from cluster.joining.earlier_policies import EARLIER_POLICIES
-from cluster.node.owner_commands import Answer, PolicyProposed
-from cluster.phone.upgrading import offered_upgrades
-from cluster.records.log import NO_WALLET
+from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from cluster.features.phone.device.upgrading import offered_upgrades
+from cluster.protocol.records.log import NO_WALLET
+from cluster.signer.node.owner_commands import Answer, PolicyProposed
 
 pytestmark = pytest.mark.slow
 

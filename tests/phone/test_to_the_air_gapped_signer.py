@@ -14,13 +14,13 @@ from worlds.air_gapped import DAY_MS, SafeWorld, needing
 from worlds.air_gapped_oracles import SafeOracleWorld, answers
 from worlds.pairings import raises_code
 
-from cluster.airgap import armour
-from cluster.airgap.collector import Collector
-from cluster.airgap.series import series
 from cluster.errors import PeerError, UsageError
-from cluster.phone.airgap import Carrying
-from cluster.phone.browser import round_trip_acts
-from cluster.phone.host import ROUND_TRIP, Journal
+from cluster.features.airgap.encodings import armour
+from cluster.features.airgap.encodings.collector import Collector
+from cluster.features.airgap.encodings.series import series
+from cluster.features.phone.device.airgap import Carrying
+from cluster.features.phone.device.browser import round_trip_acts
+from cluster.features.phone.device.host import ROUND_TRIP, Journal
 
 
 class Three(SafeWorld):

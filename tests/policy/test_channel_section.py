@@ -7,11 +7,15 @@ import pytest
 from profiles.shipped import shipped, texts
 
 from assent.cli.commands import run
-from cluster.judge.channel_policy import channel_policy_lines, first_channel_policy, first_channel_texts
-from cluster.judge.profiles import Profiles, Texts
-from cluster.records.log import NO_WALLET
-from cluster.requests.policy_changes import rule_of
-from cluster.settings.files import profile_of_texts
+from cluster.features.channels.signer.policy import (
+    channel_policy_lines,
+    first_channel_policy,
+    first_channel_texts,
+)
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.policy_changes import rule_of
+from cluster.signer.judge.profiles import Profiles, Texts
 from lightning.book import BOOK_TAG
 from lightning.claims import ClaimTag
 from lightning.log.tags import Tag

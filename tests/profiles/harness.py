@@ -6,8 +6,8 @@ from typing import Any
 
 from worlds.values import replace
 
-from cluster.settings.files import parse_settings
-from cluster.settings.time_zones import zone_of
+from cluster.io.settings.files import parse_settings
+from cluster.io.settings.time_zones import zone_of
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from policy.budget.clock import ClockReading

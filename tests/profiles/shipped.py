@@ -5,8 +5,8 @@ from __future__ import annotations
 from functools import cache
 from pathlib import Path
 
-from cluster.judge.profiles import Texts
-from cluster.settings.files import parse_settings, profile_of_texts
+from cluster.io.settings.files import parse_settings, profile_of_texts
+from cluster.signer.judge.profiles import Texts
 from policy.profile.profile import Profile
 from policy.reading.profile import extends
 

@@ -8,7 +8,7 @@ from worlds.homely import Home
 from worlds.spends import payment
 
 import assent
-from cluster.requests.subject import request_number
+from cluster.protocol.requests.subject import request_number
 
 POLICY = """\
 schema: 1

@@ -20,7 +20,7 @@ from worlds.waiting import eventually
 import assent
 from assent._client.tokens import TokenOrder, create_token
 from assent.demo.local_cluster import CLIENT, COORDINATOR
-from cluster.records.tokens import Scope
+from cluster.protocol.records.tokens import Scope
 
 pytestmark = pytest.mark.slow
 

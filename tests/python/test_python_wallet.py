@@ -19,7 +19,7 @@ from worlds.waiting import PATIENCE_S
 
 import assent
 from chain.source import ChainTx
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 from taproot import Network, address_to_script
 
 SECRET = "correct horse"

@@ -22,9 +22,9 @@ from assent._client.service_config import service_file
 from assent._device.monitoring import device_parties, health
 from assent._device.monitoring.catalogue import METRICS
 from assent.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
 
 pytestmark = pytest.mark.slow
 

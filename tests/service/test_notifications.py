@@ -24,10 +24,10 @@ from assent.service.delivery import channels
 from assent.service.delivery.destinations import Destination, destinations
 from assent.service.delivery.notices import event_notice
 from assent.service.delivery.posting import NotDelivered
-from cluster.messages.kinds import Kind
-from cluster.node.owner_commands import Answer
 from cluster.process.party import opened
-from cluster.records.moves import MoveRecord
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.moves import MoveRecord
+from cluster.signer.node.owner_commands import Answer
 
 ASKING = POLICY.replace("then: approve", "then: ask")
 

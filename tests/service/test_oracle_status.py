@@ -13,8 +13,8 @@ from worlds.waiting import eventually
 
 from assent.cli.oracle_status import node_lines
 from assent.demo.local_cluster import COORDINATOR
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
 

@@ -14,8 +14,8 @@ from assent.service.event_logging import EventLog
 from assent.service.events import ServiceTrouble, StatusChanged
 from assent.service.retrying import Retry
 from cluster.errors import ChainError
-from cluster.storage.files import create_private
-from cluster.walletdb.sqlite_file import SqliteFile
+from cluster.io.storage.files import create_private
+from cluster.io.walletdb.sqlite_file import SqliteFile
 
 
 def test_the_delay_doubles_up_to_its_limit(monkeypatch: pytest.MonkeyPatch) -> None:

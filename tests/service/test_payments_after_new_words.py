@@ -14,7 +14,7 @@ from assent._client.payments.batches import form_batches
 from assent._client.payments.renewing import reissue_instructions
 from assent._client.tokens import reissue_tokens, revoke_token
 from cluster.process.party import opened
-from cluster.records.payments import RenewedRecord
+from cluster.protocol.records.payments import RenewedRecord
 
 NOW = ("--wait", "0s")
 PAY = ("pay", MINER, "30_000sat", "--fee", "2sat/vB", "--key", "rent", *NOW)

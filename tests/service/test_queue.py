@@ -14,7 +14,7 @@ from assent._client.payments.accepting import accept, check_owner
 from assent._client.payments.counting import count_payments
 from assent._client.tokens import revoke_token
 from cluster.errors import Refused
-from cluster.records.payments import QueuedRecord
+from cluster.protocol.records.payments import QueuedRecord
 from taproot import Network, script_to_address
 
 ASKING = POLICY.replace("then: approve", "then: ask")

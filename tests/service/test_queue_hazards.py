@@ -27,10 +27,10 @@ from assent._client.tokens import revoke_token
 from assent.events import ignore
 from assent.phone.reports import overview
 from cluster.errors import ClusterError
-from cluster.messages.codec import encode
-from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
-from cluster.records.payments import PaymentKind, Role
-from cluster.requests.request_store import Quota
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
+from cluster.protocol.records.payments import PaymentKind, Role
+from cluster.protocol.requests.request_store import Quota
 from taproot import Network, script_to_address
 
 ASKING = POLICY.replace("then: approve", "then: ask")

@@ -26,11 +26,11 @@ from assent._device.doctor import find_problems
 from assent.cli.commands import run
 from assent.events import ignore
 from cluster.errors import ClusterError
+from cluster.io.settings.strict_yaml import SettingsError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.config import Config, write_config
 from cluster.process.control_socket import ControlServer
-from cluster.settings.strict_yaml import SettingsError
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
 from policy.profile.tree import Fields
 from tools.config_doc import SERVICE_SECTIONS
 

@@ -40,12 +40,12 @@ from assent.demo.local_cluster import CLIENT, COORDINATOR
 from assent.events import ignore
 from assent.service.driving import drive_wallet
 from assent.service.requests import OpenRequests
-from cluster.messages.codec import encode
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
+from cluster.io.walletdb.sqlite_file import SqliteFile
 from cluster.process.party import opened, unseal_seed
-from cluster.records.payments import PaymentKind
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
-from cluster.walletdb.sqlite_file import SqliteFile
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.payments import PaymentKind
 from taproot import Network, address_to_script
 
 pytestmark = pytest.mark.slow
@@ -370,7 +370,7 @@ def test_a_status_that_the_coordinator_had_queued_does_not_hide_the_signature(
     wallet: ServedWallet, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     sign_after_the_command_has_ended(wallet)
-    monkeypatch.setattr("cluster.transport.connector.RECEIVE_AT_ONCE", 1)
+    monkeypatch.setattr("cluster.io.transport.connector.RECEIVE_AT_ONCE", 1)
     monkeypatch.setattr("assent._client.payments.requesting._COLLECT_S", 60)
     with wallet.opened() as (client, synced):
         collect_signatures(client, synced)

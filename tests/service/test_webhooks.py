@@ -26,8 +26,8 @@ from assent._client.payment_state.event_log import Change, EventDeposit, EventLo
 from assent._client.service_config import parse_service_config
 from assent.service.delivery.destinations import Destination, destinations
 from assent.service.events import ServiceTrouble
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.database import WalletDb
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import WalletDb
 
 SECRET, OTHER_SECRET = ("whsec_" + base64.b64encode(byte * 32).decode() for byte in (b"a", b"b"))
 HOUR_S, DAY_S = 3600, 24 * 3600

@@ -21,10 +21,10 @@ from worlds.spends import RESCUE
 from assent.cli.commands import run
 from chain.source import NoEvidence
 from cluster.errors import StateError
-from cluster.node.owner_commands import Answer
 from cluster.process.party import UNSERVED_LOCK_TIMEOUT_S
-from cluster.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
-from cluster.wallets.charter import LeafPlan
+from cluster.protocol.requests.wallet_payloads import ConfirmDraft, DraftTransfer, Payee
+from cluster.protocol.wallets.charter import LeafPlan
+from cluster.signer.node.owner_commands import Answer
 from taproot import Network, address_to_script, script_to_address
 
 PAYEE = address_to_script(MINER, Network.REGTEST)

@@ -15,13 +15,12 @@ from simulator.simulated import Shape, Simulated
 from simulator.weather import Network
 from worlds.wire import honest
 
-from cluster.audit import Finding
-from cluster.messages.codec import encode
-from cluster.node.owner_commands import ClockConfirmed, NothingToAnswer, OwnerCommand, QuarantineEnded
-from cluster.records.clocks import RecoveredRecord
-from cluster.records.drills import DrillSigned
-from cluster.records.heads import LineageRecord, PeerDoubted, QuarantineRecord
-from cluster.records.journal import (
+from cluster.features.audit import Finding
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.drills import DrillSigned
+from cluster.protocol.records.heads import LineageRecord, PeerDoubted, QuarantineRecord
+from cluster.protocol.records.journal import (
     CopyConfirmed,
     RosterRecord,
     SignedRecord,
@@ -29,9 +28,10 @@ from cluster.records.journal import (
     WalletComplete,
     WalletRecord,
 )
-from cluster.records.log import Head, Record
-from cluster.records.table import note, read
-from cluster.wallets.wallet import Wallet, known_keys
+from cluster.protocol.records.log import Head, Record
+from cluster.protocol.records.table import note, read
+from cluster.protocol.wallets.wallet import Wallet, known_keys
+from cluster.signer.node.owner_commands import ClockConfirmed, NothingToAnswer, OwnerCommand, QuarantineEnded
 
 HEARD_MS = 11_000
 """Just over two heartbeats, after which every running node knows its peers' log heights."""

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from simulator.losses import Losses
 from simulator.rosters import changes_rosters
 
-from cluster.audit import Finding, Report
+from cluster.features.audit import Finding, Report
 
 REQUESTS = 20
 """The minimum number of requests in a run whose roster stays as it is."""

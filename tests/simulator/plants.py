@@ -12,15 +12,21 @@ from simulator.simulated import Disk, Simulated
 from worlds.values import replace
 from worlds.world import TestIdentity
 
-from cluster.judge.policy_judge import PolicyJudge
-from cluster.machine.turn import Turn
-from cluster.messages.kinds import Decision
-from cluster.node.orders import Orders
-from cluster.node.vault import Vault
-from cluster.node.verdicts import Verdicts
-from cluster.records.journal import ClosedRecord, CosigningRecord, FinalRecord, RequestRecord, SignedRecord
-from cluster.records.log import NO_WALLET
-from cluster.storage.store import Store
+from cluster.io.storage.store import Store
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.records.journal import (
+    ClosedRecord,
+    CosigningRecord,
+    FinalRecord,
+    RequestRecord,
+    SignedRecord,
+)
+from cluster.protocol.records.log import NO_WALLET
+from cluster.signer.judge.policy_judge import PolicyJudge
+from cluster.signer.node.orders import Orders
+from cluster.signer.node.vault import Vault
+from cluster.signer.node.verdicts import Verdicts
 
 NODE = "node1"
 """The node that gets a single-node bug."""

@@ -9,8 +9,8 @@ from simulator.simulated import Simulated
 from simulator.weather import Network, kinds_of
 from worlds.wire import Envelope
 
-from cluster.messages.codec import BadMessage, MessageSigner, header_of, open_message
-from cluster.messages.kinds import (
+from cluster.protocol.messages.codec import BadMessage, MessageSigner, header_of, open_message
+from cluster.protocol.messages.kinds import (
     Body,
     Final,
     Kind,

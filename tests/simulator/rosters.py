@@ -15,12 +15,12 @@ from simulator.weather import Network
 from worlds.forging import Forger
 from worlds.world import TestIdentity
 
-from cluster.members.history import id_of
-from cluster.members.statements import Edits, Member, statement_id
-from cluster.node.owner_commands import MembersAnswered, MembersProposed, NothingToAnswer, Suspend
-from cluster.records.journal import SignedRecord
-from cluster.records.members import LinkRecord, LinkSigned, Resumed, Suspended
-from cluster.records.table import read
+from cluster.protocol.members.history import id_of
+from cluster.protocol.members.statements import Edits, Member, statement_id
+from cluster.protocol.records.journal import SignedRecord
+from cluster.protocol.records.members import LinkRecord, LinkSigned, Resumed, Suspended
+from cluster.protocol.records.table import read
+from cluster.signer.node.owner_commands import MembersAnswered, MembersProposed, NothingToAnswer, Suspend
 from curve import tagged_hash
 
 FIRST_SEED = 100_001

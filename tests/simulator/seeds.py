@@ -1,7 +1,7 @@
 """Runs one seed: a cluster with requests and faults, followed by an audit of its files.
 
 The seed determines the wallet, the policies, the compromised parties, the requests and the faults. The state
-machines are the real ones, the databases are real files, and `cluster.audit` checks the result.
+machines are the real ones, the databases are real files, and `cluster.features.audit` checks the result.
 """
 
 from __future__ import annotations
@@ -31,10 +31,17 @@ from worlds.world import Crash
 
 from assent._device.audit import audit_files
 from cluster.devices.client import Client
-from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, PolicyProposed, Thaw
-from cluster.records.log import NO_WALLET
-from cluster.requests.drills import copy_digest
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.drills import copy_digest
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import (
+    Answer,
+    ClockConfirmed,
+    Freeze,
+    NothingToAnswer,
+    PolicyProposed,
+    Thaw,
+)
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

@@ -16,13 +16,19 @@ from worlds.histories import HistoryWorld
 from worlds.node_owners import NodeOwners
 from worlds.wire import Envelope
 
-from cluster.members.attempt import Attempt, Said
-from cluster.members.dealing_statements import Accused, Certified, Contributed, DealersChosen, Dealing
-from cluster.members.nodes import Exit
-from cluster.members.statements import ACKNOWLEDGEMENT, statement_id
-from cluster.messages.kinds import Kind
-from cluster.messages.members import Link
-from cluster.node.vault import Vault
+from cluster.protocol.members.attempt import Attempt, Said
+from cluster.protocol.members.dealing_statements import (
+    Accused,
+    Certified,
+    Contributed,
+    DealersChosen,
+    Dealing,
+)
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import ACKNOWLEDGEMENT, statement_id
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.members import Link
+from cluster.signer.node.vault import Vault
 from frost.reshare import accuse
 from frost.reshare.signatures import Purpose, sign
 

@@ -16,23 +16,23 @@ from worlds.world import START_MS, World
 
 from cluster.devices.client import Client
 from cluster.devices.client_views import SigningView
-from cluster.judge.judgement import Judge
-from cluster.judge.policy_judge import PolicyJudge
-from cluster.machine.step import Now, Outgoing, Step
-from cluster.messages.codec import encode
-from cluster.node.node import Node
-from cluster.node.owner_commands import PolicyProposed
-from cluster.records.journal import RosterRecord
-from cluster.records.log import NO_WALLET, Head, Record
-from cluster.records.past import RecordLog
-from cluster.records.table import note
-from cluster.settings.files import profile_of_texts
-from cluster.storage.anchor import Anchor
-from cluster.storage.archive import Archive
-from cluster.storage.store import Store
-from cluster.storage.transcript_file import TranscriptFile
-from cluster.wallets.charter import LeafPlan
-from cluster.wallets.wallet import Wallet
+from cluster.io.settings.files import profile_of_texts
+from cluster.io.storage.anchor import Anchor
+from cluster.io.storage.archive import Archive
+from cluster.io.storage.store import Store
+from cluster.io.storage.transcript_file import TranscriptFile
+from cluster.protocol.machine.step import Now, Outgoing, Step
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.journal import RosterRecord
+from cluster.protocol.records.log import NO_WALLET, Head, Record
+from cluster.protocol.records.past import RecordLog
+from cluster.protocol.records.table import note
+from cluster.protocol.wallets.charter import LeafPlan
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.judge.policy_judge import PolicyJudge
+from cluster.signer.node.node import Node
+from cluster.signer.node.owner_commands import PolicyProposed
 from curve import tagged_hash
 
 CLIENTS = ("client", "till")

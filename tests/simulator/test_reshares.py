@@ -8,8 +8,8 @@ from worlds.node_owners import NodeOwners
 from worlds.settling import Settling
 from worlds.share_checks import broken_keys
 
-from cluster.members.share_chain import ShareChain
-from cluster.node.dealing import DealingHandler
+from cluster.protocol.members.share_chain import ShareChain
+from cluster.signer.node.dealing import DealingHandler
 
 pytestmark = pytest.mark.slow
 

@@ -20,12 +20,12 @@ from simulator.ranges import Told, seeds_of, tell
 from simulator.rosters import FIRST_SEED
 from simulator.seeds import run_seed
 
-from cluster.messages.statements import Statement
-from cluster.node.member_rules import Delay
-from cluster.node.rebuilding import HoldingHandler
-from cluster.peers.heads import HeadHandler
-from cluster.peers.heartbeats import BeatHandler
-from cluster.peers.lives import TWO_LIVES, Doubt, Lives
+from cluster.protocol.messages.statements import Statement
+from cluster.signer.node.member_rules import Delay
+from cluster.signer.node.rebuilding import HoldingHandler
+from cluster.signer.peers.heads import HeadHandler
+from cluster.signer.peers.heartbeats import BeatHandler
+from cluster.signer.peers.lives import TWO_LIVES, Doubt, Lives
 
 ROOT = Path(__file__).resolve().parents[2]
 SEEDS = [seed for span in os.environ.get("ASSENT_SIM_SEEDS", "1-12").split(",") for seed in seeds_of(span)]
@@ -57,12 +57,12 @@ def test_rosters_change_safely_in_mid_run() -> None:
 @pytest.mark.parametrize(
     ("bugs", "violation"),
     [
-        ({"cluster.node.members.delay_of": lambda *_: Delay()}, "early"),
+        ({"cluster.signer.node.members.delay_of": lambda *_: Delay()}, "early"),
         (
             {
-                "cluster.members.quorum.majority": lambda _: 1,
-                "cluster.members.effective._Signers.missing_to_add": lambda *_: 0,
-                "cluster.members.effective._Signers.missing_to_remove": lambda *_: 0,
+                "cluster.protocol.members.quorum.majority": lambda _: 1,
+                "cluster.protocol.members.effective._Signers.missing_to_add": lambda *_: 0,
+                "cluster.protocol.members.effective._Signers.missing_to_remove": lambda *_: 0,
             },
             "no honest owner",
         ),

@@ -11,8 +11,8 @@ from worlds.evil import resigned
 from worlds.wire import Envelope, Hook, honest, rough
 from worlds.world import World
 
-from cluster.messages.codec import open_message
-from cluster.messages.kinds import Decision, Heartbeat, Kind, Nonces, PartialSignatures, Verdict
+from cluster.protocol.messages.codec import open_message
+from cluster.protocol.messages.kinds import Decision, Heartbeat, Kind, Nonces, PartialSignatures, Verdict
 
 KEPT_MESSAGES = 500
 """The number of messages that the eavesdropper keeps."""

@@ -12,8 +12,8 @@ from pathlib import Path
 from msgspec import Struct, inspect
 
 from assent._client.verdicts import NodeVerdict
-from cluster.messages import kinds, tails
-from cluster.records import table
+from cluster.protocol.messages import kinds, tails
+from cluster.protocol.records import table
 
 PACKAGES = ("assent", "chain", "cluster", "lightning", "policy", "taproot")
 SCHEMA = re.compile(

@@ -15,13 +15,23 @@ Table = dict[str, dict[str, list[str]]]
 
 PACKAGES = PROJECT["tool"]["hatch"]["build"]["targets"]["wheel"]["packages"]
 
+OFFERED_AS = {
+    "cluster.features.audit": "cluster.audit",
+    "cluster.io.state_store": "cluster.state_store",
+    "cluster.io.transport": "cluster.transport",
+}
+"""The packages whose names are offered through an alias."""
+
 
 def offered() -> list[str]:
     """List `__all__` of every package that has one, the methods of the API, and the names that the pages import."""
     names = []
     for file in sorted(file for package in PACKAGES for file in (ROOT / package).rglob("__init__.py")):
         module = ".".join(file.parent.relative_to(ROOT).parts)
-        names += [f"{module}:{name}" for name in getattr(import_module(module), "__all__", ())]
+        names += [
+            f"{OFFERED_AS.get(module, module)}:{name}"
+            for name in getattr(import_module(module), "__all__", ())
+        ]
     for kind in ("Wallet", "Node"):
         members = described(getattr(import_module("assent"), kind))["members"]
         names += [f"assent:{kind}.{member}" for member in members]

@@ -21,9 +21,9 @@ from assent.cli.known_wallet import known_wallet
 from assent.events import ignore
 from chain.source import ChainTx
 from cluster.errors import PeerError, Waiting
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
 
 ROWS = Path(__file__).with_name("payment_rows")
 DAY_S = 86_400

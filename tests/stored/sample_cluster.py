@@ -14,9 +14,9 @@ from worlds.spends import STRANGER
 from assent.demo.local_cluster import CLIENT, COORDINATOR, Done
 from assent.node import Node
 from cluster.errors import Refused, Waiting
-from cluster.members.statements import Edits, Member
 from cluster.process.party import unseal_seed
-from cluster.wallets.backup import read_backup
+from cluster.protocol.members.statements import Edits, Member
+from cluster.protocol.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 FRIEND = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"

@@ -11,7 +11,7 @@ from worlds.bolt_peer import BoltPeer, Step
 from worlds.channels import Chain, Cluster
 
 from cluster.devices.client_wallets import ClientWallets
-from cluster.messages.kinds import SignedMessage
+from cluster.protocol.messages.kinds import SignedMessage
 from lightning.bolt3.tx import Tx
 from lightning.dealing import Book
 from lightning.invoices import InvoiceTerms, read_payable

@@ -19,10 +19,10 @@ from worlds.bitcoin_rules import core_accepts, prevouts
 from assent.demo.local_cluster import CLIENT, COORDINATOR, NETWORK, LocalCluster
 from cluster.devices.asked import ClientRequest, requests_spending
 from cluster.devices.client_wallets import ClientWallets
-from cluster.records.log import Record
-from cluster.records.table import read
-from cluster.storage.datadir import DataDir
-from cluster.storage.reading import read_chain
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.reading import read_chain
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import read
 from curve import tagged_hash
 
 

@@ -19,7 +19,7 @@ from stored.port_lock import alone_at
 from worlds.ports import free_port
 
 from assent.demo.local_cluster import COORDINATOR, NETWORK, LocalCluster
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 ONLINE = ("home", "phone")
 DATA = ".local/share/assent"

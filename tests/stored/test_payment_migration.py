@@ -11,7 +11,7 @@ from stored.old_payments import DAY_S, OldClient
 from assent._client.payment_state.migration.rows import OLD_TABLES, parse_intention
 from assent._client.payments.wording import date_of
 from cluster.process.party import opened
-from cluster.records.payments import PaymentKind
+from cluster.protocol.records.payments import PaymentKind
 
 CONFIRMED = ("confirmed", "unreported", "bumped and mined", "rent without a row")
 ASKED = (

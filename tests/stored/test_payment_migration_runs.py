@@ -23,9 +23,9 @@ from assent._client.state import open_wallet
 from assent.cli.commands import run
 from assent.cli.known_wallet import known_wallet
 from assent.events import ignore
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
-from cluster.walletdb.sqlite_file import SqliteFile
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.io.walletdb.sqlite_file import SqliteFile
 from taproot import CHANGE, Coin, OutPoint, Payment, WalletPath, read_spend
 from taproot.build import build_psbt
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from stored.archives import releases
 
-from cluster.wallets.backup import qr_parts, read_backup
+from cluster.protocol.wallets.backup import qr_parts, read_backup
 
 
 @pytest.mark.parametrize("archive", [*releases("release-{}.tar.gz"), *releases("devices-{}.tar.gz")])

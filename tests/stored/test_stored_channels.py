@@ -8,9 +8,9 @@ from stored.channels.record import LISTENERS, PUSH_MSAT, RECEIVED_MSAT, RETURNED
 from stored.stored_channels import Reopened
 from worlds.channel_members import HOST, OTHER
 
-from cluster.channels.payments import AskInvoices, PayInvoices, Progress
-from cluster.node.channels.part import channels_of
-from cluster.node.owner_commands import Answer
+from cluster.features.channels.protocol.payments import AskInvoices, PayInvoices, Progress
+from cluster.features.channels.signer.part import channels_of
+from cluster.signer.node.owner_commands import Answer
 from lightning.invoices import read_payable
 from lightning.log.certificates import state_hash
 from lightning.values import encode

@@ -19,13 +19,13 @@ from assent._client.payments.accepting import accept
 from assent.demo.chain_server import ChainServer
 from assent.demo.regtest import RegtestChain
 from cluster.errors import AuthenticationError
-from cluster.messages.codec import decode
-from cluster.offline.pool import Pools
+from cluster.features.airgap.device.pool import Pools
+from cluster.io.storage.reading import read_chain
+from cluster.main.offline_node import premises
 from cluster.process import party as parties
-from cluster.process.offline_node import premises
-from cluster.records.offline import PoolRecord
-from cluster.storage.reading import read_chain
-from cluster.wallets.backup import read_backup
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.offline import PoolRecord
+from cluster.protocol.wallets.backup import read_backup
 
 pytestmark = pytest.mark.slow
 

@@ -9,8 +9,8 @@ from stored.archives import FILES, RELEASE, ROOT, STORED, VERSION, releases
 from stored.formats import field_lines, formats, lost_lines, schemas_in, shape_of
 from stored.old_payments import OldClient
 
-from cluster.messages.kinds import Busy, Gone, Header
-from cluster.messages.tails import Field
+from cluster.protocol.messages.kinds import Busy, Gone, Header
+from cluster.protocol.messages.tails import Field
 
 RULE = (
     f"a format differs from that of release {RELEASE}: raise the version in pyproject.toml to 0.{RELEASE + 1}.0, "

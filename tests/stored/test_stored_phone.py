@@ -13,9 +13,9 @@ from worlds.phone_owner import PhoneOwner, SocketWorld
 from assent._device.page_files import page_folder
 from assent.demo.regtest import RegtestChain
 from cluster.errors import ConfigError, WrongPassphrase
-from cluster.machine.step import Now
-from cluster.records.log import Record
-from cluster.wallets.backup import read_backup
+from cluster.protocol.machine.step import Now
+from cluster.protocol.records.log import Record
+from cluster.protocol.wallets.backup import read_backup
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 pytestmark = pytest.mark.slow

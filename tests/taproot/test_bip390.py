@@ -6,7 +6,7 @@ import pytest
 from btclib_wallet.bip32 import BIP32KeyData
 from btclib_wallet.descriptors import add_checksum
 
-from cluster.wallets.outputs import aggregate_key
+from cluster.protocol.wallets.outputs import aggregate_key
 from curve import Point, TweakContext, tagged_hash
 from taproot import ExtendedKey, Network, WalletPath, branch_scripts
 from taproot.leaves import LEAF_VERSION

@@ -14,7 +14,12 @@ import sys
 from importlib.util import MAGIC_NUMBER, cache_from_source
 from pathlib import Path
 
-GUARDED = ("cluster/node", "cluster/judge", "cluster/peers", "policy/judging", "lightning/log")
+GUARDED = (
+    "cluster/signer",
+    "cluster/features/*/signer",
+    "policy/judging",
+    "lightning/log",
+)
 """The tier `ci` reaches every line of these packages that `all` reaches."""
 
 FOLDER = "ASSENT_MEASURE"
@@ -43,7 +48,8 @@ def compile_guarded(root):
     """Write the byte code with probes for the packages under `root`. Return the `file:line` of each probe."""
     assert sys.pycache_prefix, "byte code with probes must not lie beside the source"
     lines = []
-    for file in sorted(file for package in GUARDED for file in (root / package).rglob("*.py")):
+    patterns = [package + end for package in GUARDED for end in (".py", "/**/*.py")]
+    for file in sorted(file for pattern in patterns for file in root.glob(pattern)):
         tree = _with_probes(ast.parse(file.read_bytes()), file.relative_to(root), lines)
         status, cached = file.stat(), Path(cache_from_source(file))
         header = MAGIC_NUMBER + struct.pack("<3I", 0, int(status.st_mtime), status.st_size)  # PEP 552

@@ -14,8 +14,8 @@ from assent.ui.node_seat import NodeSeat
 from assent.ui.notes import Notes
 from assent.ui.passphrase import PROOF_LIFE_S, Passphrases
 from cluster.errors import ClusterError
-from cluster.requests.subject import request_number
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.requests.subject import request_number
 
 PASSPHRASE = "correct horse"
 

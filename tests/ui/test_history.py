@@ -16,11 +16,7 @@ from assent._client.books.cells import csv_line, escape
 from assent._client.export import COLUMNS, Period
 from assent.ui.history import PAGE, History, balance_points, entries_of, export_books
 from cluster.errors import PeerError
-from cluster.requests.wallet_payloads import (
-    BooksPart,
-    GetBooks,
-    PaymentList,
-)
+from cluster.protocol.requests.wallet_payloads import BooksPart, GetBooks, PaymentList
 
 START_S, DAY_S = 1_700_000_000, 86_400
 

@@ -6,7 +6,7 @@ from ui.test_acts import Page
 from worlds.btcd import MINER
 from worlds.waiting import eventually
 
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 
 @pytest.fixture

@@ -12,10 +12,10 @@ from assent._client.payments.results import InvoiceProgress
 from assent._client.relayed.views import info_of
 from assent.phone import reports
 from chain.source import ChainTx
-from cluster.messages.codec import decode, encode
-from cluster.phone.first_device import payment_facts
-from cluster.requests.wallet_payloads import PaymentShown
-from cluster.storage.datadir import DataDir
+from cluster.features.phone.device.first_device import payment_facts
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.requests.wallet_payloads import PaymentShown
 
 
 @pytest.mark.slow

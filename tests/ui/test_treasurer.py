@@ -7,7 +7,7 @@ from worlds.world import World
 
 from assent.ui.treasurer import _Link
 from cluster.errors import PeerError
-from cluster.messages.kinds import Kind
+from cluster.protocol.messages.kinds import Kind
 
 
 @pytest.mark.parametrize(

@@ -8,24 +8,24 @@ from msgspec.structs import replace
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 
-from cluster.messages.codec import encode, seal_message, stored_message
-from cluster.messages.offline import ROUND_TRIP_MS, BundleAsk
-from cluster.node.node import Node
-from cluster.node.owner_commands import Answer, BackupShown
-from cluster.node.vault import Vault
-from cluster.offline.attend import RunOptions, process_bundle
-from cluster.offline.envelope import AnswerEnvelope, BundleEnvelope, unwrap, wrap
-from cluster.offline.errors import bundle_error
-from cluster.offline.judge import OfflineJudge
-from cluster.offline.members import follow_links
-from cluster.offline.round_trip import OfflineRun, RunContext, VerifiedBundle
-from cluster.process.loading_node import NODE_FEATURES
-from cluster.records.journal import SignedRecord
-from cluster.records.listed import MemoryLog
-from cluster.records.table import note, read
-from cluster.requests.subject import request_number
-from cluster.roster.roster import digest
-from cluster.settings.files import profile_of_texts
+from cluster.features.airgap.device.attend import RunOptions, process_bundle
+from cluster.features.airgap.device.envelope import AnswerEnvelope, BundleEnvelope, unwrap, wrap
+from cluster.features.airgap.device.errors import bundle_error
+from cluster.features.airgap.device.judge import OfflineJudge
+from cluster.features.airgap.device.members import follow_links
+from cluster.features.airgap.device.round_trip import OfflineRun, RunContext, VerifiedBundle
+from cluster.io.settings.files import profile_of_texts
+from cluster.main.loading_node import NODE_FEATURES
+from cluster.protocol.messages.codec import encode, seal_message, stored_message
+from cluster.protocol.messages.offline import ROUND_TRIP_MS, BundleAsk
+from cluster.protocol.records.journal import SignedRecord
+from cluster.protocol.records.listed import MemoryLog
+from cluster.protocol.records.table import note, read
+from cluster.protocol.requests.subject import request_number
+from cluster.protocol.roster.roster import digest
+from cluster.signer.node.node import Node
+from cluster.signer.node.owner_commands import Answer, BackupShown
+from cluster.signer.node.vault import Vault
 from curve import tagged_hash
 
 DAY_MS = 86_400_000

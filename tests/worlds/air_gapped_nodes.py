@@ -8,11 +8,11 @@ from worlds.air_gapped import Keeper, PowerCut, SafeWorld
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN, NodeWorld
 
-from cluster.members.exchange import accept, everything
-from cluster.members.nodes import Exit
-from cluster.messages.offline import Outcome
-from cluster.offline.members import answer_without_bundle
-from cluster.records.table import note
+from cluster.features.airgap.device.members import answer_without_bundle
+from cluster.protocol.members.exchange import accept, everything
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.records.table import note
 
 SPARE = "node2"
 POLICY = OPEN

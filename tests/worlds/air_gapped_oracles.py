@@ -3,12 +3,12 @@
 from worlds.air_gapped import SafeWorld, body, forged
 from worlds.oracles import DEEP, OracleWorld, chain_section, oracle_secret
 
-from cluster.messages.codec import open_inner, stored_message
-from cluster.messages.kinds import Kind
-from cluster.messages.policies import PolicyRelay
-from cluster.node.coin_oracle import CoinOracle
-from cluster.offline.envelope import BundleEnvelope, unwrap, wrap
-from cluster.oracles.bundled import answers_in, grouped
+from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
+from cluster.features.oracles.signer.coin_oracle import CoinOracle
+from cluster.protocol.messages.codec import open_inner, stored_message
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.policies import PolicyRelay
+from cluster.protocol.oracles.bundled import answers_in, grouped
 
 SIGNER = "node3"
 

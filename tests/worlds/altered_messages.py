@@ -18,13 +18,13 @@ from msgspec.structs import replace
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.codec import BadMessage, decode, encode, header_of, open_message, seal_message
-from cluster.messages.kinds import KINDS, Body, Header, HeldParts, Kind, Request, SignedMessage
-from cluster.messages.tails import named_fields
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Subject, describe
-from cluster.wallets.scheme import Signer
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import BadMessage, decode, encode, header_of, open_message, seal_message
+from cluster.protocol.messages.kinds import KINDS, Body, Header, HeldParts, Kind, Request, SignedMessage
+from cluster.protocol.messages.tails import named_fields
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import Subject, describe
+from cluster.protocol.wallets.scheme import Signer
+from cluster.protocol.wallets.wallet import Wallet
 
 BOUNDS = (0, 1, 2, 127, 128, 250, 251, 2**31 - 1, 2**53)
 """Boundary values for integers."""

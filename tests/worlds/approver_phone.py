@@ -8,12 +8,12 @@ from contextlib import contextmanager
 from worlds.phone_owner import PhoneOwner, SocketWorld
 
 from assent.demo.local_cluster import NETWORK, LocalCluster
-from cluster.messages.codec import encode
-from cluster.phone.device import DEVICE_VERSION, DeviceRecord, keep_device, sealed
+from cluster.features.phone.device.device import DEVICE_VERSION, DeviceRecord, keep_device, sealed
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened, unseal_seed
-from cluster.records.journal import RosterRecord
-from cluster.records.table import note
-from cluster.storage.datadir import DataDir
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.journal import RosterRecord
+from cluster.protocol.records.table import note
 
 SECRET = b"f" * 32
 

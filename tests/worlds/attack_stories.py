@@ -12,13 +12,13 @@ from profiles.shipped import ENTERPRISE
 from worlds.attacks import BLOCKED, FRIEND, PAYROLL, RESCUE, STRANGER, SUPPLIER, VAULT, Attack, good, payee
 from worlds.siege import BTC, DAY_MS, HOUR_MS, Siege, jumped
 
-from cluster.judge.grants import GrantBody, sign_grant
-from cluster.messages.codec import open_inner
-from cluster.messages.kinds import Kind, Nonces, OrderEntry, Request, SignedMessage, Verdict
-from cluster.node.owner_commands import ClockConfirmed, Freeze, GrantGiven
-from cluster.records.clocks import RecoveredRecord
-from cluster.records.table import note
-from cluster.requests.subject import Subject
+from cluster.protocol.messages.codec import open_inner
+from cluster.protocol.messages.kinds import Kind, Nonces, OrderEntry, Request, SignedMessage, Verdict
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.table import note
+from cluster.protocol.requests.subject import Subject
+from cluster.signer.judge.grants import GrantBody, sign_grant
+from cluster.signer.node.owner_commands import ClockConfirmed, Freeze, GrantGiven
 from taproot import Payment, WalletPath
 
 # Stories for both sets.

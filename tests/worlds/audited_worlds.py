@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from worlds.world import World
 
-from cluster.audit import ChainFile, Report, Row, Run, SpokenFile, audit
-from cluster.messages.codec import encode
-from cluster.messages.transcripts import Frame, Transcript
-from cluster.records.journal import RosterRecord
-from cluster.records.log import Head, Record, record_hash
-from cluster.records.table import note
-from cluster.settings.files import profile_of_texts
+from cluster.features.audit import ChainFile, Report, Row, Run, SpokenFile, audit
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.transcripts import Frame, Transcript
+from cluster.protocol.records.journal import RosterRecord
+from cluster.protocol.records.log import Head, Record, record_hash
+from cluster.protocol.records.table import note
 
 
 def log_of(name: str, identity: bytes, records: list[Record]) -> ChainFile:

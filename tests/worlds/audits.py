@@ -11,10 +11,10 @@ import pytest
 from worlds.world import TestIdentity
 
 from assent.cli.commands import run
-from cluster.records.log import Record
-from cluster.roster.public_part import PublicPart, write_public_part
-from cluster.storage.reading import read_chain
-from cluster.storage.store import Store
+from cluster.io.storage.reading import read_chain
+from cluster.io.storage.store import Store
+from cluster.protocol.records.log import Record
+from cluster.protocol.roster.public_part import PublicPart, write_public_part
 
 SEED = 12
 """The seed of a run with many signatures, faults and drills, and no dishonest party."""

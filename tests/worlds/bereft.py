@@ -16,17 +16,17 @@ from worlds.started import RESCUE, TREASURERS, StartedWorld
 from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.client_views import SigningView
 from cluster.devices.person import Person
-from cluster.judge.judgement import Judge
-from cluster.members.exchange import accept, assembled, everything
-from cluster.members.nodes import Exit
-from cluster.node.owner_commands import Answer, Suspend
-from cluster.offline.members import ask_about_changes, without_bundle
-from cluster.phone.vault import AskingJudge
-from cluster.records.log import Anchored
-from cluster.records.members import LinkRecord
-from cluster.records.table import note
-from cluster.requests.subject import request_number
-from cluster.settings.files import profile_of_texts
+from cluster.features.airgap.device.members import ask_about_changes, without_bundle
+from cluster.features.phone.device.vault import AskingJudge
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.members.exchange import accept, assembled, everything
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.records.log import Anchored
+from cluster.protocol.records.members import LinkRecord
+from cluster.protocol.records.table import note
+from cluster.protocol.requests.subject import request_number
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.owner_commands import Answer, Suspend
 from taproot import Coin, Network, OutPoint, Payment, WalletPath, address_to_script, build_psbt
 
 SPARE = "spare"

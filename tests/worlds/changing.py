@@ -5,17 +5,17 @@ from __future__ import annotations
 from worlds.policed import PolicedWorld
 from worlds.world import TestIdentity
 
-from cluster.machine.step import Now
-from cluster.messages.codec import MessageSigner
-from cluster.messages.hello import REVISION
-from cluster.messages.kinds import NO_ID, Kind, PolicyConsent, PolicyRelay, SignedMessage
-from cluster.messages.kinds import Body as MessageBody
-from cluster.node.own_changes import Pending
-from cluster.node.owner_commands import Answer, ClockConfirmed
-from cluster.node.peer_changes import PeerChange
-from cluster.records.journal import ComplaintRecord
-from cluster.records.log import NO_WALLET, Body
-from cluster.records.table import read
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.kinds import NO_ID, Kind, PolicyConsent, PolicyRelay, SignedMessage
+from cluster.protocol.messages.kinds import Body as MessageBody
+from cluster.protocol.records.journal import ComplaintRecord
+from cluster.protocol.records.log import NO_WALLET, Body
+from cluster.protocol.records.table import read
+from cluster.signer.node.own_changes import Pending
+from cluster.signer.node.owner_commands import Answer, ClockConfirmed
+from cluster.signer.node.peer_changes import PeerChange
 from policy.budget.elapsed import Moment
 
 HOUR_MS = 3_600_000

@@ -6,8 +6,8 @@ from functools import partial
 
 from worlds.channels import Cluster
 
-from cluster.node.channels.addresses import LinkState, Listening
-from cluster.node.channels.part import channels_of
+from cluster.features.channels.signer.addresses import LinkState, Listening
+from cluster.features.channels.signer.part import channels_of
 
 
 class Addressed(Cluster):

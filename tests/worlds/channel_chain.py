@@ -15,17 +15,17 @@ from worlds.nested import share_key
 
 from chain.blocks import stripped_transaction
 from chain.source import Tip
-from cluster.channels.claims import ClaimLeader
-from cluster.channels.orders import AskClaimNonces, Orders, Publish, ShowPreimage, SignClaim
-from cluster.channels.reports import Replies
-from cluster.machine.step import Now
-from cluster.machine.turn import Turn
-from cluster.node.channels import membership
-from cluster.node.channels.batches import answer_batch
-from cluster.node.channels.claiming import Claiming
-from cluster.node.channels.secrets import ChannelSecrets
-from cluster.process.channel_scan import ChannelScan
-from cluster.records.log import Head
+from cluster.features.channels.process.scan import ChannelScan
+from cluster.features.channels.protocol.claims import ClaimLeader
+from cluster.features.channels.protocol.orders import AskClaimNonces, Orders, Publish, ShowPreimage, SignClaim
+from cluster.features.channels.protocol.reports import Replies
+from cluster.features.channels.signer import membership
+from cluster.features.channels.signer.batches import answer_batch
+from cluster.features.channels.signer.claiming import Claiming
+from cluster.features.channels.signer.secrets import ChannelSecrets
+from cluster.protocol.machine.step import Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.records.log import Head
 from curve import (
     KeyAggregate,
     MusigSession,

@@ -14,17 +14,25 @@ from worlds.nested import fresh
 from worlds.nodes import NodeWorld
 from worlds.policed import FRIENDS
 
-from cluster.channels.group import group_of
-from cluster.channels.handover import AskHandover
-from cluster.channels.orders import NOT_READY, AskExit, CatchUp, Done, Orders, Propose, Refused
-from cluster.channels.requests import CloseChannel, Request
-from cluster.judge.profiles import Texts
-from cluster.members.nodes import Exit
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.kinds import Kind
-from cluster.node.channels.part import channels_of
-from cluster.node.channels.secrets import ChannelSecrets
-from cluster.records.table import note
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.handover import AskHandover
+from cluster.features.channels.protocol.orders import (
+    NOT_READY,
+    AskExit,
+    CatchUp,
+    Done,
+    Orders,
+    Propose,
+    Refused,
+)
+from cluster.features.channels.protocol.requests import CloseChannel, Request
+from cluster.features.channels.signer.part import channels_of
+from cluster.features.channels.signer.secrets import ChannelSecrets
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.table import note
+from cluster.signer.judge.profiles import Texts
 from curve import SecretScalar
 from frost.locks import unlock
 from lightning.book import Purpose

@@ -30,17 +30,17 @@ from assent._client.state import KnownWallet, open_wallet
 from assent.cli.commands import run
 from assent.events import ignore
 from assent.service.channels import ChannelWorker
-from cluster.channels.payments import News
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.codec import encode, seal_message
-from cluster.messages.kinds import Kind
+from cluster.features.channels.protocol.payments import News
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport.connector import LinkState
+from cluster.io.transport.links import Arrived
 from cluster.process.party import Party, opened, public_file
-from cluster.records.journal import RosterRecord
-from cluster.records.payments import Origin, PaymentKind
-from cluster.roster.public_part import read_public_part, write_public_part
-from cluster.storage.datadir import DataDir
-from cluster.transport.connector import LinkState
-from cluster.transport.links import Arrived
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import encode, seal_message
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.journal import RosterRecord
+from cluster.protocol.records.payments import Origin, PaymentKind
+from cluster.protocol.roster.public_part import read_public_part, write_public_part
 from lightning import values
 from taproot import Network
 

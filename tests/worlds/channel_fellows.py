@@ -4,11 +4,11 @@ from worlds.channel_members import HOST
 from worlds.channels import Cluster
 from worlds.nested import fresh
 
-from cluster.channels.orders import CatchUp, Orders, Propose
-from cluster.channels.payments import PayInvoices
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.codec import open_message
-from cluster.messages.kinds import Kind
+from cluster.features.channels.protocol.orders import CatchUp, Orders, Propose
+from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import open_message
+from cluster.protocol.messages.kinds import Kind
 from lightning.htlc_deadlines import live_htlcs
 from lightning.values import decode, encode
 

@@ -9,23 +9,23 @@ from worlds.nested import fresh
 from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER
 
-from cluster.channels import orders
-from cluster.channels.group import group_of
-from cluster.channels.reports import Replies
-from cluster.channels.requests import CloseChannel, OpenChannel, Request
-from cluster.judge.chain_report import ChainReport, WalletOnChain
-from cluster.judge.profiles import Texts
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.codec import MessageSigner
-from cluster.messages.kinds import NO_ID, Decision, Kind, OrderEntry
-from cluster.messages.kinds import Request as Spending
-from cluster.node.channels.part import channels_of
-from cluster.node.owner_commands import Answer
-from cluster.records.log import Anchored
-from cluster.records.table import note
-from cluster.requests.subject import Signed, describe
-from cluster.wallets.channel_wallet import spec_for_channels
-from cluster.wallets.scheme import Signer
+from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.reports import Replies
+from cluster.features.channels.protocol.requests import CloseChannel, OpenChannel, Request
+from cluster.features.channels.signer.part import channels_of
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.messages.kinds import NO_ID, Decision, Kind, OrderEntry
+from cluster.protocol.messages.kinds import Request as Spending
+from cluster.protocol.records.log import Anchored
+from cluster.protocol.records.table import note
+from cluster.protocol.requests.subject import Signed, describe
+from cluster.protocol.wallets.channel_wallet import spec_for_channels
+from cluster.protocol.wallets.scheme import Signer
+from cluster.signer.judge.chain_report import ChainReport, WalletOnChain
+from cluster.signer.judge.profiles import Texts
+from cluster.signer.node.owner_commands import Answer
 from curve import Point
 from frost.nested import sum_nonces
 from lightning.bolt3 import funding_script

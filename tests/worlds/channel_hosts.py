@@ -12,22 +12,22 @@ from worlds.nested import fresh
 from assent._device.recover.coordinator import coordinator_records
 from cluster.admin.channel_requests import ApproveHost
 from cluster.admin.node_facts import backup_file_of
-from cluster.channels.host_requests import AskHost, NameHost
-from cluster.channels.hosts import HostChange
-from cluster.channels.orders import Orders
-from cluster.channels.requests import Request
-from cluster.coordinator.hosting import host_of
-from cluster.host import ports
-from cluster.host.troubles import Trouble
-from cluster.members.copies import history_of, open_backup
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.codec import encode as encode_roster
-from cluster.messages.kinds import Kind
-from cluster.node.channels.backups import notes_record, restored_notes
-from cluster.node.recovering import recovery_records
-from cluster.records.log import Anchored
-from cluster.records.table import note
-from cluster.wallets.backup_channels import channels_in
+from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.host import ports
+from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.host_requests import AskHost, NameHost
+from cluster.features.channels.protocol.hosts import HostChange
+from cluster.features.channels.protocol.orders import Orders
+from cluster.features.channels.protocol.requests import Request
+from cluster.features.channels.signer.backups import notes_record, restored_notes
+from cluster.protocol.members.copies import history_of, open_backup
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import encode as encode_roster
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.log import Anchored
+from cluster.protocol.records.table import note
+from cluster.protocol.wallets.backup_channels import channels_in
+from cluster.signer.node.recovering import recovery_records
 from curve import SecretScalar, tagged_hash
 from lightning.node_key import NodeKey
 from lightning.values import encode

@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
-from cluster.records.log import Anchored
-from cluster.wallets.channel_wallet import spec_for_channels
+from cluster.protocol.records.log import Anchored
+from cluster.protocol.wallets.channel_wallet import spec_for_channels
 
 
 def equip(world, *names):

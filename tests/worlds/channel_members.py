@@ -11,22 +11,22 @@ from worlds.channel_log import PEER_SCRIPT, checked
 from worlds.nested import fresh
 from worlds.policed import FRIENDS, PolicedWorld
 
-from cluster.channels import orders
-from cluster.channels.orders import Orders, Place, Refused
-from cluster.channels.reports import Replies
-from cluster.channels.requests import CloseChannel, Request
-from cluster.judge.chain_report import ChainReport
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.codec import MessageSigner, open_message
-from cluster.messages.hello import REVISION
-from cluster.messages.kinds import PROTOCOL_VERSION, Hello, Kind
-from cluster.node.channels.part import channels_of
-from cluster.node.node import Node
-from cluster.peers.heads import OBJECTION_MS
+from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol.orders import Orders, Place, Refused
+from cluster.features.channels.protocol.reports import Replies
+from cluster.features.channels.protocol.requests import CloseChannel, Request
+from cluster.features.channels.signer.part import channels_of
 from cluster.process.committing import anchor_updater
-from cluster.records.log import Anchored, Head
-from cluster.wallets.channel_wallet import spec_for_channels
-from cluster.wallets.scheme_table import SCHEMES
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import MessageSigner, open_message
+from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.kinds import PROTOCOL_VERSION, Hello, Kind
+from cluster.protocol.records.log import Anchored, Head
+from cluster.protocol.wallets.channel_wallet import spec_for_channels
+from cluster.protocol.wallets.scheme_table import SCHEMES
+from cluster.signer.judge.chain_report import ChainReport
+from cluster.signer.node.node import Node
+from cluster.signer.peers.heads import OBJECTION_MS
 from frost.nested import sum_nonces
 from lightning.log import mutual, sessions
 from lightning.log.state import State

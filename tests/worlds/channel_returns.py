@@ -6,8 +6,8 @@ import pytest
 from worlds.channel_log import HEAD
 from worlds.channel_members import World
 
-from cluster.channels import orders
-from cluster.node.owner_commands import ClockConfirmed, QuarantineEnded
+from cluster.features.channels.protocol import orders
+from cluster.signer.node.owner_commands import ClockConfirmed, QuarantineEnded
 from frost.locks import opening
 from lightning.book import Lock, Purpose
 from lightning.log import sessions

@@ -5,7 +5,7 @@ from functools import cache
 from nacl.signing import SigningKey
 from worlds.nested import Peer, fresh, number, scalar, share_key
 
-from cluster.node.channels.secrets import ChannelSecrets
+from cluster.features.channels.signer.secrets import ChannelSecrets
 from frost.locks import lock_point, make_lock
 from frost.nested import FundingKey, NestedSession, sum_nonces
 from lightning.book import MIN_BITS, Lock, Purpose, lock_label

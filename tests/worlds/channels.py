@@ -14,12 +14,23 @@ from worlds.nested import fresh
 from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
-from cluster.channels.group import group_of
-from cluster.channels.host_requests import HostAnswer
-from cluster.channels.orders import NOT_READY, Orders, Refused
-from cluster.channels.payments import MAX_BATCH, AddInvoices, NewInvoice, News, PayInvoices, PaymentRequest
-from cluster.channels.reports import Replies
-from cluster.channels.requests import (
+from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.host import ports
+from cluster.features.channels.host.records import Proposed, Stored
+from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.host_requests import HostAnswer
+from cluster.features.channels.protocol.orders import NOT_READY, Orders, Refused
+from cluster.features.channels.protocol.payments import (
+    MAX_BATCH,
+    AddInvoices,
+    NewInvoice,
+    News,
+    PayInvoices,
+    PaymentRequest,
+)
+from cluster.features.channels.protocol.reports import Replies
+from cluster.features.channels.protocol.requests import (
     BookPiece,
     CloseChannel,
     FundChannel,
@@ -29,20 +40,16 @@ from cluster.channels.requests import (
     Request,
     Status,
 )
-from cluster.coordinator.hosting import host_of
-from cluster.host import ports
-from cluster.host.records import Proposed, Stored
-from cluster.host.troubles import Trouble
-from cluster.judge.chain_report import ChainReport, WalletOnChain
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.codec import open_message, seal_message
-from cluster.messages.kinds import NO_ID, Kind
-from cluster.messages.kinds import Request as Spending
-from cluster.node.channels.part import channels_of
-from cluster.records.channels import ChannelHostRecord
-from cluster.records.table import read
-from cluster.requests.payment_orders import PaymentOrder, write_order
-from cluster.requests.subject import describe
+from cluster.features.channels.signer.part import channels_of
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import open_message, seal_message
+from cluster.protocol.messages.kinds import NO_ID, Kind
+from cluster.protocol.messages.kinds import Request as Spending
+from cluster.protocol.records.channels import ChannelHostRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
+from cluster.protocol.requests.subject import describe
+from cluster.signer.judge.chain_report import ChainReport, WalletOnChain
 from curve import SecretScalar, schnorr_verify
 from lightning.bolt3 import funding_script
 from lightning.bolt3.tx import Input, Output, Tx

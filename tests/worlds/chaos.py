@@ -13,11 +13,19 @@ from worlds.wire import Envelope
 from worlds.world import Crash, ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.machine.step import Now
-from cluster.messages.kinds import Decision, Kind, NonceRequest, Order, OrderEntry, Propose, SignedMessage
-from cluster.node.owner_commands import Answer, NothingToAnswer
-from cluster.requests.subject import Subject
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.kinds import (
+    Decision,
+    Kind,
+    NonceRequest,
+    Order,
+    OrderEntry,
+    Propose,
+    SignedMessage,
+)
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer, NothingToAnswer
 
 NODES = ("node0", "node1", "node2")
 EVERYBODY = (*NODES, "coord")

@@ -7,8 +7,8 @@ from worlds.spends import STRANGER, payment
 
 from cluster.devices.client import REQUEST_LIFE_MS
 from cluster.devices.client_views import SigningView
-from cluster.messages.kinds import Decision
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.wallets.wallet import Wallet
 
 DAY_MS = 86_400_000
 PEOPLE = {

@@ -4,8 +4,8 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import ControlServer, Reply
-from cluster.storage.datadir import DataDir
 
 
 @contextmanager

@@ -11,7 +11,7 @@ from cluster.admin.node_handler import NodeHandler
 from cluster.admin.proofs import proof_of
 from cluster.admin.requests import GetChallenge
 from cluster.errors import ClusterError
-from cluster.messages.codec import encode
+from cluster.protocol.messages.codec import encode
 
 
 def call(world, name, request, *, as_owner=False, **more):

@@ -8,8 +8,8 @@ from worlds.world import World
 
 from cluster.devices.client import Client
 from cluster.devices.client_views import SigningView
-from cluster.messages.kinds import Cosigned
-from cluster.wallets.charter import LeafPlan
+from cluster.protocol.messages.kinds import Cosigned
+from cluster.protocol.wallets.charter import LeafPlan
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

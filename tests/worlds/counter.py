@@ -18,9 +18,9 @@ from assent._client.session import ClientSession
 from assent.events import ignore
 from assent.phone.wallet_service import PhoneWalletService
 from cluster.errors import ClusterError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.requests.phone_requests import PhoneRequest, Result, read_result, write_phone_request
-from cluster.storage.datadir import DataDir
+from cluster.protocol.requests.phone_requests import PhoneRequest, Result, read_result, write_phone_request
 
 
 class Counter:

@@ -8,12 +8,12 @@ from worlds.air_gapped import DAY_MS, SafeWorld
 from worlds.pairings import READY
 from worlds.spends import STRANGER
 
-from cluster.joining.set_ups import node_policies
-from cluster.machine.step import Now
-from cluster.node.owner_commands import Answer
-from cluster.phone.vault import AskingJudge
-from cluster.requests.subject import request_number
-from cluster.settings.files import profile_of_texts
+from cluster.features.pairing.protocol.set_ups import node_policies
+from cluster.features.phone.device.vault import AskingJudge
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.machine.step import Now
+from cluster.protocol.requests.subject import request_number
+from cluster.signer.node.owner_commands import Answer
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 ANN, BOB, SPARE = "node0", "node1", "node2"

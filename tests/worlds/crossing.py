@@ -9,11 +9,11 @@ from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope
 
 from cluster.devices.client_views import SigningView
-from cluster.members.nodes import Exit
-from cluster.members.statements import NodeEdits
-from cluster.messages.kinds import Kind
-from cluster.records.journal import ComplaintRecord, SignedRecord
-from cluster.records.table import read
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import NodeEdits
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.journal import ComplaintRecord, SignedRecord
+from cluster.protocol.records.table import read
 
 LIFE_MS = 7 * 86_400_000
 DELAY_MS = 49 * 3_600_000

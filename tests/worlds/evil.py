@@ -9,9 +9,9 @@ from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import START_MS, World
 
-from cluster.machine.step import Outgoing
-from cluster.messages.codec import Message, MessageSigner, encode, open_message, seal_message
-from cluster.messages.kinds import (
+from cluster.protocol.machine.step import Outgoing
+from cluster.protocol.messages.codec import Message, MessageSigner, encode, open_message, seal_message
+from cluster.protocol.messages.kinds import (
     NO_ID,
     Body,
     KeygenPropose,
@@ -22,11 +22,11 @@ from cluster.messages.kinds import (
     Propose,
     SignedMessage,
 )
-from cluster.node.owner_commands import Answer
-from cluster.records.journal import SignedRecord
-from cluster.records.table import read
-from cluster.roster.roster import digest
-from cluster.wallets.charter import Charter
+from cluster.protocol.records.journal import SignedRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.charter import Charter
+from cluster.signer.node.owner_commands import Answer
 
 HELD = {Kind.HELD_LIST, Kind.HELD_WORD, Kind.HELD_PARTS}
 UNASKED = {Kind.HELLO, Kind.CLOCK_ASK, Kind.HEARTBEAT, Kind.HEAD_ASK, *HELD}

@@ -24,9 +24,9 @@ from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.messages.codec import SIGNATURE_DOMAIN
-from cluster.messages.kinds import Decision
-from cluster.requests.subject import Subject
+from cluster.protocol.messages.codec import SIGNATURE_DOMAIN
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.requests.subject import Subject
 
 KEPT = 3_000
 """The number of recent messages that the attacker keeps."""

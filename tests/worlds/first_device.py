@@ -6,8 +6,8 @@ import time
 
 from msgspec.structs import replace
 
-from cluster.requests import wallet_payloads as new
-from cluster.requests.phone_requests import read_phone_request, write_result
+from cluster.protocol.requests import wallet_payloads as new
+from cluster.protocol.requests.phone_requests import read_phone_request, write_result
 
 PAYMENT = new.PaymentShown(
     id="ab" * 16, key=None, kind="pay", status="awaiting_approval", reason=None, explanation="", final=False,

@@ -9,13 +9,13 @@ from worlds.oracles import DEEP, chain_section, oracle_key, oracle_secret
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER
 
-from cluster.coordinator.oracles import router_of
-from cluster.messages.oracles import AttestationsAnswer
-from cluster.node.oracles.part import oracles_of
-from cluster.oracles.attestations import Attestation, attest, hash256
-from cluster.process.node_watches import FollowWhenAsked
-from cluster.process.prover import Prover
-from cluster.storage.datadir import DataDir
+from cluster.features.oracles.coordinator import router_of
+from cluster.features.oracles.process.prover import Prover
+from cluster.features.oracles.signer.part import oracles_of
+from cluster.io.storage.datadir import DataDir
+from cluster.main.node_watches import FollowWhenAsked
+from cluster.protocol.messages.oracles import AttestationsAnswer
+from cluster.protocol.oracles.attestations import Attestation, attest, hash256
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 ASKER = "node1"

@@ -5,8 +5,8 @@ from __future__ import annotations
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.members.epoch import Epoch
-from cluster.members.statements import (
+from cluster.protocol.members.epoch import Epoch
+from cluster.protocol.members.statements import (
     ACKNOWLEDGEMENT,
     LINK,
     Answer,
@@ -17,9 +17,9 @@ from cluster.members.statements import (
     proposal_of,
     statement_id,
 )
-from cluster.messages.codec import MessageSigner
-from cluster.messages.kinds import Kind
-from cluster.messages.members import Link, Members, NodeSignature, Statement
+from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.members import Link, Members, NodeSignature, Statement
 
 
 class Forger:

@@ -11,18 +11,18 @@ from worlds.nodes import OPEN, NodeWorld
 from worlds.wire import Envelope, Hook, honest
 from worlds.world import START_MS, Crash
 
-from cluster.machine.step import Step
-from cluster.members.board import RECORD_KINDS, Board
-from cluster.members.share_chain import ShareChain
-from cluster.messages.codec import encode
-from cluster.node.node import Node
-from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import ComplaintRecord, RosterRecord
-from cluster.records.log import Anchored, Record
-from cluster.records.members import NodeJoined
-from cluster.records.table import note, read
-from cluster.wallets.origin import origin_of
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Step
+from cluster.protocol.members.board import RECORD_KINDS, Board
+from cluster.protocol.members.share_chain import ShareChain
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.journal import ComplaintRecord, RosterRecord
+from cluster.protocol.records.log import Anchored, Record
+from cluster.protocol.records.members import NodeJoined
+from cluster.protocol.records.table import note, read
+from cluster.protocol.wallets.origin import origin_of
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.node import Node
 from frost import KeyShare
 
 DELAY_MS = 2_000

@@ -17,21 +17,21 @@ from worlds.policed import PolicedWorld
 from assent.cli.commands import run
 from cluster.admin.node_handler import NodeHandler
 from cluster.admin.sessions import Sessions
-from cluster.keys.seed import Keys, Secrets
-from cluster.machine.step import Now
-from cluster.messages.codec import encode
-from cluster.node.vault import Vault
+from cluster.io.storage.datadir import DataDir
+from cluster.main.serving_node import _evidence_of_node
 from cluster.process.control_socket import ControlServer
 from cluster.process.party import opened, unseal_seed
-from cluster.process.serving_node import _evidence_of_node
 from cluster.process.shells import is_shell_running
-from cluster.records.journal import RosterRecord, WalletRecord
-from cluster.records.log import Record
-from cluster.records.table import note, read
-from cluster.roster.public_part import entry_of
-from cluster.roster.roster import ClientEntry, NodeEntry, Roster
-from cluster.storage.datadir import DataDir
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.keys.seed import Keys, Secrets
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.journal import RosterRecord, WalletRecord
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import note, read
+from cluster.protocol.roster.public_part import entry_of
+from cluster.protocol.roster.roster import ClientEntry, NodeEntry, Roster
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.vault import Vault
 
 PASS = ("--passphrase-file", "pass")
 AT_NODE = ("--datadir", "node0")

@@ -23,10 +23,10 @@ from assent._client.service_config import HttpConfig, service_file
 from assent._client.tokens import TokenOrder, create_token, revoke_token
 from assent.events import Event
 from assent.http.server import serving_http
-from cluster.keys.seed import Keys
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened, unseal_seed
-from cluster.records.tokens import Scope
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.records.tokens import Scope
 
 
 @dataclass

@@ -7,10 +7,10 @@ from worlds.world import ScriptedJudge, World
 from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.jobs import JobTrace
 from cluster.devices.client_views import SigningView
-from cluster.messages.kinds import Decision
-from cluster.records.journal import ComplaintRecord
-from cluster.records.table import read
-from cluster.requests.subject import Signed
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.records.journal import ComplaintRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.subject import Signed
 
 
 def lose(world: World, name: str = "coord") -> None:

@@ -22,13 +22,13 @@ from worlds.wire import Envelope, honest
 
 from cluster.devices.client import Client
 from cluster.devices.client_views import SigningView
-from cluster.messages.codec import open_inner
-from cluster.messages.kinds import Cosigned, Kind
-from cluster.node.owner_commands import Freeze, NothingToAnswer, Thaw
-from cluster.records.journal import RequestRecord
-from cluster.records.table import read
-from cluster.requests.drills import copy_digest
-from cluster.requests.subject import Subject, parse_request
+from cluster.protocol.messages.codec import open_inner
+from cluster.protocol.messages.kinds import Cosigned, Kind
+from cluster.protocol.records.journal import RequestRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.drills import copy_digest
+from cluster.protocol.requests.subject import Subject, parse_request
+from cluster.signer.node.owner_commands import Freeze, NothingToAnswer, Thaw
 
 MAX_FEE_SATS = 5_000
 """The fee limit of `FRIENDS`."""

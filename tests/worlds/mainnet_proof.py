@@ -17,17 +17,17 @@ from chain import headers
 from chain.blocks import transactions
 from chain.headed import HeaderBackend
 from chain.source import SILENT
-from cluster.machine.step import Now
-from cluster.messages.blocks import HeadersAnswer, HeadersQuery, ProofsAnswer, ProofsQuery
-from cluster.messages.codec import MessageSigner, clear_signature_cache, open_message
-from cluster.messages.kinds import Kind
-from cluster.messages.oracles import AttestationsAnswer, AttestationsQuery
-from cluster.node.oracles.claims import Claims
-from cluster.node.oracles.proven_coins import ProvenCoin, ProvenCoins
-from cluster.oracles.attestations import hash256
-from cluster.process.attester import Attester
-from cluster.process.block_sync import BlockSync
-from cluster.process.prover import Prover
+from cluster.features.oracles.process.attester import Attester
+from cluster.features.oracles.process.block_sync import BlockSync
+from cluster.features.oracles.process.prover import Prover
+from cluster.features.oracles.signer.claims import Claims
+from cluster.features.oracles.signer.proven_coins import ProvenCoin, ProvenCoins
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.blocks import HeadersAnswer, HeadersQuery, ProofsAnswer, ProofsQuery
+from cluster.protocol.messages.codec import MessageSigner, clear_signature_cache, open_message
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.oracles import AttestationsAnswer, AttestationsQuery
+from cluster.protocol.oracles.attestations import hash256
 from curve import SecretScalar
 from policy.profile.oracles import Oracle, OracleRule
 from taproot import Network, OutPoint, PublicWallet

@@ -5,12 +5,12 @@ from __future__ import annotations
 from worlds.policed import PolicedWorld
 from worlds.world import Seat, TestIdentity
 
-from cluster.members.board import Board
-from cluster.members.exchange import accept, everything
-from cluster.members.statements import Edits, Member
-from cluster.node.node import Node
-from cluster.node.owner_commands import MembersAnswered, MembersProposed, Suspend
-from cluster.records.table import note
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.exchange import accept, everything
+from cluster.protocol.members.statements import Edits, Member
+from cluster.protocol.records.table import note
+from cluster.signer.node.node import Node
+from cluster.signer.node.owner_commands import MembersAnswered, MembersProposed, Suspend
 from curve import tagged_hash
 
 HOUR_MS = 3_600_000

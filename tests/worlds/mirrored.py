@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
-from cluster.keys.seed import Seed
-from cluster.records.log import Head, Record
-from cluster.state_store import ANY_VERSION, KeyValue, KeyVersion, StateStore, list_all
-from cluster.state_store.mark import Mark
-from cluster.state_store.reading import look
-from cluster.state_store.sealing import Sealer
-from cluster.state_store.writing import Writer
+from cluster.io.state_store import ANY_VERSION, KeyValue, KeyVersion, StateStore, list_all
+from cluster.io.state_store.mark import Mark
+from cluster.io.state_store.reading import look
+from cluster.io.state_store.sealing import Sealer
+from cluster.io.state_store.writing import Writer
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.records.log import Head, Record
 
 CLUSTER = b"c" * 32
 WALLET = b"w" * 32

@@ -10,8 +10,8 @@ from worlds.values import replace
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.codec import open_message, seal_message
-from cluster.messages.kinds import NO_ID, Body, Gone, Kind, Nonces, PartialSignatures, Withdraw
+from cluster.protocol.messages.codec import open_message, seal_message
+from cluster.protocol.messages.kinds import NO_ID, Body, Gone, Kind, Nonces, PartialSignatures, Withdraw
 from curve import SecretScalar, tagged_hash
 
 SESSION_MS = 8_000

@@ -19,18 +19,18 @@ from assent.cli.commands import run
 from cluster.admin.node_facts import backup_file_of
 from cluster.devices.client import Client
 from cluster.devices.client_wallets import ClientWallets
-from cluster.joining.plan import client_name
-from cluster.keys.seed import ConnectionKeys
-from cluster.machine.step import Step
-from cluster.members.copies import open_backup
-from cluster.messages.codec import encode
-from cluster.node.owner_commands import Answer, BackupShown
+from cluster.features.pairing.protocol.plan import client_name
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import Party, opened, unseal_seed
-from cluster.records.journal import RosterRecord
-from cluster.requests.subject import request_number
-from cluster.roster.public_part import PublicPart
-from cluster.storage.datadir import DataDir
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.machine.step import Step
+from cluster.protocol.members.copies import open_backup
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.journal import RosterRecord
+from cluster.protocol.requests.subject import request_number
+from cluster.protocol.roster.public_part import PublicPart
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer, BackupShown
 from taproot import WalletPath
 
 

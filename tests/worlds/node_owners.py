@@ -13,12 +13,12 @@ from worlds.histories import HistoryWorld
 from worlds.spends import payment
 
 from cluster.devices.client_views import SigningView
-from cluster.members.board import Board
-from cluster.members.nodes import Exit
-from cluster.members.statements import Answer
-from cluster.members.targets import Target
-from cluster.node.dealing import Hold
-from cluster.node.owner_commands import (
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import Answer
+from cluster.protocol.members.targets import Target
+from cluster.signer.node.dealing import Hold
+from cluster.signer.node.owner_commands import (
     ClockConfirmed,
     MembersAnswered,
     MembersProposed,

@@ -6,15 +6,15 @@ from worlds.members import DAY_MS, MemberWorld
 from worlds.spends import STRANGER, payment
 from worlds.world import Seat, TestIdentity
 
-from cluster.members.node_edits import node_edits
-from cluster.members.nodes import Exit
-from cluster.members.share_chain import ShareChain
-from cluster.members.statements import NO_EDITS, Edits, NewNode, NodeEdits
-from cluster.records.members import NodeJoined, ProposalAnswered
-from cluster.records.table import note, read
-from cluster.roster.roster import NodeEntry
-from cluster.wallets.origin import origin_of
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.members.node_edits import node_edits
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.share_chain import ShareChain
+from cluster.protocol.members.statements import NO_EDITS, Edits, NewNode, NodeEdits
+from cluster.protocol.records.members import NodeJoined, ProposalAnswered
+from cluster.protocol.records.table import note, read
+from cluster.protocol.roster.roster import NodeEntry
+from cluster.protocol.wallets.origin import origin_of
+from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 
 OPEN = """\

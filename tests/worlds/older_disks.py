@@ -9,13 +9,13 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.codec import MessageSigner
-from cluster.messages.kinds import HeadAsk, HeadRelay, HeadReply, Kind, SignedMessage
-from cluster.records.heads import QuarantineRecord
-from cluster.records.journal import SignedRecord
-from cluster.records.log import Anchored, Head, Record
-from cluster.records.table import read
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.messages.kinds import HeadAsk, HeadRelay, HeadReply, Kind, SignedMessage
+from cluster.protocol.records.heads import QuarantineRecord
+from cluster.protocol.records.journal import SignedRecord
+from cluster.protocol.records.log import Anchored, Head, Record
+from cluster.protocol.records.table import read
+from cluster.protocol.wallets.wallet import Wallet
 
 MINUTE_MS = 60_000
 NO_ANCHOR = Anchored()

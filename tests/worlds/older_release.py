@@ -6,8 +6,8 @@ from msgspec.structs import replace
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.codec import seal_message, stored_message
-from cluster.messages.kinds import Kind, SignedMessage
+from cluster.protocol.messages.codec import seal_message, stored_message
+from cluster.protocol.messages.kinds import Kind, SignedMessage
 
 
 def run_older(world: World, *names: str, revision: int = 7) -> None:

@@ -11,9 +11,9 @@ from nacl.pwhash import argon2id
 from worlds import shared
 from worlds.world import TestIdentity
 
-from cluster.messages import codec
+from cluster.io.settings.files import profile_of_texts
 from cluster.process import ownership
-from cluster.settings.files import profile_of_texts
+from cluster.protocol.messages import codec
 from curve import bip32_tweak, schnorr_verify
 from taproot import Leaf, WalletKey, WalletPath, descriptors
 from taproot.wallet import Child, _Derived
@@ -72,7 +72,7 @@ def signatures(patch: pytest.MonkeyPatch) -> None:
     patch.setattr(codec, "crypto_sign_open", verifying)
     checked = lru_cache(4_096)(schnorr_verify)
     for module in (
-        "cluster.wallets.wallet",
+        "cluster.protocol.wallets.wallet",
         "frost.certeq",
         "frost.session",
         "musig2.session",
@@ -89,7 +89,7 @@ def texts(patch: pytest.MonkeyPatch) -> None:
 
 def commands(patch: pytest.MonkeyPatch) -> None:
     """Cache Argon2 results and the scan of installed packages for in-process commands."""
-    for module in ("cluster.roster.roster", "cluster.keys.sealed"):
+    for module in ("cluster.protocol.roster.roster", "cluster.protocol.keys.sealed"):
         patch.setattr(f"{module}.argon2id", SimpleNamespace(kdf=lru_cache(256)(argon2id.kdf)))
     look = ownership._claimed_by_another
     by_path = cache(lambda _: look())

@@ -15,18 +15,18 @@ from worlds.oracles import chain_section, oracle_key
 
 from bench.blocks import Transaction
 from chain.headers import Headers
-from cluster.channels.chain import ChainOffer
-from cluster.coordinator.oracles import router_of
-from cluster.judge.channel_policy import first_channel_texts
-from cluster.judge.profiles import Texts
-from cluster.node.channels.part import channels_of
-from cluster.node.oracles.part import oracles_of
-from cluster.process.fellow_chain import FellowChain
-from cluster.process.fellow_prover import FellowProver
-from cluster.process.node_watches import FollowWhenAsked
-from cluster.process.prover import Prover
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import create_private
+from cluster.features.channels.process.fellow_chain import FellowChain
+from cluster.features.channels.process.fellow_prover import FellowProver
+from cluster.features.channels.protocol.chain import ChainOffer
+from cluster.features.channels.signer.part import channels_of
+from cluster.features.channels.signer.policy import first_channel_texts
+from cluster.features.oracles.coordinator import router_of
+from cluster.features.oracles.process.prover import Prover
+from cluster.features.oracles.signer.part import oracles_of
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import create_private
+from cluster.main.node_watches import FollowWhenAsked
+from cluster.signer.judge.profiles import Texts
 from policy.judging.facts import CoinFacts
 from taproot import Network
 

@@ -3,10 +3,10 @@
 from worlds.policed import FRIENDS, PolicedWorld
 from worlds.spends import STRANGER, payment
 
-from cluster.judge.chain_report import ChainReport, WalletOnChain
-from cluster.node.coin_oracle import CoinOracle
-from cluster.node.oracles.part import oracles_of
-from cluster.oracles.statements import backend_tag
+from cluster.features.oracles.signer.coin_oracle import CoinOracle
+from cluster.features.oracles.signer.part import oracles_of
+from cluster.protocol.oracles.statements import backend_tag
+from cluster.signer.judge.chain_report import ChainReport, WalletOnChain
 from curve import SecretScalar, tagged_hash
 from policy.judging.facts import CoinFacts
 from taproot import read_spend

@@ -13,9 +13,9 @@ from cluster.coordinator.coordinator import Coordinator
 from cluster.coordinator.job import Job
 from cluster.coordinator.jobs import JobTrace
 from cluster.coordinator.keygens import Keygen
-from cluster.machine.step import Step
-from cluster.process.coordinator_features import COORDINATOR_FEATURES
-from cluster.requests.request_store import FAILED_WINDOW_MS
+from cluster.main.coordinator_features import COORDINATOR_FEATURES
+from cluster.protocol.machine.step import Step
+from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
 
 _BOUND = {"second", "made", "complete"}
 """The stages of key generation, from the second message on, in which all state is on disk."""

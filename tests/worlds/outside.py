@@ -8,22 +8,14 @@ from pathlib import Path
 
 import pytest
 
-from cluster.messages.kinds import SignerPart
-from cluster.requests.subject import Subject
-from cluster.wallets.charter import Outsider
-from cluster.wallets.outputs import aggregate_key, participant_keys
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.kinds import SignerPart
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.charter import Outsider
+from cluster.protocol.wallets.outputs import aggregate_key, participant_keys
+from cluster.protocol.wallets.wallet import Wallet
 from curve import SecretScalar, schnorr_sign, tagged_hash, tweaked_secret
 from musig2 import AggregateKey, KeyShare, SignerSession
-from taproot import (
-    Contribution,
-    ExtendedKey,
-    Network,
-    WalletKey,
-    fill,
-    read_spend,
-    write_contributions,
-)
+from taproot import Contribution, ExtendedKey, Network, WalletKey, fill, read_spend, write_contributions
 
 CHAIN_DATA = Path(
     os.environ.get("ASSENT_OUTSIDE_DATA")

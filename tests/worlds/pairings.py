@@ -10,16 +10,16 @@ import pytest
 from profiles.shipped import texts
 
 from assent._device.datadir import make_part
-from cluster.joining.invitation import Invitation
-from cluster.joining.pairing_server import ExpectedDevices, PairingServer
-from cluster.joining.participant import OwnIdentity, Participant
-from cluster.joining.plan import client_name
-from cluster.joining.planning import RequestedWallet, make_plan
-from cluster.joining.set_ups import READY_NAMES
-from cluster.keys.seed import Seed
+from cluster.features.pairing.protocol.invitation import Invitation
+from cluster.features.pairing.protocol.pairing_server import ExpectedDevices, PairingServer
+from cluster.features.pairing.protocol.participant import OwnIdentity, Participant
+from cluster.features.pairing.protocol.plan import client_name
+from cluster.features.pairing.protocol.planning import RequestedWallet, make_plan
+from cluster.features.pairing.protocol.set_ups import READY_NAMES
+from cluster.io.settings.files import profile_of_text
 from cluster.process.config import Config
-from cluster.roster.public_part import write_public_part
-from cluster.settings.files import profile_of_text
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.roster.public_part import write_public_part
 
 NET, DAY = "regtest", 24 * 3600 * 1000
 READY = {name: texts(name).text for name in READY_NAMES}

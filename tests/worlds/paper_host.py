@@ -8,9 +8,10 @@ from worlds import channel_log
 from worlds.homely import PASS
 
 from assent._client.session import ClientSession
-from cluster.channels.host_requests import HostAsks
-from cluster.channels.orders import Refused
-from cluster.channels.requests import (
+from cluster.errors import PeerError
+from cluster.features.channels.protocol.host_requests import HostAsks
+from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.requests import (
     BookPiece,
     CancelChannel,
     CloseChannel,
@@ -21,8 +22,7 @@ from cluster.channels.requests import (
     Request,
     Status,
 )
-from cluster.errors import PeerError
-from cluster.wallets.channel_wallet import ChannelSpec
+from cluster.protocol.wallets.channel_wallet import ChannelSpec
 from lightning.bolt3 import funding_script
 from lightning.bolt3.tx import Tx
 from lightning.dealing import Book

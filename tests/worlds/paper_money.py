@@ -18,8 +18,8 @@ from assent.cli.commands import run
 from chain.source import ChainFault, ChainTx, NoEvidence, NotTaken
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
-from cluster.requests.subject import Subject
-from cluster.wallets.charter import LeafPlan
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.charter import LeafPlan
 from taproot import OutPoint, WalletPath
 
 _SEEDS = count(1)

@@ -21,10 +21,10 @@ from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent._client.tokens import TokenOrder, create_token
 from assent.events import ignore
 from cluster.errors import ClusterError
-from cluster.node.owner_commands import Answer
 from cluster.process.party import opened
-from cluster.records.payments import Origin, PaymentKind
-from cluster.records.tokens import Scope, TokenRecord
+from cluster.protocol.records.payments import Origin, PaymentKind
+from cluster.protocol.records.tokens import Scope, TokenRecord
+from cluster.signer.node.owner_commands import Answer
 
 
 def script_of(number: int) -> bytes:

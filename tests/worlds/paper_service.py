@@ -23,10 +23,10 @@ from assent.events import Event, ignore
 from assent.service.events import ServiceTrouble
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport.connector import LinkState
 from cluster.process.driver import Driver
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
-from cluster.transport.connector import LinkState
 
 _TURN_MS = 250
 

@@ -3,10 +3,10 @@
 from worlds.channel_members import HOST
 from worlds.channels import Cluster
 
-from cluster.channels.payments import MAX_BATCH, AskQuote, PayInvoices
-from cluster.messages.codec import header_of
-from cluster.messages.kinds import Kind
-from cluster.node.owner_commands import Answer
+from cluster.features.channels.protocol.payments import MAX_BATCH, AskQuote, PayInvoices
+from cluster.protocol.messages.codec import header_of
+from cluster.protocol.messages.kinds import Kind
+from cluster.signer.node.owner_commands import Answer
 from lightning.log.certificates import check_verdicts
 from lightning.log.state import PAYMENT_RULES
 from lightning.log.steps import Lapsed

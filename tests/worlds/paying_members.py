@@ -7,16 +7,16 @@ from worlds import channel_members
 from worlds.channel_members import HOST, TIP
 from worlds.nested import fresh, scalar
 
-from cluster.channels import orders
-from cluster.channels.subjects import payment_of
-from cluster.judge.chain_report import WalletOnChain
-from cluster.judge.grants import GrantBody, sign_grant
-from cluster.judge.profiles import Texts
-from cluster.messages.codec import open_message
-from cluster.messages.kinds import Kind, Propose, Request, SignedMessage
-from cluster.node.owner_commands import Answer, ClockConfirmed, GrantGiven
-from cluster.requests.payment_orders import PaymentOrder, write_order
-from cluster.requests.subject import describe
+from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol.subjects import payment_of
+from cluster.protocol.messages.codec import open_message
+from cluster.protocol.messages.kinds import Kind, Propose, Request, SignedMessage
+from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
+from cluster.protocol.requests.subject import describe
+from cluster.signer.judge.chain_report import WalletOnChain
+from cluster.signer.judge.grants import GrantBody, sign_grant
+from cluster.signer.judge.profiles import Texts
+from cluster.signer.node.owner_commands import Answer, ClockConfirmed, GrantGiven
 from lightning.invoices import InvoiceTerms, write_invoice
 from lightning.log.certificates import certificate_of, sign_ack
 from lightning.log.state import Payment, State

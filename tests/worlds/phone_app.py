@@ -21,8 +21,8 @@ from worlds.paper_service import ServedPocket
 from worlds.seated_phone import SECRET, SeatedPhone
 
 from cluster.errors import ClusterError
-from cluster.joining.gateway import DONE, NOT_DONE
-from cluster.phone.browser import BrowserPhone
+from cluster.features.pairing.protocol.gateway import DONE, NOT_DONE
+from cluster.features.phone.device.browser import BrowserPhone
 
 
 class PhoneApp(SeatedPhone):
@@ -31,7 +31,9 @@ class PhoneApp(SeatedPhone):
     @classmethod
     def make(cls, root, patch, capsys, *, policy=POLICY, seat="node1", coins=(100_000,) * 3) -> PhoneApp:
         patch.chdir(root)
-        patch.setattr("cluster.phone.paying.PATIENCE_MS", 0)  # the world stands still during an act
+        patch.setattr(
+            "cluster.features.phone.device.paying.PATIENCE_MS", 0
+        )  # the world stands still during an act
         seated = []
         home = Home.make(
             root,

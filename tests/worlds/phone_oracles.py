@@ -3,7 +3,7 @@
 from pages.balance_rule import phone_policy
 from worlds.oracles import oracle_key, oracle_secret, report_of
 
-from cluster.node.coin_oracle import CoinOracle
+from cluster.features.oracles.signer.coin_oracle import CoinOracle
 
 ORACLES = ("node0", "node2")
 POLICY = phone_policy(*map(oracle_key, ORACLES))

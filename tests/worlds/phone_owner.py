@@ -16,9 +16,9 @@ from websockets.exceptions import WebSocketException
 from worlds.waiting import eventually
 
 from cluster.errors import PeerError
-from cluster.joining.set_ups import READY_NAMES
-from cluster.machine.step import Now
-from cluster.phone.phone import Phone
+from cluster.features.pairing.protocol.set_ups import READY_NAMES
+from cluster.features.phone.device.phone import Phone
+from cluster.protocol.machine.step import Now
 
 READY = {name: texts(name).text for name in READY_NAMES}
 OPTIONS = {"compression": None, "max_size": None, "close_timeout": 1}

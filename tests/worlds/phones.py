@@ -8,7 +8,7 @@ from nacl.signing import SigningKey
 from websockets.sync.client import ClientConnection, connect
 from worlds.waiting import eventually
 
-from cluster.joining.gateway import answer_to
+from cluster.features.pairing.protocol.gateway import answer_to
 
 COORDINATOR = b"c" * 32
 SIGNATURE = b"s" * 64

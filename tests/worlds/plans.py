@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from worlds.pairings import fresh_invitation, meet, seat, table, treasurer
 
-from cluster.joining.plan import CheckedPlan
+from cluster.features.pairing.protocol.plan import CheckedPlan
 
 
 def ready_plan(

@@ -7,15 +7,15 @@ from collections.abc import Mapping
 from worlds.spends import STRANGER
 from worlds.world import World
 
-from cluster.judge.judgement import Judge
-from cluster.judge.policy_judge import PolicyJudge
-from cluster.judge.profiles import Texts
-from cluster.machine.step import Step
-from cluster.node.owner_commands import PolicyProposed
-from cluster.records.journal import PolicyRecord
-from cluster.records.log import NO_WALLET, Record
-from cluster.records.table import note
-from cluster.settings.files import profile_of_texts
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.machine.step import Step
+from cluster.protocol.records.journal import PolicyRecord
+from cluster.protocol.records.log import NO_WALLET, Record
+from cluster.protocol.records.table import note
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.judge.policy_judge import PolicyJudge
+from cluster.signer.judge.profiles import Texts
+from cluster.signer.node.owner_commands import PolicyProposed
 
 FRIENDS = f"""\
 schema: 1

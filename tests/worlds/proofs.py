@@ -5,10 +5,10 @@ from __future__ import annotations
 from worlds.world import World
 
 from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
-from cluster.evidence.file import read_evidence
-from cluster.evidence.proof import NotProven, prove
-from cluster.messages.codec import encode
-from cluster.wallets.backup import backup_of
+from cluster.protocol.evidence.file import read_evidence
+from cluster.protocol.evidence.proof import NotProven, prove
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.wallets.backup import backup_of
 
 
 def held(world: World, wallet_id: bytes) -> WalletWithBackup:

@@ -6,9 +6,8 @@ from worlds.evil import EvilCoordinator
 from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER
 
-from cluster.judge.grants import GrantBody, sign_grant
-from cluster.messages.codec import Message, MessageSigner
-from cluster.messages.kinds import (
+from cluster.protocol.messages.codec import Message, MessageSigner
+from cluster.protocol.messages.kinds import (
     Decision,
     Kind,
     Order,
@@ -19,10 +18,11 @@ from cluster.messages.kinds import (
     SignedMessage,
     Verdict,
 )
-from cluster.node.owner_commands import GrantEnded, GrantGiven
-from cluster.requests.intents import sign_intent
-from cluster.requests.subject import Subject, describe
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.requests.intents import sign_intent
+from cluster.protocol.requests.subject import Subject, describe
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.grants import GrantBody, sign_grant
+from cluster.signer.node.owner_commands import GrantEnded, GrantGiven
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

@@ -25,7 +25,7 @@ ROOT = Path(__file__).parents[2]
 _MEMBERS_CODE = (
     "lightning/*.py",
     "lightning/log/*.py",
-    "cluster/node/channels/*.py",
+    "cluster/features/channels/signer/*.py",
     "policy/judging/channels.py",
     "policy/judging/exit_coins.py",
 )

@@ -11,10 +11,10 @@ from worlds.seeded import SeededNodeWorld, seed_of
 from worlds.world import Seat
 
 from assent._device.datadir import kdf_cost, make_datadir, make_part
-from cluster.members.nodes import Exit
-from cluster.members.statements import Edits, Member, NodeEdits
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import Config
-from cluster.storage.datadir import DataDir
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import Edits, Member, NodeEdits
 
 PASSPHRASE = b"horse"
 ENDPOINT = "tcp://127.0.0.1:5555"

@@ -11,17 +11,15 @@ from worlds.spends import RESCUE, STRANGER, sweep
 
 from cluster.coordinator.rescue import RescueCoordinator
 from cluster.devices.person import Person
-from cluster.machine.step import Outgoing, Step
-from cluster.members.board import Board
-from cluster.messages.codec import MessageSigner
-from cluster.messages.kinds import (
-    Kind,
-)
-from cluster.node.node import Node
-from cluster.node.owner_commands import Answer, Freeze, QuarantineEnded
-from cluster.process.coordinator_features import COORDINATOR_FEATURES
-from cluster.process.loading_node import NODE_FEATURES
-from cluster.wallets.wallet import Wallet
+from cluster.main.coordinator_features import COORDINATOR_FEATURES
+from cluster.main.loading_node import NODE_FEATURES
+from cluster.protocol.machine.step import Outgoing, Step
+from cluster.protocol.members.board import Board
+from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.node import Node
+from cluster.signer.node.owner_commands import Answer, Freeze, QuarantineEnded
 
 POLICY = f"""\
 schema: 1

@@ -6,7 +6,7 @@ from worlds.rescuing import RescueWorld
 from worlds.seeded import SeededNodeWorld, datadir_in, recovered
 from worlds.spends import RESCUE
 
-from cluster.members.nodes import Exit
+from cluster.protocol.members.nodes import Exit
 
 POLICY = OPEN + f'rescue: {{to: "script:{RESCUE.hex()}", fee: 20_000sat}}\n'
 

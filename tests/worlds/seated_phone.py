@@ -12,18 +12,24 @@ from worlds.world import Seat
 
 from cluster.coordinator.awaited import awaited
 from cluster.errors import ClusterError, PeerError, WrongPassphrase
-from cluster.joining.admission.inviter import Inviter, Propose
-from cluster.joining.gateway import DONE, NOT_DONE, PairingSeal
-from cluster.joining.gateway_links import LINKS_PATH, links_answerer
-from cluster.joining.invitation import Invitation
-from cluster.machine.step import Outgoing, Step
-from cluster.messages.codec import encode, header_of
-from cluster.phone.device import DEVICE_VERSION, DeviceRecord, device_of, keep_device, unsealed
-from cluster.phone.host import Journal
-from cluster.phone.phone import Phone
-from cluster.records.journal import RosterRecord
-from cluster.records.table import note, read
-from cluster.requests.subject import request_number
+from cluster.features.pairing.protocol.admission.inviter import Inviter, Propose
+from cluster.features.pairing.protocol.gateway import DONE, NOT_DONE, PairingSeal
+from cluster.features.pairing.protocol.gateway_links import LINKS_PATH, links_answerer
+from cluster.features.pairing.protocol.invitation import Invitation
+from cluster.features.phone.device.device import (
+    DEVICE_VERSION,
+    DeviceRecord,
+    device_of,
+    keep_device,
+    unsealed,
+)
+from cluster.features.phone.device.host import Journal
+from cluster.features.phone.device.phone import Phone
+from cluster.protocol.machine.step import Outgoing, Step
+from cluster.protocol.messages.codec import encode, header_of
+from cluster.protocol.records.journal import RosterRecord
+from cluster.protocol.records.table import note, read
+from cluster.protocol.requests.subject import request_number
 from curve import tagged_hash
 
 SECRET = b"f" * 32
@@ -115,7 +121,7 @@ class SeatedPhone:
             DeviceRecord(DEVICE_VERSION, role, seat, b"", b"", world.roster.network, "coord:1")
         )
         self._loop = asyncio.new_event_loop()
-        monkeypatch.setattr("cluster.phone.phone.unsealed", self._unsealed)
+        monkeypatch.setattr("cluster.features.phone.device.phone.unsealed", self._unsealed)
         world.restart(seat)
 
     def _unsealed(self, device, secret):

@@ -15,19 +15,19 @@ from assent._device.recover.coordinator import recover_coordinator
 from assent._device.recover.from_backups import recover_from_backups
 from assent._device.recover.from_store import recover_from_store
 from cluster.admin.node_facts import backup_file_of
-from cluster.joining.party import part_of
-from cluster.keys.seed import Seed
-from cluster.members.statements import Member, NewNode
-from cluster.messages.codec import encode
-from cluster.node.vault import Vault
+from cluster.features.pairing.protocol.party import part_of
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.records.journal import RosterRecord
-from cluster.records.log import Anchored
-from cluster.records.table import note
-from cluster.roster.public_part import entry_of
-from cluster.roster.roster import wallet_keys
-from cluster.storage.datadir import DataDir
-from cluster.wallets.charter import CharterMember
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.statements import Member, NewNode
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.journal import RosterRecord
+from cluster.protocol.records.log import Anchored
+from cluster.protocol.records.table import note
+from cluster.protocol.roster.public_part import entry_of
+from cluster.protocol.roster.roster import wallet_keys
+from cluster.protocol.wallets.charter import CharterMember
+from cluster.signer.node.vault import Vault
 from curve import tagged_hash
 
 

@@ -20,9 +20,9 @@ from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent.demo.local_cluster import CLIENT, Done
 from assent.events import ignore
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 from cluster.process.party import opened, unseal_seed
-from cluster.storage.datadir import DataDir
 
 FRIEND = MINER
 """The shipped policies pay small amounts to this address without asking."""

@@ -10,10 +10,10 @@ from collections.abc import Collection, Iterator
 from worlds.histories import DELAY_MS, HistoryWorld
 from worlds.node_owners import NodeOwners
 
-from cluster.members.dealing_statements import DealersChosen
-from cluster.members.history import History
-from cluster.members.nodes import Exit
-from cluster.node.dealing import Hold
+from cluster.protocol.members.dealing_statements import DealersChosen
+from cluster.protocol.members.history import History
+from cluster.protocol.members.nodes import Exit
+from cluster.signer.node.dealing import Hold
 from policy.budget.clock import SPREAD_MS
 
 QUIET_MS = 16_000

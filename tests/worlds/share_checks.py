@@ -11,8 +11,8 @@ from worlds.histories import HistoryWorld
 from worlds.node_owners import NodeOwners
 from worlds.twins import unlike
 
-from cluster.members.nodes import Exit
-from cluster.members.share_chain import ShareChain, ShareEpoch
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.share_chain import ShareChain, ShareEpoch
 from curve import SecretScalar, schnorr_sign, schnorr_verify
 
 MESSAGE = b"m" * 32

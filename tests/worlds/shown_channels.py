@@ -9,13 +9,13 @@ from worlds import channel_log
 from worlds.channels import NODE_KEY
 from worlds.homely import Home
 
-from cluster.channels.group import group_of
-from cluster.channels.orders import Refused
-from cluster.channels.payments import AskQuote, InvoiceNews, News, PaymentRequest, Quote
-from cluster.channels.requests import HostedChannel, Phase, Status
-from cluster.messages.kinds import Kind
-from cluster.wallets.channel_wallet import Fitness, spec_for_channels
-from cluster.wallets.wallet import Wallet
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.payments import AskQuote, InvoiceNews, News, PaymentRequest, Quote
+from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.wallets.channel_wallet import Fitness, spec_for_channels
+from cluster.protocol.wallets.wallet import Wallet
 from lightning.invoices import InvoiceTerms, write_invoice
 from lightning.log.certificates import certificate_of, sign_ack
 from lightning.log.steps import Entry

@@ -19,9 +19,9 @@ from worlds.values import replace
 from worlds.watch import Watch
 from worlds.world import TestIdentity
 
-from cluster.machine.step import Now
-from cluster.messages.codec import Message, MessageSigner
-from cluster.messages.kinds import (
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import Message, MessageSigner
+from cluster.protocol.messages.kinds import (
     NO_ID,
     ApproverReply,
     Decision,
@@ -34,15 +34,15 @@ from cluster.messages.kinds import (
     SignedMessage,
     Verdict,
 )
-from cluster.node.owner_commands import Answer, ClockConfirmed
-from cluster.records.journal import ComplaintRecord
-from cluster.records.log import NO_WALLET
-from cluster.records.table import read
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.intents import sign_intent
-from cluster.requests.subject import Subject, describe, request_number
-from cluster.roster.roster import ClientEntry, Roster
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.journal import ComplaintRecord
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.intents import sign_intent
+from cluster.protocol.requests.subject import Subject, describe, request_number
+from cluster.protocol.roster.roster import ClientEntry, Roster
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer, ClockConfirmed
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

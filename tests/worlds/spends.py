@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable
 
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 from curve import Point, tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 from taproot.build import REPLACEABLE

@@ -7,14 +7,14 @@ from collections.abc import Sequence
 from worlds.pairings import READY
 from worlds.policed import PolicedWorld
 
-from cluster.joining.plan import client_name
-from cluster.joining.planning import RequestedWallet, make_plan
-from cluster.joining.set_ups import TREASURER
-from cluster.messages.codec import decode
-from cluster.roster.public_part import HOST_KEYS, PublicPart
-from cluster.roster.roster import ROSTER_VERSION, Roster
-from cluster.wallets.charter import Charter
-from cluster.wallets.wallet import Wallet
+from cluster.features.pairing.protocol.plan import client_name
+from cluster.features.pairing.protocol.planning import RequestedWallet, make_plan
+from cluster.features.pairing.protocol.set_ups import TREASURER
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.roster.public_part import HOST_KEYS, PublicPart
+from cluster.protocol.roster.roster import ROSTER_VERSION, Roster
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 
 RESCUE = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080"

@@ -13,10 +13,10 @@ from pathlib import Path
 
 from worlds.vss_double import vss_double
 
-from cluster.state_store import DirectoryStore, StateStore
-from cluster.state_store.config import address_of
-from cluster.state_store.http_connection import HttpConnection
-from cluster.state_store.vss import VssStore, signature_login
+from cluster.io.state_store import DirectoryStore, StateStore
+from cluster.io.state_store.config import address_of
+from cluster.io.state_store.http_connection import HttpConnection
+from cluster.io.state_store.vss import VssStore, signature_login
 from curve import SecretScalar
 
 KINDS = ("directory", "vss")

@@ -3,8 +3,8 @@
 from msgspec import msgpack
 from worlds.wire import Envelope
 
-from cluster.messages.codec import SIGNATURE_DOMAIN
-from cluster.messages.kinds import SignedMessage
+from cluster.protocol.messages.codec import SIGNATURE_DOMAIN
+from cluster.protocol.messages.kinds import SignedMessage
 
 EVEN = ((65_000, b"\xc1required"),)
 ODD = ((65_001, b"\xc1optional"),)

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from msgspec.structs import replace
 from worlds.audits import Edit
 
-from cluster.messages.codec import open_inner
-from cluster.messages.kinds import Kind, SignedMessage
-from cluster.records.drills import DrillSigned
-from cluster.records.journal import (
+from cluster.protocol.messages.codec import open_inner
+from cluster.protocol.messages.kinds import Kind, SignedMessage
+from cluster.protocol.records.drills import DrillSigned
+from cluster.protocol.records.journal import (
     ClosedRecord,
     FinalRecord,
     JudgedRecord,
@@ -18,8 +18,8 @@ from cluster.records.journal import (
     RequestRecord,
     SignedRecord,
 )
-from cluster.records.log import Body, Record
-from cluster.records.table import note, read
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.table import note, read
 
 
 def changed(kind: type[Body], change: Callable[[Body], Body | None], *, only: int = 0) -> Edit:

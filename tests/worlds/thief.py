@@ -8,10 +8,10 @@ from worlds.policed import PolicedWorld
 from worlds.spends import STRANGER
 
 from cluster.devices.client import REQUEST_LIFE_MS
-from cluster.messages.codec import Message, MessageSigner
-from cluster.messages.kinds import Kind, Nonces, OrderEntry, PartialSignatures, Request, Verdict
-from cluster.requests.subject import Subject, describe
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import Message, MessageSigner
+from cluster.protocol.messages.kinds import Kind, Nonces, OrderEntry, PartialSignatures, Request, Verdict
+from cluster.protocol.requests.subject import Subject, describe
+from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

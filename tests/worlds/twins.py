@@ -7,12 +7,12 @@ from typing import Any
 from worlds.watch import WatchedJudge
 from worlds.world import World
 
-from cluster.judge.policy_judge import PolicyJudge
-from cluster.node.node import Node
-from cluster.node.ticket import trace_of
-from cluster.node.vault import Vault
-from cluster.process.loading_node import NODE_FEATURES
-from cluster.requests.request_store import FAILED_WINDOW_MS
+from cluster.main.loading_node import NODE_FEATURES
+from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
+from cluster.signer.judge.policy_judge import PolicyJudge
+from cluster.signer.node.node import Node
+from cluster.signer.node.ticket import trace_of
+from cluster.signer.node.vault import Vault
 from curve import tagged_hash
 from policy.budget.bookings import Booked
 

@@ -10,21 +10,21 @@ from dataclasses import dataclass, field
 
 import wallycore
 
-from cluster.judge.chain_report import ChainReport
-from cluster.judge.frozen import Holds
-from cluster.judge.grants import Grants
-from cluster.judge.judgement import Judge, Judgement, Replies
-from cluster.judge.profiles import Profiles
-from cluster.machine.step import Now, Step
-from cluster.messages.codec import IDEMPOTENT, Message, open_message
-from cluster.messages.kinds import Kind, Nonces, PartialSignatures
-from cluster.records.clocks import RecoveredRecord
-from cluster.records.held import SessionRecord
-from cluster.records.journal import FinalRecord, RequestRecord, SignedRecord
-from cluster.records.log import Body, Record
-from cluster.records.table import read
-from cluster.requests.subject import Subject
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.messages.codec import IDEMPOTENT, Message, open_message
+from cluster.protocol.messages.kinds import Kind, Nonces, PartialSignatures
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.held import SessionRecord
+from cluster.protocol.records.journal import FinalRecord, RequestRecord, SignedRecord
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.chain_report import ChainReport
+from cluster.signer.judge.frozen import Holds
+from cluster.signer.judge.grants import Grants
+from cluster.signer.judge.judgement import Judge, Judgement, Replies
+from cluster.signer.judge.profiles import Profiles
 from policy.budget.elapsed import Corrections, Moment
 from policy.judging.granting import GrantLeft
 from policy.judging.grants import Grant

@@ -8,7 +8,7 @@ from random import Random
 
 from msgspec import msgpack
 
-from cluster.messages.kinds import Kind
+from cluster.protocol.messages.kinds import Kind
 
 
 @dataclass

@@ -25,30 +25,22 @@ from cluster.devices.client import REQUEST_LIFE_MS, Client
 from cluster.devices.client_views import KeygenView, SigningView
 from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.person import Person
-from cluster.judge.frozen import Holds
-from cluster.judge.grants import Grants
-from cluster.judge.judgement import Judge, Judgement, Replies
-from cluster.judge.paid import PaidByChannel
-from cluster.judge.profiles import Profiles
-from cluster.judge.swaps import NodeSwaps
-from cluster.keys.seed import Secrets
-from cluster.machine.step import Notice, Now, Outgoing, Step
-from cluster.members.board import RECORD_KINDS, Board
-from cluster.messages.codec import encode
-from cluster.messages.kinds import Decision, SignedMessage
-from cluster.node.node import Node
-from cluster.node.owner_commands import Answer, BackupShown, OwnerCommand
-from cluster.node.vault import Vault
-from cluster.process.coordinator_features import COORDINATOR_FEATURES
-from cluster.process.loading_node import NODE_FEATURES
-from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import SignedRecord
-from cluster.records.listed import MemoryLog
-from cluster.records.log import Anchored, Body, Record
-from cluster.records.past import RecordLog
-from cluster.records.table import read
-from cluster.requests.subject import Subject
-from cluster.roster.roster import (
+from cluster.io.settings.files import profile_of_texts
+from cluster.main.coordinator_features import COORDINATOR_FEATURES
+from cluster.main.loading_node import NODE_FEATURES
+from cluster.protocol.keys.seed import Secrets
+from cluster.protocol.machine.step import Notice, Now, Outgoing, Step
+from cluster.protocol.members.board import RECORD_KINDS, Board
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.kinds import Decision, SignedMessage
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.journal import SignedRecord
+from cluster.protocol.records.listed import MemoryLog
+from cluster.protocol.records.log import Anchored, Body, Record
+from cluster.protocol.records.past import RecordLog
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.roster.roster import (
     ClientEntry,
     CoordinatorEntry,
     NodeEntry,
@@ -57,10 +49,18 @@ from cluster.roster.roster import (
     digest,
     wallet_keys,
 )
-from cluster.settings.files import profile_of_texts
-from cluster.wallets.charter import Charter, CharterMember, LeafPlan, Outsider
-from cluster.wallets.scheme_table import SCHEMES
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.charter import Charter, CharterMember, LeafPlan, Outsider
+from cluster.protocol.wallets.scheme_table import SCHEMES
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.frozen import Holds
+from cluster.signer.judge.grants import Grants
+from cluster.signer.judge.judgement import Judge, Judgement, Replies
+from cluster.signer.judge.paid import PaidByChannel
+from cluster.signer.judge.profiles import Profiles
+from cluster.signer.judge.swaps import NodeSwaps
+from cluster.signer.node.node import Node
+from cluster.signer.node.owner_commands import Answer, BackupShown, OwnerCommand
+from cluster.signer.node.vault import Vault
 from curve import SecretScalar, tagged_hash
 from policy.budget.elapsed import Corrections, Moment
 from policy.judging.granting import GrantLeft

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from worlds.policed import PolicedWorld
 
-from cluster.machine.step import Now
+from cluster.protocol.machine.step import Now
 
 
 class WrongClocks(PolicedWorld):

@@ -9,7 +9,7 @@ from assent._client.books.rows import Row, RowKind
 from assent._client.books.transactions import RowMaker, StoredTx
 from assent._client.payment_state.channel_history import movements
 from assent._client.state import SyncedWallet
-from cluster.walletdb.database import WalletDb
+from cluster.io.walletdb.database import WalletDb
 
 __all__ = ["Period", "journal"]
 

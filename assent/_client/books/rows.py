@@ -6,7 +6,7 @@ from enum import StrEnum
 
 from msgspec import Struct
 
-from cluster.records.payments import PaymentKind
+from cluster.protocol.records.payments import PaymentKind
 
 __all__ = ["Row", "RowKind", "RowStatus"]
 

@@ -4,16 +4,16 @@ from __future__ import annotations
 
 from assent._client.payment_state.ledger import Ledger
 from assent._client.records import reading_records
-from cluster.members.board import Board
-from cluster.members.effective import chain_of
+from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import Party
-from cluster.records.journal import FinalRecord
-from cluster.records.log import Head, Record
-from cluster.records.table import read
-from cluster.roster.roster import Roster
-from cluster.walletdb.database import WalletDb
-from cluster.wallets.charter import Charter
-from cluster.wallets.charter_summary import participant_names
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.effective import chain_of
+from cluster.protocol.records.journal import FinalRecord
+from cluster.protocol.records.log import Head, Record
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.charter_summary import participant_names
 
 __all__ = ["index_signers", "signer_names", "signers_of"]
 

@@ -17,7 +17,7 @@ from assent._client.payment_state.model import SWEEPING, Attempt, Payment, Statu
 from assent._client.payments.wording import node_text
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
-from cluster.records.payments import Origin, PaymentKind, PaymentOutput, StopReason
+from cluster.protocol.records.payments import Origin, PaymentKind, PaymentOutput, StopReason
 from taproot import RECEIVE, WalletPath, script_to_address
 
 __all__ = ["RowMaker", "StoredTx"]

@@ -28,8 +28,8 @@ from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet
 from cluster.errors import ClusterError, ConfigError, Misbehaviour, NoQuorum, PeerError, Refused
-from cluster.records.payments import PaymentKind
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["ChannelQuote", "Via", "has_channel_wallet", "paying_wallet", "prefers_invoice", "quote"]
 

@@ -18,7 +18,7 @@ from assent._client.receivable import theft_warning, warnings_for
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
-from cluster.inputs.destinations import parse_invoice
+from cluster.protocol.inputs.destinations import parse_invoice
 from policy.profile.wording import shown
 from taproot.invoices import is_lightning
 

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 from assent._client.payments.order import Order, output_of
 from cluster.errors import UsageError
-from cluster.inputs.destinations import parse_invoice
-from cluster.records.payments import PaymentKind
+from cluster.protocol.inputs.destinations import parse_invoice
+from cluster.protocol.records.payments import PaymentKind
 from taproot import Network
 from taproot.spend import MAX_MONEY_SATS, NODE
 

@@ -22,7 +22,7 @@ from assent._client.payments.order import Order
 from assent._client.payments.plan import Plan
 from assent._client.payments.results import PaymentResult
 from assent._client.payments.wording import node_text
-from cluster.records.payments import Role
+from cluster.protocol.records.payments import Role
 
 __all__ = ["pay_by_channel"]
 

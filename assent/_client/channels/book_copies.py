@@ -6,8 +6,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from cluster.errors import StateError
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from lightning.log.state import State
 
 __all__ = ["BookCopies"]

@@ -13,14 +13,20 @@ from assent._client.channels.events import BookProgressed
 from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.listing import BookInfo, book_info
 from assent.events import Progress
-from cluster.channels.group import group_of
-from cluster.channels.host_requests import AskHost
-from cluster.channels.requests import BOOK_PIECE_BYTES, MAX_BOOKS, BookPiece, Request, Status
 from cluster.errors import ConfigError, Misbehaviour, PeerError, Refused, StateError, UsageError
-from cluster.messages.codec import Identity
-from cluster.settings.user_files import read_user_file
-from cluster.storage.datadir import DataDir
-from cluster.wallets.wallet import Wallet
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.host_requests import AskHost
+from cluster.features.channels.protocol.requests import (
+    BOOK_PIECE_BYTES,
+    MAX_BOOKS,
+    BookPiece,
+    Request,
+    Status,
+)
+from cluster.io.settings.user_files import read_user_file
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.codec import Identity
+from cluster.protocol.wallets.wallet import Wallet
 from curve import Point
 from frost.locks import LOCK_SIZE
 from lightning.book import BookHeader

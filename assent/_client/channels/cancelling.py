@@ -13,8 +13,8 @@ from assent._client.closing import close_requests
 from assent._client.payment_state.upkeep import refresh
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from cluster.channels.requests import CancelChannel, Request, Status
 from cluster.errors import ClusterError
+from cluster.features.channels.protocol.requests import CancelChannel, Request, Status
 
 __all__ = ["UNFUNDED", "cancel_stopped", "close_stopped_requests", "tidy_up", "tidying"]
 

@@ -14,13 +14,13 @@ from assent._client.channels.news_line import NewsLine
 from assent._client.receivable import keep_warnings
 from assent._client.state import SyncedWallet
 from assent._client.stored_capacity import store_capacity
-from cluster.channels.group import group_of
-from cluster.channels.requests import Query, Request, Status
 from cluster.devices.host_call import HostCall
 from cluster.errors import ClusterError
-from cluster.machine.turn import Topic
-from cluster.messages.kinds import NO_ID
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.requests import Query, Request, Status
 from cluster.process.device_connection import now
+from cluster.protocol.machine.turn import Topic
+from cluster.protocol.messages.kinds import NO_ID
 from lightning.values import encode
 
 __all__ = ["CapacityWatch", "refresh_capacity"]

@@ -20,8 +20,9 @@ from assent._client.fees import Fee, choose_rate
 from assent._client.payments.requesting import collect_signatures
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from cluster.channels.orders import Refused as HostRefusal
-from cluster.channels.requests import (
+from cluster.errors import ClusterError, Misbehaviour, PeerError, UsageError, Waiting
+from cluster.features.channels.protocol.orders import Refused as HostRefusal
+from cluster.features.channels.protocol.requests import (
     AGAINST_FORCE,
     UNLESS_RESTORED,
     CancelChannel,
@@ -29,8 +30,7 @@ from cluster.channels.requests import (
     Request,
     Status,
 )
-from cluster.errors import ClusterError, Misbehaviour, PeerError, UsageError, Waiting
-from cluster.roster.roster import CoordinatorEntry
+from cluster.protocol.roster.roster import CoordinatorEntry
 from lightning.log.state import Stage
 from lightning.revocation import STATE_OLD
 

@@ -6,7 +6,7 @@ from typing import ClassVar
 
 from assent._client.channel_results import Channel, ChannelPhase, short_id
 from assent.events import Event, Level
-from cluster.channels.requests import AGAINST_FORCE, FORCE_RISK
+from cluster.features.channels.protocol.requests import AGAINST_FORCE, FORCE_RISK
 from policy.profile.wording import sats
 
 __all__ = [

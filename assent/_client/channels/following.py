@@ -10,8 +10,8 @@ from assent._client.channel_results import Channel, ChannelPhase, short_id
 from assent._client.channels.events import ChannelProgressed
 from assent._client.channels.host_link import HostLink
 from assent.events import Progress
-from cluster.channels.requests import Status
 from cluster.errors import PeerError
+from cluster.features.channels.protocol.requests import Status
 
 __all__ = ["Follower"]
 

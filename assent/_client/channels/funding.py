@@ -24,7 +24,7 @@ from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.selection import Selector
 from assent._client.state import SyncedWallet
 from cluster.errors import ChainError
-from cluster.records.payments import PaymentKind, Role, StopReason, StopRecord
+from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
 from curve import tagged_hash
 from lightning.values import MAX_HTLCS
 from policy.judging.exit_coins import FEE_COINS, channels_covered

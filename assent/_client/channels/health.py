@@ -13,7 +13,10 @@ from assent._client.channels.host_link import HostLink
 from assent._client.payments.coins import classify
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, stored_wallet
-from cluster.admin.channel_figures import (
+from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
+from cluster.devices.client_wallets import Proposed
+from cluster.errors import NoQuorum, PeerError, Refused, StateError, one_line
+from cluster.features.channels.admin.figures import (
     books_of,
     exit_height,
     late_duty,
@@ -22,17 +25,14 @@ from cluster.admin.channel_figures import (
     spare,
     spare_for_updates,
 )
-from cluster.admin.channel_findings import UNKNOWN, with_findings
-from cluster.admin.channel_replies import ChannelDeadline, ChannelHealth, LateDuty, MemberHeard
-from cluster.channels.addresses import newer_addresses, standing
-from cluster.channels.group import group_of
-from cluster.channels.reports import LOST_RECORDS
-from cluster.channels.requests import AGAINST_FORCE, Status
-from cluster.devices.client_wallets import Proposed
-from cluster.errors import NoQuorum, PeerError, Refused, StateError, one_line
+from cluster.features.channels.admin.findings import UNKNOWN, with_findings
+from cluster.features.channels.protocol.addresses import newer_addresses, standing
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.reports import LOST_RECORDS
+from cluster.features.channels.protocol.requests import AGAINST_FORCE, Status
 from cluster.process.device_connection import ClientConnection
-from cluster.roster.roster import Roster
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
 from lightning.duties import our_commitment
 from lightning.group import Group
 from lightning.log.capacity import is_small

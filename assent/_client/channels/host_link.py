@@ -13,20 +13,20 @@ from assent._client.channels.listing import ChannelList, channel_list, knows_mem
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.wallets import require_complete
-from cluster.channels.host_requests import HostAnswer, HostAsks
-from cluster.channels.orders import Refused as HostRefusal
-from cluster.channels.requests import Query, Request, Status
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.devices.host_call import HostCall
 from cluster.errors import ClusterError, ConfigError, Misbehaviour, NoQuorum, PeerError, Refused, one_line
-from cluster.machine.turn import MESSAGE_LIFE_MS, Topic
-from cluster.messages.hello import too_old_text
-from cluster.messages.kinds import NO_ID
+from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
+from cluster.features.channels.protocol.orders import Refused as HostRefusal
+from cluster.features.channels.protocol.requests import Query, Request, Status
 from cluster.process.device_connection import ClientConnection, now
-from cluster.roster.roster import CoordinatorEntry, Roster
-from cluster.wallets.channel_wallet import is_channel_wallet
-from cluster.wallets.origin import as_in
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.turn import MESSAGE_LIFE_MS, Topic
+from cluster.protocol.messages.hello import too_old_text
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.roster.roster import CoordinatorEntry, Roster
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.origin import as_in
+from cluster.protocol.wallets.wallet import Wallet
 from lightning.values import decode, encode
 
 __all__ = [

@@ -6,19 +6,19 @@ import os
 import time
 from contextlib import suppress
 
-from cluster.channels.group import group_of
-from cluster.channels.host_requests import AskHost, HostAnswer
-from cluster.channels.hosts import Appointment, HostChange, newest_appointment
-from cluster.channels.requests import UNLESS_RESTORED, Request
 from cluster.devices.host_call import HostCall
 from cluster.errors import PeerError
-from cluster.machine.turn import Topic
-from cluster.messages.kinds import NO_ID
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.host_requests import AskHost, HostAnswer
+from cluster.features.channels.protocol.hosts import Appointment, HostChange, newest_appointment
+from cluster.features.channels.protocol.requests import UNLESS_RESTORED, Request
 from cluster.process.device_connection import ClientConnection, now
-from cluster.roster.roster import CoordinatorEntry, Roster
-from cluster.wallets.channel_shape import host_in
-from cluster.wallets.channel_wallet import channel_spec
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.turn import Topic
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.roster.roster import CoordinatorEntry, Roster
+from cluster.protocol.wallets.channel_shape import host_in
+from cluster.protocol.wallets.channel_wallet import channel_spec
+from cluster.protocol.wallets.wallet import Wallet
 from lightning.values import decode, encode
 
 __all__ = ["HostSearch", "host_of", "known_change", "known_host", "note_appointment"]

@@ -12,7 +12,7 @@ from functools import partial
 from pathlib import Path
 
 from assent._client.payment_state.ledger import Ledger
-from cluster.channels.payments import MAX_BATCH, News, OldInvoice, RestoreInvoices
+from cluster.features.channels.protocol.payments import MAX_BATCH, News, OldInvoice, RestoreInvoices
 from frost.locks import LOCK_SIZE
 from lightning.preimages import InvoiceLock
 

@@ -17,10 +17,10 @@ from assent._client.payments.waiting import has_service
 from assent._client.receivable import has_recent_warnings, warnings_for
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from cluster.channels.group import group_of
-from cluster.channels.payments import MAX_BATCH, AddInvoices, InvoiceNews, NewInvoice
 from cluster.errors import Misbehaviour, UsageError
-from cluster.records.payments import InvoiceRecord
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.payments import MAX_BATCH, AddInvoices, InvoiceNews, NewInvoice
+from cluster.protocol.records.payments import InvoiceRecord
 from lightning.invoices import FINAL_DELTA, read_payable
 from lightning.preimages import make_invoice_lock
 from policy.profile.wording import shown

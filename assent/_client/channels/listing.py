@@ -15,11 +15,11 @@ from msgspec.structs import replace
 from assent._client.channel_results import Channel, ChannelEnding, ChannelMember, ChannelPhase
 from assent._client.channel_warnings import ChannelWarning
 from assent._client.channels.movable import ENDING, lacks_coins, movable
-from cluster.channels.group import group_of
-from cluster.channels.requests import HostedChannel, Phase, Status
 from cluster.errors import Misbehaviour, UsageError, one_line
-from cluster.roster.roster import Roster
-from cluster.wallets.wallet import Wallet
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
 from lightning.book import BookHeader
 from lightning.log.certificates import check_certified
 from lightning.log.state import Channel as CertifiedChannel

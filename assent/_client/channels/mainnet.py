@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 from assent._client.channels.host_link import HostLink
-from cluster.channels.addresses import standing_by
-from cluster.channels.group import group_of
-from cluster.channels.mainnet import backends_fault, dealer_fault, links_fault
-from cluster.channels.requests import Status
 from cluster.errors import Refused
+from cluster.features.channels.protocol.addresses import standing_by
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.mainnet import backends_fault, dealer_fault, links_fault
+from cluster.features.channels.protocol.requests import Status
 from lightning.book import BookHeader
 
 __all__ = ["check_book", "check_dealer", "check_opening"]

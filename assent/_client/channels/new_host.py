@@ -15,13 +15,13 @@ from assent._client.channels.receiving import ask_about_all
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
 from assent.events import Event, Level
-from cluster.channels.host_requests import AskHost, HostAnswer, NameHost
-from cluster.channels.hosts import REQUEST_LIFE_MS, HostChange
-from cluster.channels.requests import UNLESS_RESTORED, Status
 from cluster.errors import UsageError, Waiting, one_line
+from cluster.features.channels.protocol.host_requests import AskHost, HostAnswer, NameHost
+from cluster.features.channels.protocol.hosts import REQUEST_LIFE_MS, HostChange
+from cluster.features.channels.protocol.requests import UNLESS_RESTORED, Status
 from cluster.process.device_connection import now
-from cluster.roster.roster import CoordinatorEntry, Roster
-from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.roster.roster import CoordinatorEntry, Roster
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["HostInfo", "change_host", "repair_host"]
 

@@ -10,15 +10,15 @@ from contextlib import contextmanager
 from assent._client.channels.host_link import ANSWER_S, older_coordinator, run_call
 from assent._client.channels.host_search import HostSearch, known_host
 from assent._client.session import ClientSession
-from cluster.channels.payments import News, PaymentAsks, PaymentRequest
 from cluster.devices.host_call import HostCall
 from cluster.devices.host_news import HostNews
 from cluster.errors import Misbehaviour, PeerError, one_line
-from cluster.machine.turn import Topic
-from cluster.messages.kinds import NO_ID, Kind
+from cluster.features.channels.protocol.payments import News, PaymentAsks, PaymentRequest
 from cluster.process.device_connection import CONNECT_S, ClientConnection, now
-from cluster.wallets.origin import as_in
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.turn import Topic
+from cluster.protocol.messages.kinds import NO_ID, Kind
+from cluster.protocol.wallets.origin import as_in
+from cluster.protocol.wallets.wallet import Wallet
 from lightning.values import decode, encode
 
 __all__ = ["NewsLine", "news_line"]

@@ -23,11 +23,18 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.plan import following
 from assent._client.payments.repeats import was_broadcast
-from cluster.channels.group import group_of
-from cluster.channels.orders import Refused as HostRefusal
-from cluster.channels.requests import CancelChannel, FundChannel, OpenChannel, Phase, Request, Status
 from cluster.errors import ClusterError, Misbehaviour, PeerError, Refused, Waiting
-from cluster.records.payments import AttemptRecord
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.orders import Refused as HostRefusal
+from cluster.features.channels.protocol.requests import (
+    CancelChannel,
+    FundChannel,
+    OpenChannel,
+    Phase,
+    Request,
+    Status,
+)
+from cluster.protocol.records.payments import AttemptRecord
 from lightning.bolt3.scripts import funding_script
 from lightning.bolt3.tx import Tx
 from lightning.keys import basepoints

@@ -23,9 +23,9 @@ from assent._client.payments.waiting import has_service
 from assent._client.payments.wording import explain_channel
 from assent._client.state import SyncedWallet
 from assent.events import Event, Level
-from cluster.channels.payments import AskQuote, Quote
 from cluster.errors import AuthenticationError, ClusterError, Misbehaviour, PeerError, Waiting
-from cluster.records.payments import Role
+from cluster.features.channels.protocol.payments import AskQuote, Quote
+from cluster.protocol.records.payments import Role
 from taproot import Invoice
 
 __all__ = ["ask_quote", "settle"]

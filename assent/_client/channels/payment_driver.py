@@ -21,8 +21,10 @@ from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.authority import Authority
 from assent._client.payments.errors import trouble_error
 from assent._client.state import SyncedWallet
-from cluster.channels.group import group_of
-from cluster.channels.payments import (
+from cluster.devices.host_call import HostCall
+from cluster.errors import ClusterError
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.payments import (
     MAX_BATCH,
     AskInvoices,
     AskQuote,
@@ -31,10 +33,8 @@ from cluster.channels.payments import (
     PaymentNews,
     PayTrouble,
 )
-from cluster.devices.host_call import HostCall
-from cluster.errors import ClusterError
-from cluster.messages.types import SignedMessage
-from cluster.records.log import Body
+from cluster.protocol.messages.types import SignedMessage
+from cluster.protocol.records.log import Body
 
 __all__ = ["REPEAT_S", "PaymentDriver"]
 

@@ -9,12 +9,12 @@ from contextlib import suppress
 from functools import cached_property
 
 from assent._client.payment_state.model import Payment
-from cluster.channels.orders import Refused
-from cluster.channels.payments import News, PaymentNews, PayTrouble
 from cluster.errors import one_line
-from cluster.messages.types import MAX_NOTE_CHARS
-from cluster.records.log import Body
-from cluster.records.payments import ChannelResultRecord, StopReason, StopRecord
+from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.payments import News, PaymentNews, PayTrouble
+from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.payments import ChannelResultRecord, StopReason, StopRecord
 from lightning.group import Group
 from lightning.log import state as log
 from lightning.log.certificates import check_verdicts, ends_in

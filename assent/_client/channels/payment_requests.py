@@ -12,14 +12,14 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
 from assent._client.payments.authority import Authority
 from assent._client.payments.request_share import RequestShare
-from cluster.channels.payments import News
-from cluster.channels.subjects import payment_of
-from cluster.messages.kinds import NO_ID, Request
+from cluster.features.channels.protocol.payments import News
+from cluster.features.channels.protocol.subjects import payment_of
 from cluster.process.device_connection import now
-from cluster.records.payments import ChannelRequestRecord, StopReason, StopRecord
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.payment_orders import PaymentOrder, write_order
-from cluster.requests.subject import read_once
+from cluster.protocol.messages.kinds import NO_ID, Request
+from cluster.protocol.records.payments import ChannelRequestRecord, StopReason, StopRecord
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
+from cluster.protocol.requests.subject import read_once
 
 __all__ = ["expiry", "next_to_request", "request_or_stop"]
 

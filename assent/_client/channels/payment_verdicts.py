@@ -14,11 +14,11 @@ from assent._client.state import SyncedWallet
 from assent._client.verdicts import NodeVerdict, Verdicts
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
-from cluster.messages.codec import open_inner
-from cluster.messages.kinds import Kind
-from cluster.messages.states import StatusState
 from cluster.process.device_connection import now
-from cluster.requests.subject import parse_request
+from cluster.protocol.messages.codec import open_inner
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.requests.subject import parse_request
 
 __all__ = ["VerdictWatch"]
 

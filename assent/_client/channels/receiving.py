@@ -15,10 +15,10 @@ from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.waiting import has_service
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from cluster.channels.payments import MAX_BATCH, AskInvoices, News
 from cluster.devices.host_call import HostCall
 from cluster.errors import PeerError
-from cluster.records.payments import InvoicePaidRecord, InvoiceRecord
+from cluster.features.channels.protocol.payments import MAX_BATCH, AskInvoices, News
+from cluster.protocol.records.payments import InvoicePaidRecord, InvoiceRecord
 from lightning.preimages import hash_of
 
 __all__ = ["InvoiceWatch", "ask_about_all", "await_payment", "store_paid"]

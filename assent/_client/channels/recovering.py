@@ -11,9 +11,15 @@ from assent._client.channels.host_link import HostLink, refusal_error
 from assent._client.channels.listing import find_channel
 from assent._client.channels.new_host import FIRST_ANSWER_S, POLL_S
 from assent.events import Event, Progress
-from cluster.channels.host_requests import AskHost, HostAnswer, NotedChannel, RecoverChannels, SetAddress
 from cluster.errors import StateError, Waiting, one_line
-from cluster.storage.datadir import DataDir
+from cluster.features.channels.protocol.host_requests import (
+    AskHost,
+    HostAnswer,
+    NotedChannel,
+    RecoverChannels,
+    SetAddress,
+)
+from cluster.io.storage.datadir import DataDir
 from lightning.views import ChannelView, Ending
 from policy.profile.wording import sats
 

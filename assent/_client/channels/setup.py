@@ -13,13 +13,13 @@ from assent._client.session import ClientSession
 from cluster.devices.charter_text import Template
 from cluster.devices.host_call import HostCall
 from cluster.errors import PeerError, Refused, UsageError, one_line
-from cluster.machine.turn import Topic
-from cluster.messages.kinds import NO_ID
-from cluster.roster.roster import CoordinatorEntry, Roster
-from cluster.wallets.channel_shape import AIR_GAPPED_ROLE, PHONE_ROLE, check_acknowledged
-from cluster.wallets.channel_wallet import channel_spec
-from cluster.wallets.charter import FROST_SCHEME
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.turn import Topic
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.roster.roster import CoordinatorEntry, Roster
+from cluster.protocol.wallets.channel_shape import AIR_GAPPED_ROLE, PHONE_ROLE, check_acknowledged
+from cluster.protocol.wallets.channel_wallet import channel_spec
+from cluster.protocol.wallets.charter import FROST_SCHEME
+from cluster.protocol.wallets.wallet import Wallet
 from lightning.group import certifying_quorum
 from lightning.values import MAX_MEMBERS
 

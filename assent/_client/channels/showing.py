@@ -12,10 +12,10 @@ from assent._client.state import KnownWallet, open_wallet
 from assent._client.stored_capacity import store_capacity
 from assent.events import ignore
 from cluster.errors import StateError, UsageError
-from cluster.keys.seed import ConnectionKeys
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import control_call
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import ConnectionKeys
 
 __all__ = ["answer_listing", "list_channels", "list_through_service"]
 

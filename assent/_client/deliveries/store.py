@@ -11,7 +11,7 @@ from assent._client.deliveries.subscriptions import find_subscriptions
 from assent._client.payment_state.event_log import EventLog, WalletEvent
 from assent._client.service_config import ServiceConfig
 from cluster.errors import StateError
-from cluster.walletdb.database import WalletDb
+from cluster.io.walletdb.database import WalletDb
 
 __all__ = ["DeliveryStore", "Position", "Postponed", "forget_other_subscriptions", "webhook_backlog"]
 

@@ -15,7 +15,7 @@ from msgspec import DecodeError, Struct, json
 
 from assent._client.service_config import NotifyConfig, ServiceConfig, WebhookConfig
 from cluster.errors import StateError
-from cluster.storage.files import read_private, write_private
+from cluster.io.storage.files import read_private, write_private
 
 __all__ = ["Entry", "Subscription", "find_subscriptions", "subscribe"]
 

@@ -6,7 +6,7 @@ import time
 
 from msgspec import Struct
 
-from cluster.inputs.destinations import parse_invoice
+from cluster.protocol.inputs.destinations import parse_invoice
 from taproot import Invoice
 
 __all__ = ["InvoiceInfo", "parse_invoice"]

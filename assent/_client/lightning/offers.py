@@ -14,9 +14,9 @@ from assent._client.lightning.status import (
 )
 from assent._client.state import SyncedWallet
 from cluster.errors import Refused, UsageError
-from cluster.walletdb.provider import LEAST_BLOCKS, ask_provider
-from cluster.walletdb.states import SwapState
-from cluster.walletdb.swaps import StoredSwap
+from cluster.io.walletdb.provider import LEAST_BLOCKS, ask_provider
+from cluster.io.walletdb.states import SwapState
+from cluster.io.walletdb.swaps import StoredSwap
 from taproot import Invoice
 from taproot.invoices import NotProven
 

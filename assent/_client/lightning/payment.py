@@ -19,8 +19,8 @@ from assent._client.payments.order import Order
 from assent._client.payments.results import Outcome, PaymentInfo
 from assent._client.state import SyncedWallet
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused, Waiting
-from cluster.walletdb.states import SwapState
-from cluster.walletdb.swaps import StoredSwap
+from cluster.io.walletdb.states import SwapState
+from cluster.io.walletdb.swaps import StoredSwap
 from taproot import Invoice
 
 __all__ = ["InvoicePayment", "PaidInvoice", "pay_invoice"]

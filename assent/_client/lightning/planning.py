@@ -18,9 +18,9 @@ from assent._client.payments.repeats import Repeat
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.wording import shown_txid
 from cluster.errors import AlreadyPaid, ChainError, Refused
-from cluster.records.payments import StopReason
-from cluster.walletdb.states import SwapState
-from cluster.walletdb.swaps import StoredSwap
+from cluster.io.walletdb.states import SwapState
+from cluster.io.walletdb.swaps import StoredSwap
+from cluster.protocol.records.payments import StopReason
 from taproot import Invoice
 
 __all__ = ["InvoicePlanner"]

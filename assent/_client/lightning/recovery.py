@@ -11,9 +11,9 @@ from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet
 from cluster.errors import PeerError
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.swaps import Swaps
 from cluster.process.device_connection import now
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.swaps import Swaps
 
 __all__ = ["RecoveredSwaps", "recover_swaps"]
 

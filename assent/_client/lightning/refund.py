@@ -23,8 +23,8 @@ from assent._client.payments.results import Outcome, PaymentInfo
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.errors import ChainError, UsageError, Waiting
-from cluster.records.payments import PaymentKind, StopReason
-from cluster.walletdb.swaps import StoredSwap, locked_by
+from cluster.io.walletdb.swaps import StoredSwap, locked_by
+from cluster.protocol.records.payments import PaymentKind, StopReason
 from policy.profile.spend_words import odd_fee
 from policy.profile.wording import sats
 from taproot import CHANGE, OutPoint, WalletPath

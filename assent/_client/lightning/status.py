@@ -9,9 +9,9 @@ from threading import Thread
 
 from assent._client.state import SyncedWallet
 from chain.connector import Connector
-from cluster.walletdb.provider import Report, ask_status, host_of
-from cluster.walletdb.states import SwapState
-from cluster.walletdb.swaps import StoredSwap
+from cluster.io.walletdb.provider import Report, ask_status, host_of
+from cluster.io.walletdb.states import SwapState
+from cluster.io.walletdb.swaps import StoredSwap
 
 __all__ = ["connector_of", "provider_status", "refresh_reports", "summary", "next_step"]
 

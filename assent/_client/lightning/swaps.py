@@ -15,9 +15,9 @@ from assent._client.payments.order import Order
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.errors import UsageError
-from cluster.records.payments import PaymentKind
-from cluster.walletdb.states import SwapState
-from cluster.walletdb.swaps import StoredSwap
+from cluster.io.walletdb.states import SwapState
+from cluster.io.walletdb.swaps import StoredSwap
+from cluster.protocol.records.payments import PaymentKind
 from taproot import Invoice, script_to_address
 
 __all__ = ["SwapDetails", "SwapInfo", "get_offer", "list_swaps", "record_claim", "show_swap", "swap_info"]

@@ -22,9 +22,9 @@ from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
 from assent.events import Event, Level
 from cluster.errors import ClusterError, StateError, Waiting
-from cluster.records.moves import MoveRecord
-from cluster.wallets.charter import Charter
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.moves import MoveRecord
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import RECEIVE, WalletPath
 
 __all__ = ["DestinationChosen", "MoveResult", "make_successor", "move_coins"]

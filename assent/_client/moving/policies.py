@@ -14,8 +14,8 @@ from assent._client.session import ClientSession
 from assent.events import Event, Level
 from cluster.devices.client_views import NodeView
 from cluster.errors import ConfigError
-from cluster.messages.kinds import NO_ID
-from cluster.wallets.charter import Charter
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.wallets.charter import Charter
 
 __all__ = ["PoliciesCompared", "PoliciesUnchecked", "check_policies"]
 

@@ -11,9 +11,9 @@ from assent._client.keygen import new_charter, present_nodes
 from cluster.devices.charter_text import Parts, Shape
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import UsageError
-from cluster.members.board import Board
-from cluster.roster.roster import NodeEntry
-from cluster.wallets.charter import MUSIG2_SCHEME, Charter, LeafPlan, Outsider
+from cluster.protocol.members.board import Board
+from cluster.protocol.roster.roster import NodeEntry
+from cluster.protocol.wallets.charter import MUSIG2_SCHEME, Charter, LeafPlan, Outsider
 
 __all__ = ["Wishes", "successor_charter", "successor_nodes"]
 

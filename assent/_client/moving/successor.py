@@ -11,12 +11,12 @@ from assent._client.records import wallet_of
 from assent._client.wallets import require_complete
 from cluster.devices.client_wallets import ClientWallets, Proposed
 from cluster.errors import ConfigError, UsageError
-from cluster.members.board import Board
-from cluster.members.nodes import Exit
-from cluster.roster.roster import Roster
-from cluster.wallets.channel_wallet import is_channel_wallet
-from cluster.wallets.charter import Charter
-from cluster.wallets.charter_summary import participant_names
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.charter_summary import participant_names
 
 __all__ = ["Move", "plan_move"]
 

@@ -29,7 +29,7 @@ from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent.events import Event
 from cluster.errors import ClusterError, NoQuorum, Waiting
-from cluster.records.payments import Origin, PaymentKind, PaymentOutput
+from cluster.protocol.records.payments import Origin, PaymentKind, PaymentOutput
 from policy.profile.wording import sats
 from taproot import OutPoint
 

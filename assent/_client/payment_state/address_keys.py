@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from sqlite3 import Connection
 
-from cluster.records.payments import AddressKeyRecord
-from cluster.walletdb.database import WalletDb
+from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.records.payments import AddressKeyRecord
 
 __all__ = ["ADDRESS_KEY_TABLE", "index_address_key", "index_of_key", "key_of_address"]
 

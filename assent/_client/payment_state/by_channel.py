@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from assent._client.verdicts import NodeVerdict
-from cluster.records.payments import ChannelOrderRecord, ChannelRequestRecord, ChannelResultRecord
+from cluster.protocol.records.payments import ChannelOrderRecord, ChannelRequestRecord, ChannelResultRecord
 
 __all__ = ["SENDING", "UNDECIDED", "ByChannel"]
 

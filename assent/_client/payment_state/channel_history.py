@@ -9,8 +9,8 @@ from msgspec import Struct
 
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
-from cluster.messages.codec import decode
-from cluster.records.payments import InvoicePaidRecord, InvoiceRecord
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.payments import InvoicePaidRecord, InvoiceRecord
 
 __all__ = [
     "LightningEntry",

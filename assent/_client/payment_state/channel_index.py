@@ -9,15 +9,15 @@ from msgspec import msgpack
 
 from assent._client.payment_state.by_channel import ByChannel
 from assent._client.verdicts import NodeVerdict
-from cluster.messages.codec import decode
-from cluster.records.payments import (
+from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.payments import (
     ChannelOrderRecord,
     ChannelRequestRecord,
     ChannelResultRecord,
     InvoicePaidRecord,
     InvoiceRecord,
 )
-from cluster.walletdb.database import WalletDb
 
 __all__ = ["ChannelIndex", "InvoiceIndex", "Requested", "StoredInvoice"]
 

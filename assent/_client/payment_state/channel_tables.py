@@ -8,9 +8,9 @@ from __future__ import annotations
 from enum import IntEnum
 from sqlite3 import Connection
 
-from cluster.messages.codec import decode
-from cluster.records.log import Body
-from cluster.records.payments import (
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.payments import (
     ChannelOrderRecord,
     ChannelRequestRecord,
     ChannelResultRecord,

@@ -8,7 +8,7 @@ from assent._client.payment_state.address_keys import key_of_address
 from assent._client.payment_state.event_log import Change, EventDeposit, EventType
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import FINAL_DEPTH
-from cluster.walletdb.database import WalletDb
+from cluster.io.walletdb.database import WalletDb
 from taproot import RECEIVE, WalletPath
 
 __all__ = ["has_deposit_changes", "skip_final_deposits", "take_deposit_changes"]

@@ -6,7 +6,7 @@ from msgspec import structs
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
-from cluster.records.payments import StopReason, StopRecord
+from cluster.protocol.records.payments import StopReason, StopRecord
 
 __all__ = ["paid_for", "reported_stop"]
 

@@ -15,8 +15,8 @@ from msgspec import Struct, msgpack
 from assent._client.payment_state.event_tables import Epoch, lay_out_events, read_epoch
 from assent._client.payment_state.model import Status
 from cluster.errors import StateError, UsageError
-from cluster.records.payments import StopReason
-from cluster.walletdb.database import WalletDb
+from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.records.payments import StopReason
 
 __all__ = [
     "Change",

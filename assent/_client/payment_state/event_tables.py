@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from assent._client.payment_state.tables import TABLES
-from cluster.walletdb.database import WalletDb
+from cluster.io.walletdb.database import WalletDb
 
 __all__ = ["Epoch", "lay_out_events", "read_epoch"]
 

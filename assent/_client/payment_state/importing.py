@@ -7,8 +7,15 @@ from contextlib import suppress
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
 from chain.source import ChainTx
-from cluster.records.log import Body
-from cluster.records.payments import AttemptRecord, Origin, PaymentKind, PaymentOutput, PaymentRecord, Role
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.payments import (
+    AttemptRecord,
+    Origin,
+    PaymentKind,
+    PaymentOutput,
+    PaymentRecord,
+    Role,
+)
 from curve import tagged_hash
 
 __all__ = ["forget_other_chains", "import_spends"]

@@ -13,8 +13,9 @@ from assent._client.payment_state.model import Attempt, OpenRequest, Payment, Qu
 from assent._client.payment_state.queue import PaymentQueue, Stage
 from assent._client.payment_state.tables import TABLES
 from assent._client.verdicts import NodeVerdict
-from cluster.messages.codec import decode
-from cluster.records.payments import (
+from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.payments import (
     AttemptRecord,
     PaymentKind,
     PaymentRecord,
@@ -22,7 +23,6 @@ from cluster.records.payments import (
     SettledRecord,
     StopRecord,
 )
-from cluster.walletdb.database import WalletDb
 
 __all__ = ["PaymentIndex"]
 

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 
 from assent._client.payment_state.by_channel import SENDING, ByChannel
 from assent._client.payment_state.model import FINAL_DEPTH, Attempt, InvoiceStage, Payment, Status
-from cluster.records.payments import StopReason, StopRecord
-from cluster.walletdb.provider import LEAST_BLOCKS
+from cluster.io.walletdb.provider import LEAST_BLOCKS
+from cluster.protocol.records.payments import StopReason, StopRecord
 
 __all__ = [
     "channel_stage",

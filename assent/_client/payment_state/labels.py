@@ -13,9 +13,9 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent.events import Event, Level
-from cluster.messages.codec import decode
-from cluster.records.payments import PaymentRecord
-from cluster.walletdb.labels import Labels
+from cluster.io.walletdb.labels import Labels
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.payments import PaymentRecord
 
 __all__ = [
     "LabelsLost",

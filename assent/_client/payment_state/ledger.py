@@ -17,13 +17,13 @@ from assent._client.payment_state.turns import LockTurns
 from assent._client.records import reading_records, wallets_of_client
 from assent.events import Event, Progress
 from cluster.devices.client_wallets import ClientWallets
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.labels import Labels
+from cluster.io.walletdb.swaps import Swaps
 from cluster.process.party import Party
-from cluster.records.log import Body, Head
-from cluster.records.table import note
-from cluster.records.tokens import TOKEN_KINDS
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.labels import Labels
-from cluster.walletdb.swaps import Swaps
+from cluster.protocol.records.log import Body, Head
+from cluster.protocol.records.table import note
+from cluster.protocol.records.tokens import TOKEN_KINDS
 
 __all__ = ["Ledger", "UsedIndexes"]
 

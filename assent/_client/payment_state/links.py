@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from sqlite3 import Connection
 
-from cluster.records.payments import PaymentLinkRecord, PaymentOutput
-from cluster.walletdb.database import WalletDb
+from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.records.payments import PaymentLinkRecord, PaymentOutput
 
 __all__ = ["LINK_TABLE", "index_link", "linked_hashes", "paying_address", "paying_hash"]
 

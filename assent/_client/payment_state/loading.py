@@ -12,9 +12,9 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import FINAL_DEPTH, Payment
 from assent._client.payment_state.swaps import load_lockups
 from chain.source import ChainTx
-from cluster.records.payments import PaymentKind
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.swaps import Swaps
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.swaps import Swaps
+from cluster.protocol.records.payments import PaymentKind
 from taproot import OutPoint
 
 __all__ = ["Extent", "load_state"]

@@ -24,8 +24,8 @@ from assent._client.payment_state.model import (
     Payment,
     Status,
 )
-from cluster.messages.types import MAX_NOTE_CHARS
-from cluster.records.payments import PaymentKind, StopReason, StopRecord
+from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
 from taproot import OutPoint
 
 __all__ = ["PaymentState"]

@@ -9,8 +9,8 @@ from functools import cached_property
 
 from assent._client.payment_state.by_channel import ByChannel
 from assent._client.verdicts import NodeVerdict
-from cluster.messages.offline import ROUND_TRIP_MS
-from cluster.records.payments import (
+from cluster.protocol.messages.offline import ROUND_TRIP_MS
+from cluster.protocol.records.payments import (
     AttemptRecord,
     Origin,
     PaymentKind,

@@ -13,8 +13,8 @@ from assent._client.payment_state.event_log import Change, EventApproval, EventP
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment, Status
 from assent._client.verdicts import NodeVerdict, has_judged
-from cluster.records.payments import StopReason
-from cluster.walletdb.database import WalletDb
+from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.records.payments import StopReason
 
 __all__ = ["PaymentUpdate", "payment_updates", "store_updates"]
 

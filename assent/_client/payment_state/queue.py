@@ -12,11 +12,17 @@ from sqlite3 import Connection
 from typing import NamedTuple
 
 from assent._client.payment_state.channel_tables import open_of_token
-from cluster.messages.codec import decode
-from cluster.records.payments import AttemptRecord, PaymentRecord, QueuedRecord, StopReason, StopRecord
-from cluster.records.tokens import TokenRecord, TokenRevokedRecord
-from cluster.requests.request_store import FAILED_WINDOW_MS
-from cluster.walletdb.database import WalletDb
+from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.payments import (
+    AttemptRecord,
+    PaymentRecord,
+    QueuedRecord,
+    StopReason,
+    StopRecord,
+)
+from cluster.protocol.records.tokens import TokenRecord, TokenRevokedRecord
+from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
 
 __all__ = [
     "QUEUE_TABLES",

@@ -9,9 +9,9 @@ from enum import IntEnum
 
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
-from cluster.records.payments import StopReason
-from cluster.walletdb.database import WalletDb
-from cluster.wallets.wallet import Wallet
+from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.records.payments import StopReason
+from cluster.protocol.wallets.wallet import Wallet
 from policy.judging import tags
 from policy.judging.channel_tags import EXIT_COIN, FUNDING_KEPT
 from taproot import OutPoint

@@ -6,10 +6,10 @@ from contextlib import suppress
 
 from assent._client.payment_state.index import PaymentIndex
 from assent._client.payment_state.model import Lockup, Payment
-from cluster.records.payments import PaymentKind
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.swaps import StoredSwap, Swaps
-from cluster.wallets.wallet import Wallet
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.swaps import StoredSwap, Swaps
+from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import Network, PsbtRefused, Spend, read_spend
 from taproot.swap_fields import may_have_swap
 

@@ -11,11 +11,17 @@ from assent._client.payment_state import channel_tables, queue
 from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_address_key
 from assent._client.payment_state.links import LINK_TABLE, index_link
 from assent._client.payment_state.model import fingerprint
-from cluster.messages.codec import decode, encode, open_inner
-from cluster.messages.kinds import Kind, Request
-from cluster.records.journal import AddressRecord, ClosedRecord, FinalRecord, RequestRecord, UsedRecord
-from cluster.records.log import Body, Record
-from cluster.records.payments import (
+from cluster.protocol.messages.codec import decode, encode, open_inner
+from cluster.protocol.messages.kinds import Kind, Request
+from cluster.protocol.records.journal import (
+    AddressRecord,
+    ClosedRecord,
+    FinalRecord,
+    RequestRecord,
+    UsedRecord,
+)
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
     AttemptRecord,
@@ -29,8 +35,8 @@ from cluster.records.payments import (
     StopReason,
     StopRecord,
 )
-from cluster.records.table import read
-from cluster.records.tokens import TOKEN_KINDS, TokenRecord, TokenRevokedRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.records.tokens import TOKEN_KINDS, TokenRecord, TokenRevokedRecord
 from taproot.swap_fields import may_have_swap
 
 __all__ = ["INDEXED_KINDS", "TABLES", "clear", "index_other_payment", "index_record"]

@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 __all__ = ["TURN_S", "LockTurns"]
 

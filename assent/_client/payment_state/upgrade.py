@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from assent._client.payment_state.ledger import Ledger
 from assent.events import Progress
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["migrate_old_tables", "restore_old_requests"]
 

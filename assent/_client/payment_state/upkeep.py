@@ -11,7 +11,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, InvoiceStage, Payment
 from assent._client.payment_state.reporting import record_events
 from chain.source import ChainTx
-from cluster.records.payments import PaymentKind, SettledRecord
+from cluster.protocol.records.payments import PaymentKind, SettledRecord
 from taproot import Network, OutPoint
 
 __all__ = ["refresh"]

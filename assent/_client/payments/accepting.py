@@ -24,10 +24,10 @@ from assent._client.payments.repeats import Repeat
 from assent._client.payments.results import PaymentInfo, payment_info, stored_info
 from assent._client.state import SyncedWallet
 from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
-from cluster.messages.codec import decode, encode
-from cluster.records.log import Body
-from cluster.records.payments import PaymentKind, PaymentRecord, QueuedRecord
-from cluster.records.tokens import TokenRecord
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.payments import PaymentKind, PaymentRecord, QueuedRecord
+from cluster.protocol.records.tokens import TokenRecord
 from policy.profile.wording import sats
 from taproot import CHANGE, WalletPath
 from taproot.build import least_sats

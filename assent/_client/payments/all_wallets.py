@@ -12,8 +12,8 @@ from assent._client.payment_state.ledger import Ledger
 from assent.events import ignore
 from cluster.devices.client_wallets import ClientWallets
 from cluster.errors import StateError, UsageError
+from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import Party
-from cluster.walletdb.database import WalletDb
 from policy.profile.wording import shown
 
 __all__ = ["AllWallets", "all_wallets"]

@@ -16,8 +16,8 @@ from msgspec.structs import replace
 from assent._client.payment_state.model import SWEEPING, Payment
 from assent._client.session import ClientSession
 from cluster.errors import StateError
-from cluster.messages.codec import Identity, encode
-from cluster.records.payments import (
+from cluster.protocol.messages.codec import Identity, encode
+from cluster.protocol.records.payments import (
     AttemptRecord,
     ChannelOrderRecord,
     PaymentKind,
@@ -26,7 +26,7 @@ from cluster.records.payments import (
     RenewedRecord,
     Role,
 )
-from cluster.requests.instructions import is_instruction, sign_instruction
+from cluster.protocol.requests.instructions import is_instruction, sign_instruction
 from curve import tagged_hash
 from taproot import CHANGE, Spend
 

@@ -17,7 +17,7 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.queue import BatchGroup
 from assent._client.payments.authority import Authority
-from cluster.records.log import Body
+from cluster.protocol.records.log import Body
 from taproot.framing import MAX_OUTPUTS
 
 __all__ = ["BatchLimit", "batch_without", "form_batches", "is_batch_due", "split_if_too_large"]

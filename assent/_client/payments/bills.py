@@ -14,7 +14,7 @@ from assent._client.payment_state.model import OPEN, Payment, fingerprint
 from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.order import Order, output_of
 from assent._client.payments.repeats import is_repeated, retry_of
-from cluster.records.payments import PaymentKind
+from cluster.protocol.records.payments import PaymentKind
 
 __all__ = ["Earlier", "Match", "earlier_payment", "is_named_retry", "live_here", "retried_elsewhere"]
 

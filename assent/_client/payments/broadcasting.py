@@ -17,8 +17,8 @@ from assent._client.payments.wording import shown_txid
 from assent._client.state import SyncedWallet, backend_unreachable
 from chain.source import ChainFault, NoEvidence, NotTaken
 from cluster.errors import ChainError
-from cluster.messages.types import MAX_NOTE_CHARS
-from cluster.records.payments import PaymentKind, StopReason, StopRecord
+from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
 from taproot import OutPoint
 
 __all__ = ["Broadcaster", "forget_evicted", "state_version"]

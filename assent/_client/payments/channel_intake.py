@@ -15,10 +15,10 @@ from assent._client.payments.once import check_unpaid
 from assent._client.payments.order import Order
 from assent._client.state import SyncedWallet
 from cluster.errors import ConfigError, Refused, UsageError
-from cluster.messages.codec import decode, encode
-from cluster.records.log import Body
-from cluster.records.payments import ChannelOrderRecord, PaymentRecord
-from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.payments import ChannelOrderRecord, PaymentRecord
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 from taproot import Invoice
 
 __all__ = [

@@ -12,7 +12,7 @@ from assent._client.payment_state.refused_coins import Objection
 from assent._client.payments.other_clients import taken_coins
 from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
-from cluster.walletdb.database import Utxo
+from cluster.io.walletdb.database import Utxo
 from policy.profile.wording import sats
 from taproot import OutPoint
 

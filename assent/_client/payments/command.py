@@ -20,13 +20,7 @@ from assent._client.payments.other_clients import SIGNED_ELSEWHERE, OtherClientF
 from assent._client.payments.plan import Plan, Planner, StalePlan, commit
 from assent._client.payments.repeats import Repeat
 from assent._client.payments.requesting import collect_signatures
-from assent._client.payments.results import (
-    Outcome,
-    PaymentInfo,
-    PaymentResult,
-    outcome_of,
-    payment_info,
-)
+from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult, outcome_of, payment_info
 from assent._client.payments.standing import consequence
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.summary import report_plan
@@ -43,7 +37,7 @@ from assent._client.payments.waiting import (
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, StateError, UsageError
-from cluster.records.payments import PaymentKind
+from cluster.protocol.records.payments import PaymentKind
 
 __all__ = ["PaymentCommand"]
 

@@ -8,7 +8,7 @@ from msgspec import Struct
 
 from assent._client.payment_state.model import OPEN, Status
 from assent._client.state import SyncedWallet
-from cluster.records.payments import StopReason
+from cluster.protocol.records.payments import StopReason
 
 __all__ = ["PaymentCounts", "count_payments"]
 

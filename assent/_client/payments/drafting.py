@@ -13,10 +13,10 @@ from assent._client.payments.coins import classify
 from assent._client.payments.selection import Selector, unlocked_coins
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
-from cluster.messages.kinds import NO_ID, Request
-from cluster.records.payments import AttemptRecord, PaymentKind, PaymentRecord, Role
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Subject, read_once
+from cluster.protocol.messages.kinds import NO_ID, Request
+from cluster.protocol.records.payments import AttemptRecord, PaymentKind, PaymentRecord, Role
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import Subject, read_once
 from taproot import CHANGE, Coin, OutPoint
 from taproot import Payment as Output
 from taproot.choose import Draft

@@ -26,10 +26,10 @@ from assent._client.payments.queued import draft_one
 from assent._client.payments.replacing import draft_cancel
 from assent._client.state import SyncedWallet
 from cluster.errors import Refused
-from cluster.messages.types import MAX_NOTE_CHARS
-from cluster.records.payments import PaymentKind, StopReason, StopRecord
-from cluster.requests.notes import write_note
-from cluster.requests.subject import Subject
+from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
+from cluster.protocol.requests.notes import write_note
+from cluster.protocol.requests.subject import Subject
 from taproot.choose import Draft
 
 __all__ = ["Driver", "Signer", "note_of"]

@@ -6,7 +6,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment
 from assent._client.payments.wording import date_of, explain_stage, explain_stop, shown_txid
 from cluster.errors import AlreadyPaid, ChainError, ClusterError, NoQuorum, PeerError, Refused, UsageError
-from cluster.records.payments import StopReason, StopRecord
+from cluster.protocol.records.payments import StopReason, StopRecord
 from policy.profile.wording import shown
 
 __all__ = [

@@ -19,7 +19,7 @@ from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.wording import summarise
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
-from cluster.records.payments import AttemptRecord, PaymentKind, Role
+from cluster.protocol.records.payments import AttemptRecord, PaymentKind, Role
 from policy.profile.wording import rate
 
 __all__ = ["GivenPlanner"]

@@ -15,8 +15,8 @@ from assent._client.payments.order import Order
 from assent._client.payments.repeats import Repeat, check_hides_no_id, find_repeat, was_broadcast
 from assent._client.payments.results import Outcome, stored_info
 from cluster.errors import ChainError, ClusterError, Refused, UsageError
-from cluster.records.payments import PaymentKind
-from cluster.walletdb.states import SwapState
+from cluster.io.walletdb.states import SwapState
+from cluster.protocol.records.payments import PaymentKind
 from taproot import Invoice
 
 __all__ = ["check_unpaid", "checked_repeat", "other_way"]

@@ -10,9 +10,9 @@ from assent._client.fees import Fee
 from assent._client.payees import Payee
 from assent._client.payment_state.model import fingerprint
 from cluster.errors import UsageError
-from cluster.inputs.destinations import read_destination
-from cluster.messages.types import MAX_NOTE_CHARS
-from cluster.records.payments import (
+from cluster.protocol.inputs.destinations import read_destination
+from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.records.payments import (
     MAX_KEY_CHARS,
     MAX_NAME_CHARS,
     Origin,

@@ -19,8 +19,8 @@ from assent.events import Event
 from chain.source import ChainTx
 from cluster.devices.activity import ListedRequest
 from cluster.errors import ChainError, ClusterError, Waiting
-from cluster.records.payments import PaymentKind, PaymentOutput
-from cluster.walletdb.states import OnChain
+from cluster.io.walletdb.states import OnChain
+from cluster.protocol.records.payments import PaymentKind, PaymentOutput
 from taproot import CHANGE, OutPoint, Spend
 
 __all__ = [

@@ -11,7 +11,7 @@ from assent._client.payments.errors import in_other_wallet
 from assent._client.payments.results import PaymentInfo, payment_info
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
-from cluster.records.tokens import TokenRecord
+from cluster.protocol.records.tokens import TokenRecord
 
 __all__ = ["Page", "page_of_payments", "payment_with_id", "wallet_with_id", "wallet_with_key"]
 

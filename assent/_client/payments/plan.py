@@ -23,9 +23,16 @@ from assent._client.payments.wording import shown_txid, summarise
 from assent._client.state import SyncedWallet
 from assent.events import Event
 from cluster.errors import StateError
-from cluster.members.predecessors import earlier_keys
-from cluster.records.log import Body
-from cluster.records.payments import AttemptRecord, PaymentKind, PaymentRecord, Role, StopReason, StopRecord
+from cluster.protocol.members.predecessors import earlier_keys
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.payments import (
+    AttemptRecord,
+    PaymentKind,
+    PaymentRecord,
+    Role,
+    StopReason,
+    StopRecord,
+)
 from taproot import Network, OutPoint
 
 __all__ = [

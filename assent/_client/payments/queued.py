@@ -20,7 +20,7 @@ from assent._client.payments.request_share import RequestShare
 from assent._client.payments.selection import Selector
 from assent._client.state import SyncedWallet
 from cluster.errors import ClusterError
-from cluster.records.payments import AttemptRecord, Role
+from cluster.protocol.records.payments import AttemptRecord, Role
 from taproot import MAX_INPUTS
 
 __all__ = ["draft_next", "draft_one", "next_to_draft"]

@@ -12,9 +12,9 @@ from assent._client.payments.all_wallets import AllWallets
 from assent._client.payments.authority import Authority
 from assent._client.records import wallets_of_client
 from assent._client.tokens import read_tokens
-from cluster.keys.seed import ConnectionKeys
 from cluster.process.party import Party
-from cluster.records.payments import AttemptRecord, ChannelOrderRecord, QueuedRecord, RenewedRecord
+from cluster.protocol.keys.seed import ConnectionKeys
+from cluster.protocol.records.payments import AttemptRecord, ChannelOrderRecord, QueuedRecord, RenewedRecord
 
 __all__ = ["reissue_instructions"]
 

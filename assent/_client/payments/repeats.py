@@ -16,7 +16,7 @@ from assent._client.payments.all_wallets import AllWallets, all_wallets
 from assent._client.payments.errors import key_reused
 from assent._client.payments.order import Order
 from cluster.errors import UsageError
-from cluster.records.payments import PaymentKind, PaymentRecord
+from cluster.protocol.records.payments import PaymentKind, PaymentRecord
 from policy.profile.wording import shown
 
 __all__ = [

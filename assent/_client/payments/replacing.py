@@ -20,7 +20,7 @@ from assent._client.payments.wording import explain_stop
 from assent._client.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.errors import ChainError, UsageError
-from cluster.records.payments import PaymentKind, Role, StopReason, StopRecord
+from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
 from taproot import Coin, OutPoint
 from taproot import Payment as Output
 from taproot.choose import Draft

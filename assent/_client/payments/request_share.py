@@ -16,8 +16,8 @@ from assent._client.payment_state.channel_tables import UNAPPROVED_REQUESTS
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.queue import UNSIGNED_REQUESTS
 from cluster.errors import Refused
-from cluster.records.payments import AttemptRecord
-from cluster.requests.request_store import FAILED_WINDOW_MS, Quota
+from cluster.protocol.records.payments import AttemptRecord
+from cluster.protocol.requests.request_store import FAILED_WINDOW_MS, Quota
 
 __all__ = ["RequestShare"]
 

@@ -20,11 +20,11 @@ from assent._client.verdicts import NodeVerdict, Verdicts, has_judged, last_answ
 from cluster.devices.asked import ClientRequest, stored_request
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
-from cluster.messages.kinds import Decision
-from cluster.messages.states import StatusState
-from cluster.records.payments import PaymentKind
-from cluster.requests.age_reports import wait_in
-from cluster.requests.subject import Subject
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.requests.age_reports import wait_in
+from cluster.protocol.requests.subject import Subject
 
 __all__ = [
     "CommandSigner",

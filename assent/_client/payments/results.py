@@ -25,9 +25,9 @@ from assent._client.payments.wording import (
 )
 from assent._client.state import SyncedWallet
 from assent._client.verdicts import NodeVerdict
-from cluster.records.payments import Origin, PaymentKind, Role, StopReason
-from cluster.requests.subject import request_number
-from cluster.walletdb.states import OnChain
+from cluster.io.walletdb.states import OnChain
+from cluster.protocol.records.payments import Origin, PaymentKind, Role, StopReason
+from cluster.protocol.requests.subject import request_number
 from taproot import script_to_address
 
 __all__ = [

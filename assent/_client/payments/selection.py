@@ -12,8 +12,8 @@ from assent._client.payment_state.refused_coins import Objection, may_be_about_c
 from assent._client.payments.coins import MAX_ANCESTORS, CoinSet, Use
 from assent._client.payments.wording import shown_txid
 from cluster.errors import ChainError
-from cluster.records.payments import StopReason
-from cluster.walletdb.database import Utxo
+from cluster.io.walletdb.database import Utxo
+from cluster.protocol.records.payments import StopReason
 from policy.profile.wording import sats
 from taproot import MAX_INPUTS, Coin, OutPoint
 from taproot import Payment as Output

@@ -9,7 +9,7 @@ from assent._client.payment_state.model import HOLDING, Payment, Status
 from assent._client.payments.errors import already_paid, channel_failure, stop_error
 from assent._client.payments.wording import explain_channel, explain_queued
 from cluster.errors import ChainError, ClusterError, Waiting
-from cluster.records.payments import Role, StopReason
+from cluster.protocol.records.payments import Role, StopReason
 
 __all__ = ["check_not_failed", "consequence", "is_sent", "still_open"]
 

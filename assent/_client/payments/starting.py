@@ -21,12 +21,7 @@ from assent._client.payments.drafting import (
     selector_for,
 )
 from assent._client.payments.errors import already_paid
-from assent._client.payments.events import (
-    AttemptSuperseded,
-    FundsLeft,
-    PaymentResumed,
-    TermsIgnored,
-)
+from assent._client.payments.events import AttemptSuperseded, FundsLeft, PaymentResumed, TermsIgnored
 from assent._client.payments.once import checked_repeat
 from assent._client.payments.order import Order
 from assent._client.payments.other_clients import check_not_repeated
@@ -44,7 +39,7 @@ from assent._client.payments.wording import shown_txid
 from assent._client.state import SyncedWallet
 from assent.events import Event
 from cluster.errors import ChainError
-from cluster.records.payments import AttemptRecord, PaymentKind, Role
+from cluster.protocol.records.payments import AttemptRecord, PaymentKind, Role
 from taproot import OutPoint
 from taproot.build import DUST_SATS
 

@@ -9,7 +9,7 @@ from assent._client.payments.events import ApproversExpected, WithdrawalPlanned
 from assent._client.payments.plan import Plan
 from assent._client.payments.wording import summarise
 from assent._client.state import SyncedWallet
-from cluster.records.payments import Role
+from cluster.protocol.records.payments import Role
 
 __all__ = ["report_plan"]
 

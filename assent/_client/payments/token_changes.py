@@ -11,8 +11,8 @@ from assent._client.payments.replacing import ReplacementPlanner
 from assent._client.payments.request_share import RequestShare
 from assent._client.payments.results import PaymentInfo
 from cluster.errors import UsageError
-from cluster.records.payments import Role
-from cluster.records.tokens import TokenRecord
+from cluster.protocol.records.payments import Role
+from cluster.protocol.records.tokens import TokenRecord
 
 __all__ = ["change_payment"]
 

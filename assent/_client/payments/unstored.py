@@ -14,8 +14,8 @@ from assent._client.payments.once import check_unpaid
 from assent._client.payments.order import Order
 from assent._client.payments.results import Outcome, PaymentInfo, stored_info
 from cluster.errors import ClusterError
-from cluster.inputs.destinations import parse_invoice
-from cluster.records.payments import PaymentKind
+from cluster.protocol.inputs.destinations import parse_invoice
+from cluster.protocol.records.payments import PaymentKind
 from taproot import Network
 from taproot.invoices import is_lightning
 from taproot.uri import is_link

@@ -7,7 +7,7 @@ from datetime import datetime
 from assent._client.payment_state.by_channel import SENDING, UNDECIDED, ByChannel
 from assent._client.payment_state.model import SWEEPING, InvoiceStage, Payment
 from cluster.errors import one_line
-from cluster.records.payments import PaymentKind, StopReason, StopRecord
+from cluster.protocol.records.payments import PaymentKind, StopReason, StopRecord
 from policy.explaining.prose_words import counted
 from policy.profile.wording import sats
 from taproot import Network, script_to_address

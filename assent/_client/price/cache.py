@@ -14,9 +14,9 @@ from msgspec.structs import replace
 from assent._client.price.fetching import NoPrice, Price, fetch_price
 from assent._client.price.source import PriceSource, read_source, source_file, store_source
 from cluster.errors import ClusterError, StateError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private
 
 __all__ = ["Cached", "cached_price", "current_price", "remove_source", "renew_price", "use_source"]
 

@@ -11,9 +11,9 @@ from assent._client.price.answers import price_in
 from assent._client.price.source import PriceSource
 from chain.connector import Connector
 from cluster.errors import PeerError
-from cluster.state_store.config import Address
-from cluster.state_store.http_connection import HttpConnection
-from cluster.state_store.protocol import StoreUnavailable
+from cluster.io.state_store.config import Address
+from cluster.io.state_store.http_connection import HttpConnection
+from cluster.io.state_store.protocol import StoreUnavailable
 
 __all__ = ["NoPrice", "Price", "fetch_price"]
 

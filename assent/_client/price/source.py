@@ -15,11 +15,11 @@ from urllib.parse import urlsplit
 from assent._client.service_config import Url
 from chain.connector import is_onion
 from cluster.errors import ConfigError, UsageError
-from cluster.settings.reading import read_settings_text
-from cluster.settings.strict_yaml import SettingsError, parse_settings
-from cluster.state_store.config import is_loopback, text_at
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import check_private_file, write_private
+from cluster.io.settings.reading import read_settings_text
+from cluster.io.settings.strict_yaml import SettingsError, parse_settings
+from cluster.io.state_store.config import is_loopback, text_at
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import check_private_file, write_private
 from policy.profile.tree import Fields, ProfileError
 
 __all__ = ["KNOWN_URLS", "PriceSource", "read_source", "source_file", "source_of", "store_source"]

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from assent.node import Node
 from cluster.admin.draft_verbs import CheckCancel
-from cluster.requests.draft_checks import check_cancel
-from cluster.requests.subject import Subject
-from cluster.requests.wallet_payloads import Drafted
+from cluster.protocol.requests.draft_checks import check_cancel
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.requests.wallet_payloads import Drafted
 
 __all__ = ["check_relayed_cancel"]
 

@@ -12,14 +12,14 @@ from assent._client.wallets import running_wallet
 from assent.node import Node, Signer
 from cluster.admin.replies import WalletCall
 from cluster.errors import AuthenticationError, ClusterError, PeerError, UsageError
-from cluster.members.copies import newest_roster
-from cluster.messages.codec import decode, encode
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.lending import LentKeys, stored_token
-from cluster.requests.phone_requests import PhoneRequest, Result, Wanted, Wish, expect, open_result
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.members.copies import newest_roster
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.requests.phone_requests import PhoneRequest, Result, Wanted, Wish, expect, open_result
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["OwnerProof", "RelayError", "ServiceConnection", "shares_a_client"]
 

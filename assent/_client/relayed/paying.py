@@ -29,13 +29,13 @@ from assent._client.signing_events import (
 from assent._client.verdicts import wait_left
 from assent.events import Event, Level, Progress
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, error_of, one_line
-from cluster.inputs.destinations import with_invoice
-from cluster.records.payments import PaymentKind
-from cluster.requests.age_reports import reason_codes
-from cluster.requests.draft_checks import check_fee, check_payees, read_draft
-from cluster.requests.phone_requests import Wanted, Wish, expect
-from cluster.requests.subject import Subject
-from cluster.requests.wallet_payloads import (
+from cluster.protocol.inputs.destinations import with_invoice
+from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.requests.age_reports import reason_codes
+from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
+from cluster.protocol.requests.phone_requests import Wanted, Wish, expect
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.requests.wallet_payloads import (
     Accepted,
     ConfirmDraft,
     DraftCancel,

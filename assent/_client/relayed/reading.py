@@ -10,8 +10,8 @@ from assent._client.payments.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection
 from assent._client.relayed.views import info_of
 from cluster.errors import PeerError, one_line
-from cluster.messages.tails import named_fields
-from cluster.requests.wallet_payloads import (
+from cluster.protocol.messages.tails import named_fields
+from cluster.protocol.requests.wallet_payloads import (
     MAX_LISTED,
     AddressTaken,
     GetOverview,

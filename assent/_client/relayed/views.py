@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult
 from assent._client.verdicts import NodeVerdict
 from cluster.errors import PeerError, one_line
-from cluster.requests.wallet_payloads import PaymentShown, Standing, VerdictShown
-from cluster.walletdb.states import OnChain
+from cluster.io.walletdb.states import OnChain
+from cluster.protocol.requests.wallet_payloads import PaymentShown, Standing, VerdictShown
 
 __all__ = ["info_of", "result_of"]
 

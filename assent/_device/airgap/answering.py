@@ -13,27 +13,27 @@ from assent._device.joining.progress import delete_progress, load_progress
 from assent._device.profile_files import profile_of
 from assent.events import Event, Level, Progress
 from cluster.errors import ConfigError, one_line
-from cluster.joining.plan import Plan
-from cluster.joining.retries import tries
-from cluster.judge.profiles import Texts
-from cluster.keys.seed import Seed
-from cluster.members.describing import lines
-from cluster.members.history import History
-from cluster.members.thefts import deposit_warning
-from cluster.messages.codec import decode
-from cluster.messages.kinds import SignedMessage
-from cluster.node.owner_commands import PolicyProposed
-from cluster.offline.attend import RunOptions, process_bundle
-from cluster.offline.members import follow_links
-from cluster.offline.owner import Owner
-from cluster.offline.round_trip import OfflineRun, VerifiedBundle
-from cluster.process.offline_node import premises
+from cluster.features.airgap.device.attend import RunOptions, process_bundle
+from cluster.features.airgap.device.members import follow_links
+from cluster.features.airgap.device.owner import Owner
+from cluster.features.airgap.device.round_trip import OfflineRun, VerifiedBundle
+from cluster.features.pairing.process.pending import enter_roster, load_pending, still_pending
+from cluster.features.pairing.protocol.plan import Plan
+from cluster.features.pairing.protocol.retries import tries
+from cluster.io.storage.datadir import DataDir
+from cluster.main.offline_node import premises
 from cluster.process.party import Party, opened
-from cluster.process.pending import enter_roster, load_pending, still_pending
-from cluster.records.log import Body
-from cluster.storage.datadir import DataDir
-from cluster.wallets.charter import Charter
-from cluster.wallets.wallet import Wallet, finished
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.describing import lines
+from cluster.protocol.members.history import History
+from cluster.protocol.members.thefts import deposit_warning
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.kinds import SignedMessage
+from cluster.protocol.records.log import Body
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.wallet import Wallet, finished
+from cluster.signer.judge.profiles import Texts
+from cluster.signer.node.owner_commands import PolicyProposed
 from policy.linting.offline import offline
 from taproot import RECEIVE, WalletPath
 

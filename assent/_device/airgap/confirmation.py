@@ -10,9 +10,9 @@ import re
 from dataclasses import dataclass
 
 from cluster.errors import UsageError
-from cluster.inputs.amounts import amount_sats
-from cluster.node.ticket import Ticket
-from cluster.requests.subject import request_number
+from cluster.protocol.inputs.amounts import amount_sats
+from cluster.protocol.requests.subject import request_number
+from cluster.signer.node.ticket import Ticket
 from taproot import Spend
 
 __all__ = ["AddressCheck", "AmountCheck", "Check", "NumberCheck", "checks_for", "required_number"]

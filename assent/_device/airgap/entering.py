@@ -19,24 +19,24 @@ from assent._device.members.new_device import EnterOptions, NewDevice
 from assent._device.members.starting_policies import check_needs_no_clock
 from assent.events import Progress
 from cluster.errors import ClusterError, Refused
-from cluster.joining.admission.messages import (
+from cluster.features.airgap.device.envelope import InvitationEnvelope
+from cluster.features.pairing.process.pending import store_pending
+from cluster.features.pairing.protocol.admission.messages import (
     InviterMessage,
     NodeWelcome,
     already_used,
     read_inviter_message,
     seat_keys,
 )
-from cluster.joining.admission.newcomer import Done, Newcomer
-from cluster.joining.admission.steps import Compare, Review
-from cluster.joining.pairing import Abort, Send, check_network
-from cluster.judge.first_policies import adopt_first
-from cluster.keys.seed import Keys
-from cluster.node.vault import Vault
-from cluster.offline.envelope import InvitationEnvelope
+from cluster.features.pairing.protocol.admission.newcomer import Done, Newcomer
+from cluster.features.pairing.protocol.admission.steps import Compare, Review
+from cluster.features.pairing.protocol.pairing import Abort, Send, check_network
+from cluster.features.pairing.signer import adopt_first
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import read_own_part
-from cluster.process.pending import store_pending
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Keys
+from cluster.signer.node.vault import Vault
 
 __all__ = ["InvitationAnswer", "answer_invitation"]
 

@@ -11,11 +11,11 @@ from cluster.admin.member_replies import MemberChange, MembersShown
 from cluster.admin.member_reviews import ChangeReview, own_policies, review_of
 from cluster.admin.member_verbs import members_at
 from cluster.errors import UsageError
-from cluster.machine.step import Now
-from cluster.members.board import Change
-from cluster.node.owner_commands import Suspend
-from cluster.offline.members import answer_without_bundle, without_bundle
-from cluster.offline.owner import Owner
+from cluster.features.airgap.device.members import answer_without_bundle, without_bundle
+from cluster.features.airgap.device.owner import Owner
+from cluster.protocol.machine.step import Now
+from cluster.protocol.members.board import Change
+from cluster.signer.node.owner_commands import Suspend
 
 __all__ = ["answer_changes", "reviewed", "suspend_members"]
 

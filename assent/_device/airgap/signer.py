@@ -13,17 +13,17 @@ from assent.events import Event, Level, Progress, ignore
 from cluster.admin.facts import called
 from cluster.admin.node_facts import backup_file_of
 from cluster.errors import Refused, StateError, UsageError, one_line
-from cluster.keys.seed import Seed
-from cluster.messages.states import Stage
-from cluster.node.wallet_proposals import WalletProposal
-from cluster.offline.pool import Pools, StoredPool
-from cluster.offline.round_trip import RunContext
+from cluster.features.airgap.device.pool import Pools, StoredPool
+from cluster.features.airgap.device.round_trip import RunContext
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
+from cluster.main.offline_node import premises
 from cluster.process.backup_files import refresh_backups
-from cluster.process.offline_node import premises
 from cluster.process.party import Party, opened
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.wallet_proposals import WalletProposal
 from taproot import RECEIVE, WalletPath
 
 __all__ = [

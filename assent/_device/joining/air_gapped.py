@@ -24,17 +24,26 @@ from assent._device.joining.prepare import back_up_seed, begin_setup, device_nam
 from assent._device.joining.progress import Progress, store_progress
 from assent.events import Progress as Report
 from cluster.errors import ConfigError, StateError, UsageError
-from cluster.joining.messages import ServerReply
-from cluster.joining.pairing import Abort, Accept, Compare, Done, Pairing, Send, check_name, check_network
-from cluster.joining.participant import NameTaken, PairingOver, Participant
-from cluster.joining.plan import CheckedPlan
-from cluster.messages.codec import decode, encode
-from cluster.messages.types import Bytes32
-from cluster.node.vault import Vault
-from cluster.offline.envelope import ServerEnvelope
-from cluster.settings.files import profile_of_text
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private
+from cluster.features.airgap.device.envelope import ServerEnvelope
+from cluster.features.pairing.protocol.messages import ServerReply
+from cluster.features.pairing.protocol.pairing import (
+    Abort,
+    Accept,
+    Compare,
+    Done,
+    Pairing,
+    Send,
+    check_name,
+    check_network,
+)
+from cluster.features.pairing.protocol.participant import NameTaken, PairingOver, Participant
+from cluster.features.pairing.protocol.plan import CheckedPlan
+from cluster.io.settings.files import profile_of_text
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.types import Bytes32
+from cluster.signer.node.vault import Vault
 from policy.linting.offline import offline
 
 __all__ = [

@@ -15,21 +15,21 @@ from assent._device.anchors import anchored, new_anchor
 from assent._device.datadir import anchor_path, make_datadir, make_part
 from assent._device.profile_files import first_policy
 from cluster.errors import StateError
-from cluster.joining.mainnet import MAINNET
-from cluster.joining.participant import OwnIdentity
-from cluster.joining.party import part_of
-from cluster.joining.plan import CheckedPlan, client_name
-from cluster.judge.profiles import Texts
-from cluster.keys.sealed import KdfCost
-from cluster.keys.seed import Seed
+from cluster.features.pairing.protocol.mainnet import MAINNET
+from cluster.features.pairing.protocol.participant import OwnIdentity
+from cluster.features.pairing.protocol.party import part_of
+from cluster.features.pairing.protocol.plan import CheckedPlan, client_name
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_file, write_private, write_public
 from cluster.process.config import COMPANION_ROLES, Config, read_config, write_config
 from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import Party, opened, public_file
-from cluster.records.journal import RosterRecord
-from cluster.records.table import note
-from cluster.roster.public_part import PublicPart, read_public_part, write_public_part
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_file, write_private, write_public
+from cluster.protocol.keys.sealed import KdfCost
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.records.journal import RosterRecord
+from cluster.protocol.records.table import note
+from cluster.protocol.roster.public_part import PublicPart, read_public_part, write_public_part
+from cluster.signer.judge.profiles import Texts
 
 __all__ = ["Device", "name_beside"]
 

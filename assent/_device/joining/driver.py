@@ -14,15 +14,15 @@ from assent._device.joining.owner import Owner, compare_codes
 from assent._device.joining.progress import Invited, Progress, store_progress
 from assent.events import Progress as Report
 from cluster.errors import ClusterError, PeerError
-from cluster.joining.invitation import Invitation
-from cluster.joining.messages import ServerReply
-from cluster.joining.pairing import Abort, Accept, Compare, Done, Pairing, Send
-from cluster.joining.participant import read_server_reply
-from cluster.joining.planning import PairingSetup
-from cluster.settings.files import profile_of_text
-from cluster.transport import listening_at
-from cluster.transport.pairing import PairingConnection
-from cluster.transport.profile import loopback_of
+from cluster.features.pairing.protocol.invitation import Invitation
+from cluster.features.pairing.protocol.messages import ServerReply
+from cluster.features.pairing.protocol.pairing import Abort, Accept, Compare, Done, Pairing, Send
+from cluster.features.pairing.protocol.participant import read_server_reply
+from cluster.features.pairing.protocol.planning import PairingSetup
+from cluster.io.settings.files import profile_of_text
+from cluster.io.transport import listening_at
+from cluster.io.transport.pairing import PairingConnection
+from cluster.io.transport.profile import loopback_of
 
 __all__ = ["REPLY_S", "Driver", "begin_pairing", "connect", "local_endpoint", "look", "notify"]
 

@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import ClassVar, assert_never
 
 from assent.events import Event, Level
-from cluster.joining import pairing
-from cluster.joining.keygen import Awaited
+from cluster.features.pairing.protocol import pairing
+from cluster.features.pairing.protocol.keygen import Awaited
 
 
 class InvitedBy(Event, frozen=True):

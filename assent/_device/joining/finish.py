@@ -19,7 +19,7 @@ from assent.events import Progress
 from assent.node import Node
 from cluster.admin.pending import WalletProposed
 from cluster.errors import ClusterError, StateError
-from cluster.joining.keygen import (
+from cluster.features.pairing.protocol.keygen import (
     DECLINED,
     PATIENCE_MS,
     Approve,
@@ -32,14 +32,14 @@ from cluster.joining.keygen import (
     first_address,
     wallet_declined,
 )
-from cluster.joining.plan import CheckedPlan
-from cluster.joining.retries import tries
-from cluster.messages.states import Stage
+from cluster.features.pairing.protocol.plan import CheckedPlan
+from cluster.features.pairing.protocol.retries import tries
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.party import opened
-from cluster.records.journal import AddressRecord
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.records.journal import AddressRecord
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["PairedWallet", "finish_wallet"]
 

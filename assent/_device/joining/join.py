@@ -18,13 +18,13 @@ from assent._device.joining.progress import Progress, delete_progress, load_prog
 from assent._device.joining.treasurer import await_wallet
 from assent.events import Progress as Report
 from cluster.errors import UsageError
-from cluster.joining.invitation import Invitation
-from cluster.joining.pairing import Done, check_name, check_network
-from cluster.joining.participant import NameTaken
-from cluster.joining.plan import CheckedPlan
+from cluster.features.pairing.protocol.invitation import Invitation
+from cluster.features.pairing.protocol.pairing import Done, check_name, check_network
+from cluster.features.pairing.protocol.participant import NameTaken
+from cluster.features.pairing.protocol.plan import CheckedPlan
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport import check_endpoint
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
-from cluster.transport import check_endpoint
 from taproot import Network
 
 __all__ = ["JoinOptions", "join_wallet"]

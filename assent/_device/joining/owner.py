@@ -9,14 +9,14 @@ from enum import Enum, auto
 from typing import Protocol
 
 from assent._device.joining.ready import built_in_policy_texts
-from cluster.joining.approval_table import Row, approval_table
-from cluster.joining.invitation import Invitation
-from cluster.joining.pairing import Compare, Pairing
-from cluster.joining.plan import CheckedPlan, client_name
-from cluster.joining.risks import plan_warnings, true_threshold
-from cluster.joining.summary import built_in_policies, custom_policies, rescue_address
-from cluster.keys.seed import Seed
-from cluster.storage.datadir import DataDir
+from cluster.features.pairing.protocol.approval_table import Row, approval_table
+from cluster.features.pairing.protocol.invitation import Invitation
+from cluster.features.pairing.protocol.pairing import Compare, Pairing
+from cluster.features.pairing.protocol.plan import CheckedPlan, client_name
+from cluster.features.pairing.protocol.risks import plan_warnings, true_threshold
+from cluster.features.pairing.protocol.summary import built_in_policies, custom_policies, rescue_address
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Seed
 
 __all__ = ["Count", "Invite", "Owner", "PlanReview", "compare_codes"]
 

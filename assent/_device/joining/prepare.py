@@ -16,12 +16,12 @@ from assent._device.joining.owner import Owner
 from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress, load_progress, store_progress
 from assent._device.mainnet import acknowledge_mainnet
 from cluster.errors import StateError
-from cluster.joining.mainnet import MAINNET
-from cluster.joining.pairing import MAX_NAME, check_name
-from cluster.joining.planning import TREASURER
-from cluster.keys.seed import Seed
+from cluster.features.pairing.protocol.mainnet import MAINNET
+from cluster.features.pairing.protocol.pairing import MAX_NAME, check_name
+from cluster.features.pairing.protocol.planning import TREASURER
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import COMPANION_ROLES, read_config
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Seed
 
 __all__ = ["back_up_seed", "begin_setup", "device_name", "open_device", "setup_datadir", "setup_lock"]
 

@@ -7,13 +7,13 @@ from typing import TypeVar
 from msgspec import Struct
 
 from cluster.errors import StateError
-from cluster.joining.pairing_server import PairingServerRecord
-from cluster.joining.planning import RequestedWallet
-from cluster.joining.progress import PROGRESS_VERSION, Progress
-from cluster.messages.codec import decode, encode
-from cluster.messages.types import Bytes32
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private
+from cluster.features.pairing.protocol.pairing_server import PairingServerRecord
+from cluster.features.pairing.protocol.planning import RequestedWallet
+from cluster.features.pairing.protocol.progress import PROGRESS_VERSION, Progress
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.types import Bytes32
 
 __all__ = ["PROGRESS_VERSION", "Invited", "Progress", "delete_progress", "store_progress", "load_progress"]
 

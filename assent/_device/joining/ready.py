@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from assent._device.shipped import shipped
-from cluster.joining.set_ups import READY_NAMES
+from cluster.features.pairing.protocol.set_ups import READY_NAMES
 
 __all__ = ["built_in_policy_texts"]
 

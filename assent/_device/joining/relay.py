@@ -17,15 +17,15 @@ from assent._device.joining.progress import Invited, load_progress
 from assent.events import Progress
 from assent.node import Coordinator
 from cluster.errors import ClusterError, PeerError, StateError, UsageError, Waiting
-from cluster.joining.invitation import Invitation
-from cluster.joining.messages import DeviceMessage, ServerReply, read_device_message
-from cluster.joining.participant import read_server_reply
-from cluster.joining.plan import Plan, devices_of
-from cluster.messages.codec import decode
-from cluster.offline.envelope import ServerEnvelope, wrap
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private
+from cluster.features.airgap.device.envelope import ServerEnvelope, wrap
+from cluster.features.pairing.protocol.invitation import Invitation
+from cluster.features.pairing.protocol.messages import DeviceMessage, ServerReply, read_device_message
+from cluster.features.pairing.protocol.participant import read_server_reply
+from cluster.features.pairing.protocol.plan import Plan, devices_of
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.roster.roster import Roster
 
 __all__ = ["PairingBundle", "SignerPaired", "export_bundle", "import_answer", "is_pairing"]
 

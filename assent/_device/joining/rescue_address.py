@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 
 from cluster.errors import UsageError
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
 from taproot import Network
 from taproot.scripts import address_to_script, script_to_address, script_type
 

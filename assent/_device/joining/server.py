@@ -17,19 +17,19 @@ from assent._device.joining.rescue_address import load_rescue
 from assent._device.processes import is_ready
 from assent._device.program import program
 from cluster.errors import StateError
-from cluster.joining.invitation import Invitation
-from cluster.joining.pairing_server import ExpectedDevices, PairingServer
-from cluster.joining.plan import Plan
-from cluster.joining.planning import make_plan
+from cluster.features.pairing.protocol.invitation import Invitation
+from cluster.features.pairing.protocol.pairing_server import ExpectedDevices, PairingServer
+from cluster.features.pairing.protocol.plan import Plan
+from cluster.features.pairing.protocol.planning import make_plan
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_file
+from cluster.io.transport import listening_at
+from cluster.io.transport.pairing import PairingListener
 from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.process.hardening import conceal_process
 from cluster.process.party import public_file
 from cluster.process.sandbox import deny_reading
-from cluster.roster.public_part import PublicPart, read_public_part
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_file
-from cluster.transport import listening_at
-from cluster.transport.pairing import PairingListener
+from cluster.protocol.roster.public_part import PublicPart, read_public_part
 
 __all__ = ["serve_pairing", "server_process"]
 
@@ -104,7 +104,7 @@ def _phone_gateway(
     if config is None:
         return nullcontext()
     from assent._device.gateway import gateway_address
-    from cluster.gateway.pairing import PairingEndpoint
+    from cluster.features.phone.gateway.pairing import PairingEndpoint
 
     return gateway_address(config, datadir.network).open(
         {"/table": PairingEndpoint.of_invitation(invitation.secret, receive)}

@@ -30,19 +30,19 @@ from assent._device.joining.server import server_process
 from assent._device.phone_link import link_of
 from assent.events import Progress as Report
 from cluster.errors import UsageError
-from cluster.joining.invitation import SECRET_BYTES, Invitation
-from cluster.joining.mainnet import MAINNET
-from cluster.joining.messages import MAX_DEVICES
-from cluster.joining.pairing import MAX_NAME, check_network
-from cluster.joining.plan import LEAST_THRESHOLD, ONE_OWNER, CheckedPlan
-from cluster.joining.planning import COMPANY, LEAST_TREASURERS, PairingSetup
+from cluster.features.pairing.protocol.invitation import SECRET_BYTES, Invitation
+from cluster.features.pairing.protocol.mainnet import MAINNET
+from cluster.features.pairing.protocol.messages import MAX_DEVICES
+from cluster.features.pairing.protocol.pairing import MAX_NAME, check_network
+from cluster.features.pairing.protocol.plan import LEAST_THRESHOLD, ONE_OWNER, CheckedPlan
+from cluster.features.pairing.protocol.planning import COMPANY, LEAST_TREASURERS, PairingSetup
+from cluster.io.state_store.config import is_loopback
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport import check_endpoint, is_onion
+from cluster.io.transport.own_address import own_address
 from cluster.process.config import COMPANION_ROLES, read_config
 from cluster.process.gateway_config import GatewayConfig, host_of
-from cluster.roster.roster import NAME
-from cluster.state_store.config import is_loopback
-from cluster.storage.datadir import DataDir
-from cluster.transport import check_endpoint, is_onion
-from cluster.transport.own_address import own_address
+from cluster.protocol.roster.roster import NAME
 
 __all__ = ["DEFAULT_PORT", "DEFAULT_WALLET", "WalletOptions", "start_wallet"]
 

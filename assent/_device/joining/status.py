@@ -6,12 +6,12 @@ from dataclasses import dataclass, field
 
 from assent._device.joining.progress import Invited, Progress, load_progress
 from cluster.errors import ClusterError
-from cluster.joining.invitation import Invitation
-from cluster.joining.messages import ServerReply
-from cluster.messages.codec import decode
+from cluster.features.pairing.protocol.invitation import Invitation
+from cluster.features.pairing.protocol.messages import ServerReply
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.roster.public_part import read_public_part
-from cluster.storage.datadir import DataDir
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.roster.public_part import read_public_part
 
 __all__ = ["Finishing", "Gathering", "Joining", "setup_status"]
 

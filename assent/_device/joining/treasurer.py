@@ -15,10 +15,10 @@ from assent._device.joining.events import GeneratingKey
 from assent._device.joining.finish import PairedWallet
 from assent.events import Progress
 from cluster.errors import PeerError
-from cluster.joining.keygen import first_address
-from cluster.joining.plan import CheckedPlan
-from cluster.joining.retries import tries
-from cluster.process.carrier import carry
+from cluster.features.pairing.process.carrier import carry
+from cluster.features.pairing.protocol.keygen import first_address
+from cluster.features.pairing.protocol.plan import CheckedPlan
+from cluster.features.pairing.protocol.retries import tries
 from cluster.process.device_connection import PersonConnection, now
 from cluster.process.party import opened
 

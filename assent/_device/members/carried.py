@@ -16,15 +16,15 @@ from pathlib import Path
 
 from assent._device.members.line import Line
 from cluster.errors import StateError, UsageError, Waiting
-from cluster.joining.admission.messages import (
+from cluster.features.airgap.device.envelope import InvitationEnvelope, unwrap, wrap
+from cluster.features.pairing.protocol.admission.messages import (
     NodeNewcomerMessage,
     ended,
     read_inviter_message,
     read_newcomer_message,
 )
-from cluster.offline.envelope import InvitationEnvelope, unwrap, wrap
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private, write_private
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private, write_private
 
 __all__ = ["OpenInvitation", "carried", "hand_in", "open_invitations"]
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Protocol
 
-from cluster.joining.admission.steps import Compare, Comparing
+from cluster.features.pairing.protocol.admission.steps import Compare, Comparing
 
 __all__ = ["CodeReader", "compare"]
 

@@ -9,15 +9,15 @@ from assent._client.boards import known_board
 from assent._device.pending import require_member
 from assent.node import Node
 from cluster.errors import ConfigError, PeerError
-from cluster.joining.admission.invitation import CoordinatorAddress
-from cluster.keys.seed import Seed
-from cluster.members.board import Board
-from cluster.members.carrying import is_awaited
-from cluster.process.carrier import ONION_REPLY_S, carry, name_carrier
+from cluster.features.pairing.process.carrier import ONION_REPLY_S, carry, name_carrier
+from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport import check_endpoint, is_onion
 from cluster.process.config import read_config
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
-from cluster.transport import check_endpoint, is_onion
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.carrying import is_awaited
 
 __all__ = ["connect_coordinator"]
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.members.board import Board
-from cluster.roster.roster import NodeEntry
+from cluster.protocol.members.board import Board
+from cluster.protocol.roster.roster import NodeEntry
 
 __all__ = ["node_named"]
 

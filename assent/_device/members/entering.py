@@ -16,22 +16,26 @@ from assent._device.members.starting_policies import profile_in
 from assent._device.processes import in_background, stop_device
 from assent.events import Event, Progress
 from cluster.errors import PeerError, Refused
-from cluster.joining.admission.invitation import CoordinatorAddress, MemberInvitation, guest_key
-from cluster.joining.admission.messages import Welcome, read_welcome, showable
-from cluster.joining.admission.newcomer import Done, Newcomer
-from cluster.joining.admission.plan import NodePlan
-from cluster.joining.admission.steps import Compare, Review
-from cluster.joining.pairing import Abort, Send, check_network
-from cluster.members.board import Board
-from cluster.members.describing import lines
-from cluster.members.holders import LIMIT
+from cluster.features.pairing.process.pending import load_pending
+from cluster.features.pairing.process.relay import IDLE_S
+from cluster.features.pairing.protocol.admission.invitation import (
+    CoordinatorAddress,
+    MemberInvitation,
+    guest_key,
+)
+from cluster.features.pairing.protocol.admission.messages import Welcome, read_welcome, showable
+from cluster.features.pairing.protocol.admission.newcomer import Done, Newcomer
+from cluster.features.pairing.protocol.admission.plan import NodePlan
+from cluster.features.pairing.protocol.admission.steps import Compare, Review
+from cluster.features.pairing.protocol.pairing import Abort, Send, check_network
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport import is_onion, listening_at
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 from cluster.process.party import own_identity_beside
-from cluster.process.pending import load_pending
-from cluster.process.relay import IDLE_S
-from cluster.storage.datadir import DataDir
-from cluster.transport import is_onion, listening_at
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.describing import lines
+from cluster.protocol.members.holders import LIMIT
 
 __all__ = ["Applicant", "EnterOptions", "NewcomerOwner", "applicant_at", "enter_cluster", "offered"]
 

@@ -9,13 +9,13 @@ from assent._device.pending import enter_if_admitted
 from cluster.admin.member_files import MAX_FILE_BYTES, read_members_file, write_members_file
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import UsageError
-from cluster.members.exchange import Offer, accept
+from cluster.features.pairing.process.pending import still_pending
+from cluster.io.settings.user_files import read_user_file
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.control_socket import process_at
 from cluster.process.device_connection import now
-from cluster.process.pending import still_pending
-from cluster.settings.user_files import read_user_file
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
+from cluster.protocol.members.exchange import Offer, accept
 
 __all__ = ["export_members", "import_members"]
 

@@ -20,27 +20,27 @@ from assent._device.members.voters import Voter
 from assent._device.phone_link import link_of
 from assent.node import Node
 from cluster.errors import ClusterError, ConfigError, PeerError, UsageError
-from cluster.joining.admission.invitation import CoordinatorAddress, MemberInvitation
-from cluster.joining.admission.inviter import Inviter, Propose, Proposed
-from cluster.joining.admission.messages import Seat
-from cluster.joining.admission.plan import Plan
-from cluster.joining.admission.steps import Compare
-from cluster.joining.admission.vacancies import NodeVacancy, Vacancy
-from cluster.joining.gateway import GatewayLink
-from cluster.joining.invitation import SECRET_BYTES, Invitation
-from cluster.joining.pairing import Abort, Send
-from cluster.keys.seed import Seed, TransportKey
-from cluster.members.board import Board
-from cluster.members.statements import Edits
-from cluster.messages.codec import encode
-from cluster.messages.unsigned import UNSIGNED, FurtherInvite, Invite
-from cluster.process.carrier import name_carrier
+from cluster.features.pairing.process.carrier import name_carrier
+from cluster.features.pairing.process.relay import IDLE_S
+from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress, MemberInvitation
+from cluster.features.pairing.protocol.admission.inviter import Inviter, Propose, Proposed
+from cluster.features.pairing.protocol.admission.messages import Seat
+from cluster.features.pairing.protocol.admission.plan import Plan
+from cluster.features.pairing.protocol.admission.steps import Compare
+from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy, Vacancy
+from cluster.features.pairing.protocol.gateway import GatewayLink
+from cluster.features.pairing.protocol.invitation import SECRET_BYTES, Invitation
+from cluster.features.pairing.protocol.pairing import Abort, Send
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport import NodeEndpoint, is_onion
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
-from cluster.process.relay import IDLE_S
-from cluster.roster.roster import CoordinatorEntry
-from cluster.storage.datadir import DataDir
-from cluster.transport import NodeEndpoint, is_onion
+from cluster.protocol.keys.seed import Seed, TransportKey
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.statements import Edits
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.unsigned import UNSIGNED, FurtherInvite, Invite
+from cluster.protocol.roster.roster import CoordinatorEntry
 
 __all__ = ["Host", "Inviting", "phone_gateway"]
 

@@ -9,12 +9,12 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 
 from cluster.errors import PeerError
-from cluster.joining.invitation import Invitation
-from cluster.messages.codec import encode
-from cluster.messages.unsigned import UNSIGNED, Relayed, read_unsigned
-from cluster.transport import NodeEndpoint
-from cluster.transport.connector import LinkState
-from cluster.transport.pairing import PairingConnection, PairingListener
+from cluster.features.pairing.protocol.invitation import Invitation
+from cluster.io.transport import NodeEndpoint
+from cluster.io.transport.connector import LinkState
+from cluster.io.transport.pairing import PairingConnection, PairingListener
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.unsigned import UNSIGNED, Relayed, read_unsigned
 
 __all__ = ["Line", "calling", "listening", "relayed"]
 

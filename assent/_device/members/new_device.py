@@ -14,22 +14,22 @@ from assent._device.anchors import anchor_beside, anchored
 from assent._device.datadir import clear_half_made, kdf_cost, make_datadir, make_part
 from assent._device.joining.owner import Owner
 from cluster.errors import Refused, StateError, UsageError
-from cluster.joining.admission.invitation import MemberInvitation
-from cluster.joining.admission.messages import Seat, Welcome, seat_keys, showable
-from cluster.joining.admission.newcomer import Newcomer
-from cluster.joining.admission.plan import Pending
-from cluster.joining.mainnet import MAINNET
-from cluster.judge.first_policies import adopt_first
-from cluster.keys.seed import Seed
+from cluster.features.pairing.process.pending import load_pending, store_pending
+from cluster.features.pairing.protocol.admission.invitation import MemberInvitation
+from cluster.features.pairing.protocol.admission.messages import Seat, Welcome, seat_keys, showable
+from cluster.features.pairing.protocol.admission.newcomer import Newcomer
+from cluster.features.pairing.protocol.admission.plan import Pending
+from cluster.features.pairing.protocol.mainnet import MAINNET
+from cluster.features.pairing.signer import adopt_first
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
+from cluster.io.transport import listening_at
+from cluster.io.transport.profile import loopback_of
 from cluster.process.config import Config, read_config, write_config
 from cluster.process.gateway_config import GatewayConfig
 from cluster.process.party import opened
-from cluster.process.pending import load_pending, store_pending
-from cluster.roster.public_part import PublicPart
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
-from cluster.transport import listening_at
-from cluster.transport.profile import loopback_of
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.roster.public_part import PublicPart
 
 __all__ = ["EnterOptions", "NewDevice"]
 

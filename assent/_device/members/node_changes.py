@@ -14,15 +14,15 @@ from cluster.admin.member_checks import removal, spare_keys
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.node_changes import dealers_left
 from cluster.errors import UsageError
-from cluster.members.board import Board
-from cluster.members.channel_changes import change_obstacle
-from cluster.members.node_edits import node_edits
-from cluster.members.nodes import Exit
-from cluster.members.statements import Edits, Member, NodeEdits, Resharing
 from cluster.process.device_connection import now
-from cluster.roster.roster import RosterError
-from cluster.wallets.channel_wallet import is_channel_wallet
-from cluster.wallets.origin import Origin, resharing_obstacle
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.channel_changes import change_obstacle
+from cluster.protocol.members.node_edits import node_edits
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import Edits, Member, NodeEdits, Resharing
+from cluster.protocol.roster.roster import RosterError
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.origin import Origin, resharing_obstacle
 
 __all__ = ["Cluster", "exit_of", "refreshment", "removal_of"]
 

@@ -16,17 +16,17 @@ from assent._device.members.voters import NodeVoter, Voter
 from assent._device.renewal import check_renewable
 from cluster.admin.member_checks import member_named
 from cluster.errors import UsageError
-from cluster.joining.admission.messages import Seat
-from cluster.joining.admission.vacancies import NodeVacancy, Place
-from cluster.joining.plan import client_name
-from cluster.judge.profiles import Texts
-from cluster.members.board import Board
-from cluster.members.nodes import Exit
-from cluster.members.statements import Member
-from cluster.roster.roster import NodeEntry
-from cluster.storage.datadir import DataDir
-from cluster.wallets.channel_wallet import is_channel_wallet
-from cluster.wallets.origin import Origin
+from cluster.features.pairing.protocol.admission.messages import Seat
+from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy, Place
+from cluster.features.pairing.protocol.plan import client_name
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import Member
+from cluster.protocol.roster.roster import NodeEntry
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.origin import Origin
+from cluster.signer.judge.profiles import Texts
 
 __all__ = ["NodeOptions", "Offer", "node_addition", "node_replacement", "renewed_node"]
 

@@ -19,15 +19,15 @@ from cluster.admin.member_replies import MemberShown, MembersShown
 from cluster.admin.node_changes import node_change
 from cluster.admin.resharing_replies import NodeChange
 from cluster.errors import Refused
-from cluster.gateway.phone_backups import PhoneBackups
-from cluster.members.board import Board
-from cluster.members.describing import fingerprint, lines
-from cluster.members.holders import epoch_after
-from cluster.members.statements import Edits, NodeEdits
-from cluster.messages.codec import encode
-from cluster.node.member_rules import is_minor
+from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.process.device_connection import now
-from cluster.roster.roster import digest
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.describing import fingerprint, lines
+from cluster.protocol.members.holders import epoch_after
+from cluster.protocol.members.statements import Edits, NodeEdits
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.roster.roster import digest
+from cluster.signer.node.member_rules import is_minor
 
 __all__ = [
     "Review",

@@ -22,17 +22,17 @@ from assent._device.profile_files import profile_of
 from assent.node import Node
 from cluster.admin.pending import Difference
 from cluster.errors import ClusterError, ConfigError, UsageError, one_line
-from cluster.joining.admission.policies import Policies, StartingPolicy
-from cluster.joining.earlier_policies import EARLIER_POLICIES
-from cluster.joining.set_ups import SPARE, ready_policy
-from cluster.judge.channel_policy import first_channel_texts
-from cluster.judge.first_policies import starting_policy
-from cluster.judge.profiles import Profiles, Texts
-from cluster.members.board import Board
-from cluster.records.log import NO_WALLET
-from cluster.roster.roster import NodeEntry
-from cluster.settings.files import profile_of_texts
-from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.features.channels.signer.policy import first_channel_texts
+from cluster.features.pairing.protocol.admission.policies import Policies, StartingPolicy
+from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from cluster.features.pairing.protocol.set_ups import SPARE, ready_policy
+from cluster.features.pairing.signer import starting_policy
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.members.board import Board
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.roster.roster import NodeEntry
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.signer.judge.profiles import Profiles, Texts
 from policy.comparing.diff import Direction, compare
 from policy.linting.offline import offline
 from policy.profile.profile import Profile

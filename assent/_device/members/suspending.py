@@ -10,8 +10,8 @@ from cluster.admin.member_effects import suspension_warnings
 from cluster.admin.member_files import board_of
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import ClusterError, UsageError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.device_connection import now
-from cluster.storage.datadir import DataDir
 
 __all__ = ["running_node", "suspend_members"]
 

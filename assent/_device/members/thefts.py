@@ -14,10 +14,10 @@ from assent._device.profile_files import profile_of
 from assent.node import Node
 from cluster.admin.status_replies import Receipt
 from cluster.errors import ClusterError
-from cluster.joining.set_ups import is_plain_address
-from cluster.members.thefts import ever_held
-from cluster.wallets.channel_wallet import is_channel_wallet
-from cluster.wallets.charter import Charter
+from cluster.features.pairing.protocol.set_ups import is_plain_address
+from cluster.protocol.members.thefts import ever_held
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.charter import Charter
 
 __all__ = ["FREEZE_MS", "Secured", "secure_wallets"]
 

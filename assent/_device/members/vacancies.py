@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from cluster.admin.member_checks import member_named, removal
 from cluster.admin.member_replies import MemberShown, MembersShown
 from cluster.errors import UsageError
-from cluster.joining.admission.inviter import Vacancy
-from cluster.joining.admission.messages import Seat
-from cluster.joining.planning import TREASURER
-from cluster.members.statements import MemberKind
-from cluster.roster.roster import MAX_ROLES, NAME
-from cluster.transport import check_endpoint
+from cluster.features.pairing.protocol.admission.inviter import Vacancy
+from cluster.features.pairing.protocol.admission.messages import Seat
+from cluster.features.pairing.protocol.planning import TREASURER
+from cluster.io.transport import check_endpoint
+from cluster.protocol.members.statements import MemberKind
+from cluster.protocol.roster.roster import MAX_ROLES, NAME
 
 __all__ = ["KINDS", "addition", "check_names", "listen_endpoint", "replacement"]
 

@@ -19,15 +19,15 @@ from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
 from cluster.admin.node_changes import check_acknowledged
 from cluster.errors import AuthenticationError, ClusterError, ConfigError, PeerError, StateError, Waiting
-from cluster.keys.seed import Seed
-from cluster.machine.step import Now, Step
-from cluster.members.board import Board
-from cluster.members.statements import Edits, NodeEdits
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.device_connection import PersonConnection, now
-from cluster.storage.datadir import DataDir
-from cluster.wallets.channel_wallet import is_channel_wallet
-from cluster.wallets.origin import Origin, origin_of
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.statements import Edits, NodeEdits
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.wallets.origin import Origin, origin_of
 
 __all__ = ["ApproverVoter", "NodeVoter", "Voter", "check_changeable", "open_voter", "signer_of"]
 

@@ -15,9 +15,9 @@ from assent._device.monitoring.readings import OracleStatus, Reading, Role, read
 from assent._device.monitoring.service_status import ServiceStatus
 from cluster.admin.status_replies import NodeStatus, StoreShown
 from cluster.errors import ClusterError
-from cluster.messages.states import StoreState
-from cluster.storage.datadir import DataDir
-from cluster.transport.connector import LinkState
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport.connector import LinkState
+from cluster.protocol.messages.states import StoreState
 
 __all__ = ["Health", "Reason", "ReasonCode", "faults_of", "health", "is_store_working"]
 

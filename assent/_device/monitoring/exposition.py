@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from assent._device.monitoring.catalogue import METRICS, PREFIX, Sample
 from assent._device.monitoring.process_samples import process_samples
 from assent._device.monitoring.readings import Reading, Role, read_parties
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 if TYPE_CHECKING:
     from prometheus_client.metrics_core import Metric

@@ -11,8 +11,8 @@ from assent._device.monitoring.checks import faults_of, is_store_working
 from assent._device.monitoring.readings import OracleStatus, Reading
 from assent._device.monitoring.service_status import ServiceStatus
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
-from cluster.messages.states import Stage
-from cluster.transport.connector import LinkState
+from cluster.io.transport.connector import LinkState
+from cluster.protocol.messages.states import Stage
 
 __all__ = ["process_samples"]
 

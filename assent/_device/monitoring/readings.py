@@ -15,13 +15,13 @@ from assent._device.monitoring.service_status import ServiceStatus
 from cluster.admin import requests
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus, WalletShown
 from cluster.errors import ClusterError, ConfigError, PeerError, StateError, UsageError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_file
 from cluster.process.control_socket import control_call
 from cluster.process.device_connection import check_member
 from cluster.process.party import opened, public_file
-from cluster.roster.public_part import read_public_part
-from cluster.roster.roster import RosterError
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_file
+from cluster.protocol.roster.public_part import read_public_part
+from cluster.protocol.roster.roster import RosterError
 
 __all__ = ["OracleStatus", "Reading", "Role", "device_parties", "read_parties"]
 

@@ -25,11 +25,11 @@ from msgspec import json
 from assent._device.monitoring.checks import health
 from assent._device.monitoring.exposition import CONTENT_TYPE, metrics_text
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
-from cluster.gateway.server import Tls
+from cluster.features.phone.gateway.server import Tls
+from cluster.io.state_store.config import is_loopback
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import read_private
 from cluster.process.gateway_config import listening, loopback_address
-from cluster.state_store.config import is_loopback
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import read_private
 
 __all__ = ["MAX_CONNECTIONS", "Endpoint", "read_endpoint", "serve_metrics"]
 

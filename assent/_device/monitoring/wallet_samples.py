@@ -18,8 +18,8 @@ from assent._device.monitoring.catalogue import Sample
 from assent._device.monitoring.readings import Reading
 from assent._device.monitoring.service_status import ServiceStatus
 from cluster.errors import ClusterError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
 
 __all__ = ["wallet_samples"]
 

@@ -16,9 +16,9 @@ from websockets.uri import parse_uri
 
 from chain.connector import Connector
 from cluster.errors import one_line
-from cluster.gateway.probe import PROBE_BYTES, PROBE_PATH
+from cluster.features.phone.gateway.probe import PROBE_BYTES, PROBE_PATH
+from cluster.io.state_store.config import is_loopback
 from cluster.process.gateway_config import GatewayConfig, host_of, listening, loopback_address
-from cluster.state_store.config import is_loopback
 
 __all__ = ["RESTART", "TIMEOUT_S", "Problem", "PublicGateway", "dial", "own_mark"]
 

@@ -15,9 +15,9 @@ from assent._device.page_files import LIST, WORKER, page_folder
 from assent._device.phone_checks.connecting import TIMEOUT_S, Problem, dial
 from chain.connector import Connector
 from cluster.errors import ConfigError, one_line
-from cluster.state_store.config import Address
-from cluster.state_store.http_connection import HttpConnection
-from cluster.state_store.protocol import StoreUnavailable
+from cluster.io.state_store.config import Address
+from cluster.io.state_store.http_connection import HttpConnection
+from cluster.io.state_store.protocol import StoreUnavailable
 
 __all__ = ["check_hosted_page"]
 

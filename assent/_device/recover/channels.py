@@ -5,14 +5,14 @@ from __future__ import annotations
 from pathlib import Path
 
 from assent.events import Event, Level, Progress
-from cluster.channels.group import group_of
-from cluster.node.channels.backups import notes_record, restored_notes
-from cluster.records.log import Record
-from cluster.records.table import note
-from cluster.settings.user_files import read_user_file
-from cluster.wallets.backup import MAX_FILE_BYTES
-from cluster.wallets.backup_channels import channels_in
-from cluster.wallets.wallet import Wallet
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.signer.backups import notes_record, restored_notes
+from cluster.io.settings.user_files import read_user_file
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import note
+from cluster.protocol.wallets.backup import MAX_FILE_BYTES
+from cluster.protocol.wallets.backup_channels import channels_in
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["channel_records"]
 

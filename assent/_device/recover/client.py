@@ -27,12 +27,12 @@ from assent.events import Progress
 from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.taking import Read, import_records
 from cluster.errors import ConfigError, UsageError
-from cluster.members.copies import roster_records
-from cluster.members.history import History
 from cluster.process.config import Config
-from cluster.records.log import Record
-from cluster.roster.roster import Reachable
-from cluster.wallets.backup import BackupError
+from cluster.protocol.members.copies import roster_records
+from cluster.protocol.members.history import History
+from cluster.protocol.records.log import Record
+from cluster.protocol.roster.roster import Reachable
+from cluster.protocol.wallets.backup import BackupError
 
 __all__ = ["RecoveredClient", "client_records", "recover_client"]
 

@@ -15,13 +15,14 @@ from assent._device.roster import fingerprint_of
 from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.errors import ConfigError, StateError, UsageError
-from cluster.keys.sealed import KdfCost
-from cluster.keys.seed import Seed
-from cluster.members.copies import removed_error
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import Config
 from cluster.process.party import public_file
-from cluster.roster.public_part import PublicPart, own_entry
-from cluster.roster.roster import (
+from cluster.protocol.keys.sealed import KdfCost
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.copies import removed_error
+from cluster.protocol.roster.public_part import PublicPart, own_entry
+from cluster.protocol.roster.roster import (
     ClientEntry,
     CoordinatorEntry,
     NodeEntry,
@@ -30,8 +31,7 @@ from cluster.roster.roster import (
     Roster,
     RosterError,
 )
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import every_wallet
+from cluster.protocol.wallets.backup import every_wallet
 
 __all__ = [
     "Prompts",

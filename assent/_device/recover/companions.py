@@ -13,14 +13,14 @@ from assent._device.recover.events import CompanionRemoved, CompanionRestored
 from assent.events import Progress
 from cluster.devices.taking import Read
 from cluster.errors import StateError
-from cluster.keys.seed import Seed
-from cluster.members.history import History
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.config import COMPANION_ROLES, Config
 from cluster.process.party import own_identity_beside, seal_seed
-from cluster.roster.public_part import own_entry
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.history import History
+from cluster.protocol.roster.public_part import own_entry
+from cluster.protocol.roster.roster import Roster
 
 __all__ = ["recover_companions"]
 

@@ -12,12 +12,18 @@ from assent._client.backups import read_backup_file
 from assent._device.roster import read_history
 from cluster.devices.taking import Read
 from cluster.errors import ConfigError, UsageError
-from cluster.members.copies import history_of, joint_history, verified_history, wallet_in, with_history
-from cluster.members.effective import effective_roster
-from cluster.members.history import History
-from cluster.members.share_chain import is_share_link
-from cluster.messages.kinds import NO_ID
-from cluster.roster.roster import Roster, RosterError
+from cluster.protocol.members.copies import (
+    history_of,
+    joint_history,
+    verified_history,
+    wallet_in,
+    with_history,
+)
+from cluster.protocol.members.effective import effective_roster
+from cluster.protocol.members.history import History
+from cluster.protocol.members.share_chain import is_share_link
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.roster.roster import Roster, RosterError
 
 __all__ = ["known_epochs"]
 

@@ -39,19 +39,19 @@ from assent._device.recover.events import (
 from assent._device.recover.sharings import other_sharings
 from assent.events import Progress
 from cluster.devices.taking import Read
-from cluster.members.history import History
-from cluster.node.recovering import recovery_records
+from cluster.io.settings.user_files import read_user_file
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.config import Config
-from cluster.records.journal import UsedRecord
-from cluster.records.log import Record
-from cluster.records.table import note
-from cluster.settings.user_files import read_user_file
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
-from cluster.wallets.backup import MAX_FILE_BYTES, every_wallet, made_ms_in, write_backup
-from cluster.wallets.backup_channels import channels_in
-from cluster.wallets.backup_swaps import swaps_in
-from cluster.wallets.channel_wallet import is_channel_wallet
+from cluster.protocol.members.history import History
+from cluster.protocol.records.journal import UsedRecord
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import note
+from cluster.protocol.wallets.backup import MAX_FILE_BYTES, every_wallet, made_ms_in, write_backup
+from cluster.protocol.wallets.backup_channels import channels_in
+from cluster.protocol.wallets.backup_swaps import swaps_in
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+from cluster.signer.node.recovering import recovery_records
 
 __all__ = ["RecoveredNode", "recover_from_backups"]
 

@@ -23,30 +23,30 @@ from assent._device.recover.events import EpochRestored, NewWordsNeeded, Restore
 from assent._device.state_store import store_error
 from assent.events import Progress
 from cluster.errors import ClusterError, ConfigError, StateError, UsageError
-from cluster.keys.seed import Keys, Seed
-from cluster.members.board import Board
-from cluster.messages.codec import decode
-from cluster.messages.kinds import NO_ID
+from cluster.io.state_store import NoSuchKey, StateStore
+from cluster.io.state_store.batches import Batch
+from cluster.io.state_store.config import STORE_ID, DirectoryLocation, StoreLocation, VssLocation, address_of
+from cluster.io.state_store.findings import Code, Finding, StoreFault
+from cluster.io.state_store.mark import Mark
+from cluster.io.state_store.mark_file import MarkFile
+from cluster.io.state_store.reading import Found, read_chain
+from cluster.io.state_store.sealing import Sealer
+from cluster.io.storage.anchor import Anchor
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
 from cluster.process.config import Config
 from cluster.process.state_mirror import open_store, sealer_of, where_of
-from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import UsedRecord, WalletRecord
-from cluster.records.log import Head, Record
-from cluster.records.table import note, read
-from cluster.roster.public_part import PublicPart, own_entry
-from cluster.roster.roster import RosterError
-from cluster.state_store import NoSuchKey, StateStore
-from cluster.state_store.batches import Batch
-from cluster.state_store.config import STORE_ID, DirectoryLocation, StoreLocation, VssLocation, address_of
-from cluster.state_store.findings import Code, Finding, StoreFault
-from cluster.state_store.mark import Mark
-from cluster.state_store.mark_file import MarkFile
-from cluster.state_store.reading import Found, read_chain
-from cluster.state_store.sealing import Sealer
-from cluster.storage.anchor import Anchor
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
-from cluster.wallets.charter import Charter
+from cluster.protocol.keys.seed import Keys, Seed
+from cluster.protocol.members.board import Board
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.journal import UsedRecord, WalletRecord
+from cluster.protocol.records.log import Head, Record
+from cluster.protocol.records.table import note, read
+from cluster.protocol.roster.public_part import PublicPart, own_entry
+from cluster.protocol.roster.roster import RosterError
+from cluster.protocol.wallets.charter import Charter
 
 __all__ = ["RecoveredFromStore", "recover_from_store", "store_location"]
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
-from cluster.members.effective import chain_of
-from cluster.members.history import History
-from cluster.members.targets import Target
-from cluster.wallets.charter import Charter
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.members.effective import chain_of
+from cluster.protocol.members.history import History
+from cluster.protocol.members.targets import Target
+from cluster.protocol.wallets.charter import Charter
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["other_sharings"]
 

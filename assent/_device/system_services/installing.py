@@ -19,10 +19,10 @@ from assent._device.system_services.launchd import plist_text
 from assent._device.system_services.needs import Needs, device_needs, metrics_needs
 from assent._device.system_services.systemd import system_unit, user_unit
 from cluster.errors import StateError, UsageError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import create_private, environment_path, read_file, write_public
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import create_private, environment_path, read_file, write_public
 
 __all__ = [
     "InstallOptions",

@@ -12,11 +12,11 @@ from assent._client.service_config import ServiceConfig, read_service_config
 from assent._device.processes import parties_of
 from assent._device.program import program
 from assent._device.retiring import is_renewing
+from cluster.io.state_store.config import DirectoryLocation, VssLocation
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.backend_config import CoreBackend
 from cluster.process.config import Config, read_config
 from cluster.process.party import read_own_part
-from cluster.state_store.config import DirectoryLocation, VssLocation
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.backend_config import CoreBackend
 
 __all__ = ["Needs", "device_needs", "metrics_needs"]
 

@@ -19,10 +19,10 @@ from assent._client.channels.listing import BookInfo, book_info
 from assent._client.channels.mainnet import check_book, check_dealer
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS, known_channel_wallet, linked, wallet_option
-from cluster.channels.group import group_of
-from cluster.channels.requests import MAX_BOOKS
 from cluster.errors import StateError, UsageError
-from cluster.storage.files import write_private
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.requests import MAX_BOOKS
+from cluster.io.storage.files import write_private
 from lightning.book import DEFAULT_BITS, MAX_BITS, MIN_BITS
 from lightning.dealing import read_header
 

@@ -14,8 +14,8 @@ from assent.cli.money.options import fee_of, fee_options, yes_option
 from assent.cli.money.paying import paying
 from assent.cli.owner import confirm, owner_signer
 from assent.node import Node
-from cluster.channels.requests import FORCE_RISK
 from cluster.errors import UsageError
+from cluster.features.channels.protocol.requests import FORCE_RISK
 from cluster.process.config import read_config
 from policy.profile.wording import sats
 

@@ -12,7 +12,7 @@ from assent.cli.channel.options import LIMITS, known_channel_wallet, wallet_opti
 from assent.cli.channel.views import print_channel
 from assent.cli.money.options import fee_of, fee_options, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
-from cluster.inputs.amounts import amount_sats
+from cluster.protocol.inputs.amounts import amount_sats
 
 __all__ = ["open_command"]
 

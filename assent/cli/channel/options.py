@@ -15,7 +15,7 @@ from assent._client.state import KnownWallet
 from assent.cli.call import Call
 from assent.cli.client import as_client, client_datadir
 from cluster.process.party import opened
-from cluster.wallets.channel_wallet import TRUSTED
+from cluster.protocol.wallets.channel_wallet import TRUSTED
 
 __all__ = ["LIMITS", "id_argument", "known_channel_wallet", "linked", "wallet_option"]
 

@@ -17,10 +17,10 @@ from assent.cli.keygen import print_fingerprint, print_proposal
 from assent.cli.member.options import channels_unreviewed_option
 from assent.cli.output import Output
 from assent.cli.unreviewed import acknowledge_channels
-from cluster.channels.group import group_of
-from cluster.roster.roster import Roster, digest
-from cluster.wallets.channel_shape import quorum_words
-from cluster.wallets.wallet import Wallet
+from cluster.features.channels.protocol.group import group_of
+from cluster.protocol.roster.roster import Roster, digest
+from cluster.protocol.wallets.channel_shape import quorum_words
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["setup"]
 

@@ -8,7 +8,7 @@ from assent._client.channel_results import Channel, ChannelEnding, ChannelPhase,
 from assent._client.channels.events import blocks_words
 from assent._client.channels.listing import ChannelList
 from assent.cli.output import Output
-from cluster.channels.reports import LOST_RECORDS
+from cluster.features.channels.protocol.reports import LOST_RECORDS
 from policy.profile.wording import sats
 
 __all__ = ["print_channel", "print_list"]

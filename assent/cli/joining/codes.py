@@ -5,7 +5,7 @@ from __future__ import annotations
 from assent.cli.call import Call
 from assent.cli.joining.screen import code_lines
 from assent.cli.joining.terminal_owner import ask_for_code
-from cluster.joining.admission.steps import Compare
+from cluster.features.pairing.protocol.admission.steps import Compare
 
 __all__ = ["TerminalCodes"]
 

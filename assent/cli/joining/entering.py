@@ -10,12 +10,12 @@ from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.joining.terms import accepts_terms
 from assent.cli.output import Output, words_table
 from cluster.errors import Waiting, one_line
-from cluster.joining.admission.invitation import MemberInvitation
-from cluster.joining.admission.plan import NodePlan
-from cluster.members.board import Board
+from cluster.features.pairing.protocol.admission.invitation import MemberInvitation
+from cluster.features.pairing.protocol.admission.plan import NodePlan
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
-from cluster.storage.datadir import DataDir
+from cluster.protocol.members.board import Board
 
 __all__ = ["TerminalNewcomer", "enter", "show_again"]
 

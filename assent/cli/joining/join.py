@@ -15,8 +15,8 @@ from assent.cli.joining.phone_options import PhoneOptions, phone_options
 from assent.cli.joining.screen import show_wallet
 from assent.cli.joining.terminal_owner import TerminalOwner
 from cluster.errors import UsageError
-from cluster.joining.admission.invitation import MemberInvitation
-from cluster.storage.datadir import DataDir
+from cluster.features.pairing.protocol.admission.invitation import MemberInvitation
+from cluster.io.storage.datadir import DataDir
 
 __all__ = ["join"]
 

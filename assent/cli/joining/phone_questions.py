@@ -16,7 +16,7 @@ from assent._device.phone_checks.this_machine import free_port, tailscale_name
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import ConfigError, UsageError
-from cluster.gateway.server import Tls
+from cluster.features.phone.gateway.server import Tls
 from cluster.process.gateway_config import (
     TEST_NETWORKS,
     GatewayConfig,

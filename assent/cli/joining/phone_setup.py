@@ -15,12 +15,12 @@ from assent.cli.joining.phone_questions import Questions
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import Refused, StateError
-from cluster.joining.gateway import GatewayLink
+from cluster.features.pairing.protocol.gateway import GatewayLink
+from cluster.io.state_store.config import is_loopback
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_gateway
 from cluster.process.gateway_config import GatewayConfig, host_of
-from cluster.state_store.config import is_loopback
-from cluster.storage.datadir import DataDir
 
 __all__ = [
     "ask_and_test",

@@ -17,15 +17,15 @@ from assent.cli.output import Output
 from assent.cli.terminal import btc_and_sat
 from assent.events import Level
 from cluster.errors import one_line
-from cluster.joining.admission import steps
-from cluster.joining.approval_table import Approvers, Row, Scope
-from cluster.joining.gateway import GatewayLink
-from cluster.joining.mainnet import MAINNET
-from cluster.joining.pairing import Compare
-from cluster.joining.plan import ONE_OWNER
-from cluster.joining.summary import policy_words
+from cluster.features.pairing.protocol.admission import steps
+from cluster.features.pairing.protocol.approval_table import Approvers, Row, Scope
+from cluster.features.pairing.protocol.gateway import GatewayLink
+from cluster.features.pairing.protocol.mainnet import MAINNET
+from cluster.features.pairing.protocol.pairing import Compare
+from cluster.features.pairing.protocol.plan import ONE_OWNER
+from cluster.features.pairing.protocol.summary import policy_words
 from cluster.process.gateway_config import host_of
-from cluster.wallets.backup import qr_text
+from cluster.protocol.wallets.backup import qr_text
 from policy.profile.wording import duration, remaining
 
 __all__ = [

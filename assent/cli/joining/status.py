@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from assent._device.joining.status import Finishing, Gathering, Joining, setup_status
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
 
 __all__ = ["awaited"]
 

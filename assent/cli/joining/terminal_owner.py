@@ -17,8 +17,8 @@ from assent.cli.output import Output, words_table
 from assent.cli.seed_phrase import CLEAR
 from assent.events import Level
 from cluster.errors import UsageError
-from cluster.keys.seed import Seed
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Seed
 
 __all__ = ["TerminalOwner", "ask_for_code"]
 

@@ -11,9 +11,9 @@ from assent.cli.unreviewed import acknowledge
 from assent.events import Level
 from cluster.admin.node_changes import node_change
 from cluster.errors import Refused, one_line
-from cluster.joining.admission.plan import NodePlan
-from cluster.members.board import Board
-from cluster.members.describing import lines
+from cluster.features.pairing.protocol.admission.plan import NodePlan
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.describing import lines
 
 __all__ = ["accepts_terms"]
 

@@ -28,8 +28,8 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.invoice_view import invoice_lines, own_invoice_text, own_invoices_text
 from assent.events import Level
 from cluster.errors import NoQuorum, PeerError, Waiting
-from cluster.inputs.amounts import amount_sats
-from cluster.wallets.backup import qr_text
+from cluster.protocol.inputs.amounts import amount_sats
+from cluster.protocol.wallets.backup import qr_text
 from taproot import Network
 
 __all__ = ["invoice"]

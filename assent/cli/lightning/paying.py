@@ -24,9 +24,9 @@ from assent.cli.lightning.swap_view import swap_facts
 from assent.cli.money.results import print_preview
 from assent.cli.output import Output
 from cluster.errors import UsageError
-from cluster.inputs.amounts import amount_sats
-from cluster.inputs.destinations import names_invoice
-from cluster.records.payments import PaymentKind
+from cluster.protocol.inputs.amounts import amount_sats
+from cluster.protocol.inputs.destinations import names_invoice
+from cluster.protocol.records.payments import PaymentKind
 
 __all__ = ["InvoiceOptions", "pay_an_invoice"]
 

@@ -21,7 +21,7 @@ from assent.cli.money.paying import paying
 from assent.events import Level
 from chain.source import ChainTx
 from cluster.errors import UsageError
-from cluster.settings.user_files import read_user_file
+from cluster.io.settings.user_files import read_user_file
 
 __all__ = ["swap"]
 

@@ -7,7 +7,7 @@ from msgspec.structs import asdict
 from assent._client.lightning.swaps import SwapInfo
 from assent.cli.lightning.invoice_view import invoice_lines
 from assent.cli.output import Output
-from cluster.walletdb.states import SwapState
+from cluster.io.walletdb.states import SwapState
 from policy.profile.wording import sats
 
 __all__ = ["list_entry", "swap_facts", "swap_lines"]

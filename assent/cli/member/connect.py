@@ -26,7 +26,7 @@ def connect(call: Call, *, address: str) -> None:
     from assent._client.boards import known_members
     from assent._device.members.connecting import connect_coordinator
     from assent.cli.member.screens import members_text
-    from cluster.joining.admission.invitation import CoordinatorAddress
+    from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress
 
     datadir = call.locate(may_be_pending=True)
     connect_coordinator(datadir, CoordinatorAddress.read(address), call.unlock)

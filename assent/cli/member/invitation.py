@@ -20,14 +20,14 @@ from assent.events import Level
 from cluster.admin.member_checks import spare_keys
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import UsageError, one_line
-from cluster.joining.admission.invitation import CoordinatorAddress, MemberInvitation
-from cluster.joining.admission.inviter import Vacancy
-from cluster.joining.admission.messages import Seat
-from cluster.joining.admission.steps import Compare
-from cluster.joining.gateway import GatewayLink
-from cluster.members.statements import Edits
+from cluster.features.pairing.protocol.admission.invitation import CoordinatorAddress, MemberInvitation
+from cluster.features.pairing.protocol.admission.inviter import Vacancy
+from cluster.features.pairing.protocol.admission.messages import Seat
+from cluster.features.pairing.protocol.admission.steps import Compare
+from cluster.features.pairing.protocol.gateway import GatewayLink
 from cluster.process.config import read_config
-from cluster.wallets.backup import qr_text
+from cluster.protocol.members.statements import Edits
+from cluster.protocol.wallets.backup import qr_text
 
 __all__ = ["TerminalHost", "invite", "next_steps"]
 

@@ -32,10 +32,10 @@ from assent.cli.member.voting import (
 from assent.events import Level
 from cluster.admin.member_checks import spare_keys
 from cluster.errors import UsageError, one_line
-from cluster.joining.admission.vacancies import NodeVacancy
-from cluster.members.statements import Edits, NodeEdits
+from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
+from cluster.protocol.members.statements import Edits, NodeEdits
 
 __all__ = ["invite_nodes", "node_options"]
 

@@ -16,14 +16,14 @@ from assent.cli.output import words_table
 from assent.cli.owner import confirm
 from assent.events import Level
 from cluster.errors import UsageError
-from cluster.joining.admission.vacancies import NodeVacancy
-from cluster.members.board import Board
-from cluster.members.describing import fingerprint
-from cluster.messages.codec import encode
+from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import own_identity_beside
-from cluster.roster.roster import digest
-from cluster.storage.datadir import DataDir
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.describing import fingerprint
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.roster.roster import digest
 
 __all__ = ["absence_warning", "finish_proposing", "renewal_note", "resume_exchange", "with_successor"]
 

@@ -35,7 +35,7 @@ def forget_old_words(call: Call, *, moved: tuple[str, ...], yes: bool) -> None:
     from assent._device.renewal import check_forgettable, delete_retired
     from assent._device.retiring import stop_retired
     from assent.cli.owner import confirm
-    from cluster.members.holders import LIMIT
+    from cluster.protocol.members.holders import LIMIT
 
     datadir = call.locate()
     check_forgettable(datadir, moved)

@@ -8,8 +8,8 @@ from assent.cli.call import Call
 from assent.cli.member.voting import is_interactive
 from assent.cli.owner import confirm
 from assent.events import Level
-from cluster.members.board import Board
-from cluster.members.statements import Edits
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.statements import Edits
 
 __all__ = ["confirm_if_repeated"]
 

@@ -19,10 +19,10 @@ from assent.cli.member.repeats import confirm_if_repeated
 from assent.cli.member.theft import answer_theft
 from assent.events import Level
 from cluster.admin.member_replies import MembersShown
-from cluster.joining.admission.inviter import Vacancy
-from cluster.members.board import Board
-from cluster.members.nodes import Exit
+from cluster.features.pairing.protocol.admission.inviter import Vacancy
 from cluster.process.party import own_identity_beside
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.nodes import Exit
 
 __all__ = ["Replacement", "run_replacement"]
 

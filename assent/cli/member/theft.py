@@ -12,8 +12,8 @@ from assent.cli.call import Call
 from assent.events import Level
 from cluster.admin.member_checks import member_named
 from cluster.errors import UsageError, one_line
-from cluster.members.board import Board
-from cluster.wallets.channel_wallet import how_to_empty
+from cluster.protocol.members.board import Board
+from cluster.protocol.wallets.channel_wallet import how_to_empty
 from policy.profile.wording import remaining
 
 __all__ = ["answer_theft"]

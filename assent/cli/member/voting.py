@@ -34,10 +34,10 @@ from assent.events import Level
 from cluster.admin.member_checks import spare_keys
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import UsageError, one_line
-from cluster.keys.seed import Seed
-from cluster.members.statements import Edits
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.statements import Edits
 
 __all__ = [
     "acknowledge", "as_voter", "compare_fingerprint", "disconnected_nodes", "is_interactive", "propose",

@@ -9,8 +9,8 @@ from pathlib import Path
 
 from chain.connection import parse_peer_address
 from cluster.errors import ConfigError, UsageError
-from cluster.settings.strict_yaml import SettingsError, parse_settings
-from cluster.walletdb.backend_config import (
+from cluster.io.settings.strict_yaml import SettingsError, parse_settings
+from cluster.io.walletdb.backend_config import (
     BackendConfig,
     CoreBackend,
     ElectrumBackend,
@@ -65,7 +65,7 @@ def backends_of(urls: Sequence[str], network: Network, credentials: Credentials)
 
 def proxy_of(text: str) -> str:
     """Convert the value of `--socks` into the setting. Raise UsageError if it is invalid."""
-    from cluster.transport import check_endpoint
+    from cluster.io.transport import check_endpoint
 
     if text == "none":
         return ""

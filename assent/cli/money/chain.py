@@ -13,8 +13,8 @@ from assent.cli.call import Call, common
 from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
 from assent.events import Level
 from cluster.errors import ChainError, UsageError, one_line
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
 from policy.profile.wording import remaining
 from taproot import Network
 

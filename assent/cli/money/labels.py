@@ -13,8 +13,8 @@ from assent.cli.money.options import wallet_option
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import one_line
-from cluster.storage.files import write_private
-from cluster.walletdb.labels import LineNote
+from cluster.io.storage.files import write_private
+from cluster.io.walletdb.labels import LineNote
 
 __all__ = ["label", "labels"]
 

@@ -18,8 +18,8 @@ from assent.cli.channel_wallets import wallet_with_payment
 from assent.cli.client import client_datadir, terminal_keys
 from assent.cli.prompts import confirmed_by_user
 from cluster.errors import Refused, UsageError
-from cluster.keys.seed import ConnectionKeys
 from cluster.process.party import Party, opened
+from cluster.protocol.keys.seed import ConnectionKeys
 
 __all__ = ["is_started_by_hand", "paying", "unlockable", "unpaid_on_usage_error"]
 

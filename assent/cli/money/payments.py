@@ -22,8 +22,8 @@ from assent.cli.money.table import table
 from assent.cli.output import Output, foreign
 from assent.events import Level
 from cluster.errors import one_line
-from cluster.messages.kinds import Decision
-from cluster.records.payments import Origin
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.records.payments import Origin
 from policy.profile.wording import rate, sats
 
 __all__ = ["payment_text", "payments", "payments_text"]

@@ -12,8 +12,8 @@ from assent._client.price.source import PriceSource, read_source, source_file, s
 from assent.cli.call import Call, common
 from assent.events import Level
 from cluster.errors import ConfigError, UsageError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
 from policy.profile.wording import remaining
 
 __all__ = ["price"]

@@ -19,10 +19,10 @@ from assent.cli.owner import owner_signer
 from assent.cli.prompts import confirmed_by_user
 from assent.events import Level
 from cluster.errors import ConfigError, Refused
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.labels import Labels
 from cluster.process.config import read_config
-from cluster.requests.wallet_payloads import DraftCancel
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.labels import Labels
+from cluster.protocol.requests.wallet_payloads import DraftCancel
 from taproot import Network
 
 __all__ = ["cancel_relayed", "first_device", "pay_relayed", "relayed_report"]

@@ -11,8 +11,8 @@ from assent.cli.call import Call, common, passphrase_options
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment
-from cluster.records.payments import PaymentKind
-from cluster.requests.wallet_payloads import DraftCancel
+from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.requests.wallet_payloads import DraftCancel
 
 __all__ = ["bump", "cancel", "consolidate"]
 

@@ -9,7 +9,7 @@ from assent._client.signing_events import with_codes
 from assent._client.verdicts import decided
 from assent.cli.output import Output
 from assent.events import Level
-from cluster.messages.kinds import Decision
+from cluster.protocol.messages.kinds import Decision
 from policy.profile.wording import sats
 
 __all__ = ["print_payment", "print_preview"]

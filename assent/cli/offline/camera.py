@@ -12,9 +12,9 @@ from typing import TYPE_CHECKING
 
 from assent.cli.offline import screen
 from assent.cli.output import Output
-from cluster.airgap.collector import Collector
-from cluster.airgap.limits import Mixed
 from cluster.errors import ConfigError, UsageError
+from cluster.features.airgap.encodings.collector import Collector
+from cluster.features.airgap.encodings.limits import Mixed
 
 if TYPE_CHECKING:
     from cv2.typing import MatLike

@@ -16,9 +16,9 @@ from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, give, giving_options
 from assent.events import Level
 from cluster.errors import UsageError, one_line
-from cluster.members.holders import LIMIT
-from cluster.requests.match_words import request_words
-from cluster.requests.subject import request_number
+from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.requests.match_words import request_words
+from cluster.protocol.requests.subject import request_number
 
 
 @click.command(short_help="Export data for an air-gapped signer (run online).")

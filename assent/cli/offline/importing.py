@@ -11,9 +11,14 @@ from assent.cli.offline.exporting import check_request_wanted, give_bundle
 from assent.cli.offline.relay import open_relay
 from assent.cli.offline.transfer import Giving, Taking, giving_options, take, taking_options
 from cluster.errors import UsageError
-from cluster.members.holders import LIMIT
-from cluster.messages.kinds import SignedMessage
-from cluster.offline.envelope import AnswerEnvelope, NewcomerEnvelope, ParticipantEnvelope, unwrap
+from cluster.features.airgap.device.envelope import (
+    AnswerEnvelope,
+    NewcomerEnvelope,
+    ParticipantEnvelope,
+    unwrap,
+)
+from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.messages.kinds import SignedMessage
 
 
 @click.command("import", short_help="Read the signer's answer and finish the payment (online device).")

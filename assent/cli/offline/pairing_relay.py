@@ -10,8 +10,8 @@ from assent._device.members import carried
 from assent.cli.call import Call
 from assent.cli.offline.transfer import Giving, give
 from cluster.errors import UsageError
-from cluster.offline.envelope import wrap
-from cluster.storage.datadir import DataDir
+from cluster.features.airgap.device.envelope import wrap
+from cluster.io.storage.datadir import DataDir
 
 
 def is_open(datadir: DataDir) -> bool:

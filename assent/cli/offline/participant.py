@@ -8,7 +8,7 @@ from assent.cli.joining.terminal_owner import TerminalOwner
 from assent.cli.offline.transfer import Giving, give
 from assent.cli.output import words_table
 from cluster.errors import one_line
-from cluster.offline.envelope import InvitationEnvelope, NewcomerEnvelope, ServerEnvelope, wrap
+from cluster.features.airgap.device.envelope import InvitationEnvelope, NewcomerEnvelope, ServerEnvelope, wrap
 
 
 def take_part(call: Call, bundle: ServerEnvelope, kdf_memory: int | None) -> tuple[str, bytes]:

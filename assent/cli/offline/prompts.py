@@ -20,13 +20,13 @@ from assent.events import Level
 from cluster.admin.node_facts import replaced_here
 from cluster.admin.request_details import approvals_at_node, named_payments, requester_says
 from cluster.errors import Refused, one_line
-from cluster.machine.step import ApprovalPrompt, Now
-from cluster.members.board import Change
-from cluster.node.owner_commands import Answer
-from cluster.node.ticket import Ticket
-from cluster.node.wallet_proposals import WalletProposal
-from cluster.requests.match_words import request_words
-from cluster.roster.roster import match_words
+from cluster.protocol.machine.step import ApprovalPrompt, Now
+from cluster.protocol.members.board import Change
+from cluster.protocol.requests.match_words import request_words
+from cluster.protocol.roster.roster import match_words
+from cluster.signer.node.owner_commands import Answer
+from cluster.signer.node.ticket import Ticket
+from cluster.signer.node.wallet_proposals import WalletProposal
 from policy.linting.offline import offline
 from policy.profile.spend_words import describe
 from policy.profile.wording import sats
@@ -38,7 +38,7 @@ _TRIES = 3
 
 @dataclass(frozen=True, slots=True)
 class OwnerPrompts:
-    """The terminal prompts of an air-gapped signer. Implements `cluster.offline.owner.Owner`.
+    """The terminal prompts of an air-gapped signer. Implements `cluster.features.airgap.device.owner.Owner`.
 
     `paired_charters` identifies, by charter hash, the wallets that the owner approved while joining. The owner
     is not asked about those wallets again.

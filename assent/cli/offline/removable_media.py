@@ -6,7 +6,7 @@ import os
 from pathlib import Path
 
 from cluster.errors import StateError
-from cluster.storage.files import move, sync
+from cluster.io.storage.files import move, sync
 
 __all__ = ["check_writable", "write"]
 

@@ -15,11 +15,11 @@ from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 
 from assent.cli.output import Output
-from cluster.airgap import armour, qr
-from cluster.airgap.collector import Collector
-from cluster.airgap.limits import TooLarge, TooManyFrames
-from cluster.airgap.series import FORMS, Series, series
 from cluster.errors import UsageError
+from cluster.features.airgap.encodings import armour, qr
+from cluster.features.airgap.encodings.collector import Collector
+from cluster.features.airgap.encodings.limits import TooLarge, TooManyFrames
+from cluster.features.airgap.encodings.series import FORMS, Series, series
 
 __all__ = ["check_terminal", "animate", "pasted", "own_screen", "paint", "size"]
 

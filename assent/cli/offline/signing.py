@@ -16,10 +16,8 @@ from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
 from assent.events import Level
 from cluster.errors import Refused, UsageError
-from cluster.messages.kinds import NO_ID, SignedMessage
-from cluster.messages.offline import MAX_POOL
-from cluster.offline.attend import RunOptions
-from cluster.offline.envelope import (
+from cluster.features.airgap.device.attend import RunOptions
+from cluster.features.airgap.device.envelope import (
     AnswerEnvelope,
     BundleEnvelope,
     InvitationEnvelope,
@@ -28,6 +26,8 @@ from cluster.offline.envelope import (
     unwrap,
     wrap,
 )
+from cluster.protocol.messages.kinds import NO_ID, SignedMessage
+from cluster.protocol.messages.offline import MAX_POOL
 
 
 @click.command(short_help="Verify a bundle and write the answer (air-gapped signer).")

@@ -13,14 +13,14 @@ import click
 
 from assent.cli.call import Call
 from assent.cli.offline import camera, removable_media, screen
-from cluster.airgap import armour
-from cluster.airgap.collector import Collector
-from cluster.airgap.limits import MAGIC, TooManyFrames
-from cluster.airgap.page import BEGINNING, page
-from cluster.airgap.qr import LARGEST
-from cluster.airgap.series import FORMS, series
 from cluster.errors import UsageError, one_line
-from cluster.settings.user_files import STANDARD_INPUT, read_user_file
+from cluster.features.airgap.encodings import armour
+from cluster.features.airgap.encodings.collector import Collector
+from cluster.features.airgap.encodings.limits import MAGIC, TooManyFrames
+from cluster.features.airgap.encodings.page import BEGINNING, page
+from cluster.features.airgap.encodings.qr import LARGEST
+from cluster.features.airgap.encodings.series import FORMS, series
+from cluster.io.settings.user_files import STANDARD_INPUT, read_user_file
 
 __all__ = ["Giving", "giving_options", "give", "Taking", "taking_options", "take"]
 

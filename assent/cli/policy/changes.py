@@ -14,8 +14,8 @@ from assent.cli.policy.shown import NO_CHANGES, change_shown, confirm_consent
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.pending import ChangeShown
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
 
 __all__ = ["CHANGES"]
 

@@ -23,8 +23,8 @@ from assent.node import Node
 from cluster.admin.pending import RequestShown
 from cluster.admin.reports import DraftShown, Simulated, WalletBudgets
 from cluster.errors import ConfigError, StateError, UsageError, one_line
-from cluster.judge.profiles import Texts
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
+from cluster.signer.judge.profiles import Texts
 from policy.explaining.advice import general_advice
 from policy.explaining.channel_rules import RULES, Rule
 from policy.explaining.prose import Sentence, explain_profile

@@ -9,7 +9,7 @@ import msgspec
 from msgspec import Meta, Struct
 
 from cluster.errors import ConfigError
-from cluster.settings.reading import read_settings_text
+from cluster.io.settings.reading import read_settings_text
 from policy.profile.cases import Case, CaseClient, CasePayment, CaseWallet
 from policy.profile.profile import Profile
 from policy.profile.wording import shown

@@ -27,7 +27,7 @@ from assent.cli.policy.upgrade import policy_upgrade
 from assent.events import Level
 from cluster.admin.pending import Difference
 from cluster.errors import one_line
-from cluster.judge.profiles import ProfileComparison
+from cluster.signer.judge.profiles import ProfileComparison
 from policy.comparing.diff import compare
 
 __all__ = ["policy"]

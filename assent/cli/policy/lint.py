@@ -15,7 +15,7 @@ from assent.cli.policy.losses import lint_file_losses, lint_node, names_in
 from assent.cli.policy.thefts import loss_lines, token_report
 from assent.cli.policy.wrapping import WIDTH, wrapped
 from cluster.errors import ConfigError, UsageError, one_line
-from cluster.node.tickets import MAX_REQUEST_LIFE_MS
+from cluster.signer.node.tickets import MAX_REQUEST_LIFE_MS
 from policy.judging.facts import WalletFacts
 from policy.profile.profile import Profile
 

@@ -10,8 +10,8 @@ from assent._device.profile_files import wall_ms
 from assent.cli.call import Call
 from assent.node import Node
 from cluster.errors import ClusterError, StateError, UsageError
-from cluster.node.tickets import MAX_REQUEST_LIFE_MS
-from cluster.roster.roster import Roster
+from cluster.protocol.roster.roster import Roster
+from cluster.signer.node.tickets import MAX_REQUEST_LIFE_MS
 from policy.profile.profile import Profile
 
 if TYPE_CHECKING:

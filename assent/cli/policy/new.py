@@ -11,9 +11,9 @@ from assent._device.shipped import shipped
 from assent.cli.call import NETWORKS, Call, common
 from assent.events import Level
 from cluster.errors import UsageError
-from cluster.joining.set_ups import PARTNERS
-from cluster.settings.files import SettingsError, profile_of_text
-from cluster.storage.files import write_private
+from cluster.features.pairing.protocol.set_ups import PARTNERS
+from cluster.io.settings.files import SettingsError, profile_of_text
+from cluster.io.storage.files import write_private
 from policy.profile.wording import shown
 
 __all__ = ["policy_new"]

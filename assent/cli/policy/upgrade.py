@@ -14,8 +14,8 @@ from assent.cli.policy.options import policy_wallet_option
 from assent.events import Level
 from assent.node import Node
 from cluster.errors import StateError, one_line
-from cluster.joining.set_ups import SET_UPS
-from cluster.settings.policy_upgrade import Choices
+from cluster.features.pairing.policy_upgrade import Choices
+from cluster.features.pairing.protocol.set_ups import SET_UPS
 
 __all__ = ["policy_upgrade"]
 

@@ -22,10 +22,10 @@ from assent.service.delivery.posting import Poster
 from assent.service.delivery.webhook import WebhookSender
 from assent.service.events import ServiceTrouble
 from assent.service.retrying import Retry
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import WalletDb
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.database import WalletDb
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["Destination", "destinations", "start_deliveries"]
 

@@ -14,8 +14,8 @@ from assent._client.verdicts import NodeVerdict
 from assent.service.delivery.posting import event_body
 from assent.service.late_deposits import late_deposit_advice
 from cluster.errors import one_line
-from cluster.messages.states import UNPROVEN
-from cluster.records.payments import Role
+from cluster.protocol.messages.states import UNPROVEN
+from cluster.protocol.records.payments import Role
 
 __all__ = [
     "Asking",

@@ -24,7 +24,7 @@ from assent.service.delivery.notices import (
     still_asking,
 )
 from assent.service.delivery.posting import NotDelivered
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["Notifier"]
 

@@ -14,11 +14,11 @@ from assent._client.payment_state.event_log import WalletEvent
 from assent._client.service_config import Url
 from chain.connector import Connector
 from cluster.errors import PeerError
+from cluster.io.state_store.config import Address
+from cluster.io.state_store.http_connection import HttpConnection
+from cluster.io.state_store.protocol import StoreUnavailable
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
-from cluster.state_store.config import Address
-from cluster.state_store.http_connection import HttpConnection
-from cluster.state_store.protocol import StoreUnavailable
-from cluster.storage.datadir import DataDir
 
 __all__ = ["NotDelivered", "Poster", "event_body"]
 

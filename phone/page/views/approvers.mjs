@@ -1,4 +1,4 @@
-// The table of who approves what. Python computes its rows from the policies (cluster/phone/approval_table.py).
+// The table of who approves what. Python computes its rows from the policies (cluster/features/phone/device/approval_table.py).
 import { el } from "../dom.mjs";
 import { rich, t } from "../text.mjs";
 import { btc, length, names, sats } from "../words.mjs";

@@ -1,4 +1,4 @@
-"""The subset of PyYAML that `cluster.settings.strict_yaml` uses: libyaml's event stream."""
+"""The subset of PyYAML that `cluster.io.settings.strict_yaml` uses: libyaml's event stream."""
 
 from ctypes import POINTER, byref, c_char_p, c_size_t, c_void_p, string_at
 from struct import Struct

@@ -16,10 +16,10 @@ from assent._client.derivations import with_derivations
 from assent.cli.call import Call
 from assent.cli.commands import run
 from assent.cli.output import Output
-from cluster.node.owner_commands import AddressesUsed
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.records.journal import AddressRecord
-from cluster.storage.datadir import DataDir
+from cluster.protocol.records.journal import AddressRecord
+from cluster.signer.node.owner_commands import AddressesUsed
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
 
 POLICY = """\

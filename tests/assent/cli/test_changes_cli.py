@@ -14,13 +14,13 @@ from worlds.changing import OWNER_ALONE, WITH_NODES, ChangingWorld, looser, tigh
 
 from assent.cli.commands import run
 from cluster.admin.node_handler import NodeHandler
-from cluster.keys.seed import Keys
-from cluster.messages.codec import encode
+from cluster.io.settings.files import profile_of_text
+from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import ControlServer
 from cluster.process.party import opened, unseal_seed
-from cluster.roster.roster import Roster
-from cluster.settings.files import profile_of_text
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.roster.roster import Roster
 
 PASS = ("--passphrase-file", "pass")
 AT = ("--datadir", "home")

@@ -21,11 +21,11 @@ from assent._client.moving.successor import plan_move
 from assent._client.session import ClientSession
 from assent.cli.channel.commands import channel
 from assent.cli.commands import run
-from cluster.channels.group import group_of
 from cluster.errors import UsageError
-from cluster.members.copies import open_backup
-from cluster.node.recovering import recovery_records
-from cluster.storage.datadir import DataDir
+from cluster.features.channels.protocol.group import group_of
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.members.copies import open_backup
+from cluster.signer.node.recovering import recovery_records
 from lightning.dealing import Book
 
 NODE = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798"

@@ -6,10 +6,10 @@ import pytest
 
 from assent._device.system_services.needs import _ports
 from assent.cli.commands import run
+from cluster.io.settings.strict_yaml import SettingsError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.config import Config, parse_config, read_config, write_config
-from cluster.settings.strict_yaml import SettingsError
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
 
 
 def make(root, role):

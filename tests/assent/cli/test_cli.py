@@ -13,10 +13,10 @@ import pytest
 from assent.cli.commands import run
 from assent.cli.output import foreign
 from cluster.errors import StateError, WrongPassphrase
+from cluster.io.storage.anchor import Anchor
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened, unseal_seed
-from cluster.records.log import Anchored, Head
-from cluster.storage.anchor import Anchor
-from cluster.storage.datadir import DataDir
+from cluster.protocol.records.log import Anchored, Head
 
 
 @pytest.fixture

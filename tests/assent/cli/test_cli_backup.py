@@ -20,17 +20,17 @@ from assent._device.anchors import anchor_beside
 from assent._device.doctor import _check_backups
 from assent.cli.commands import run
 from assent.node import Node
-from cluster.messages.codec import decode, encode
+from cluster.io.storage.datadir import DataDir
 from cluster.process import backup_files
 from cluster.process.backup_files import refresh_backups
 from cluster.process.config import read_config
 from cluster.process.party import opened, unseal_seed
-from cluster.records.journal import RosterRecord
-from cluster.records.table import read
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import Backup, OtherWallet, made_ms_in, read_backup, write_backup
-from cluster.wallets.charter import Charter, LeafPlan
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.journal import RosterRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.backup import Backup, OtherWallet, made_ms_in, read_backup, write_backup
+from cluster.protocol.wallets.charter import Charter, LeafPlan
 
 PARTIES = ("node0", "client")
 
@@ -55,7 +55,7 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Home]:
 @pytest.fixture
 def told(home: Home, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Any:
     """Return a function that runs `assent backup` on a device and returns its JSON output."""
-    monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
+    monkeypatch.setattr("cluster.protocol.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
 
     def tell(party: str, *words: str, code: int = 0) -> dict[str, Any]:
         capsys.readouterr()

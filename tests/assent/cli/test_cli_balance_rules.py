@@ -7,9 +7,9 @@ from assent._device.policies import warn_of_pitfalls
 from assent.cli.approvals import _request_rows
 from assent.cli.commands import run
 from cluster.admin.node_handler import NodeHandler
-from cluster.judge.profiles import Texts
-from cluster.messages.codec import encode
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.codec import encode
+from cluster.signer.judge.profiles import Texts
 from policy.profile.wording import remaining_of
 
 NO_SECTION = TENTH.format(chain="")

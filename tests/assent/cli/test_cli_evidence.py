@@ -14,8 +14,8 @@ from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 
 from assent.cli.commands import run
-from cluster.messages.kinds import Final, Kind, OrderEntry, SignedMessage
-from cluster.roster.file import write_roster_file
+from cluster.protocol.messages.kinds import Final, Kind, OrderEntry, SignedMessage
+from cluster.protocol.roster.file import write_roster_file
 
 pytestmark = pytest.mark.slow
 
@@ -26,7 +26,7 @@ Found = Mapping[str, object]
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
     """Create a node with a real data directory, and a request that it approved."""
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
+    monkeypatch.setattr("cluster.protocol.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
     return Home.make(tmp_path, FRIENDS)
 
 

@@ -11,14 +11,20 @@ from worlds.homely import AT_NODE, PASS, Home
 from worlds.spends import STRANGER, payment
 
 from assent.cli.commands import run
-from cluster.messages.codec import encode, open_inner
-from cluster.messages.kinds import Kind, Request
+from cluster.io.settings.files import profile_of_text
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.records.journal import CharterRecord, RequestRecord, RosterRecord, WalletComplete, WalletRecord
-from cluster.records.table import read
-from cluster.requests.intents import read_intent
-from cluster.settings.files import profile_of_text
-from cluster.storage.datadir import DataDir
+from cluster.protocol.messages.codec import encode, open_inner
+from cluster.protocol.messages.kinds import Kind, Request
+from cluster.protocol.records.journal import (
+    CharterRecord,
+    RequestRecord,
+    RosterRecord,
+    WalletComplete,
+    WalletRecord,
+)
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.intents import read_intent
 from policy.judging.registry import TAGS
 from taproot import Network, script_to_address
 

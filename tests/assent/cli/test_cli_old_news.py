@@ -12,9 +12,9 @@ from assent._client.signing import ask
 from assent.cli.output import Output
 from cluster.devices.device import REPEAT_MS
 from cluster.errors import Waiting
-from cluster.messages.kinds import Decision
-from cluster.node.owner_commands import Answer
-from cluster.storage.datadir import DataDir
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.kinds import Decision
+from cluster.signer.node.owner_commands import Answer
 
 
 def asked_again(folder, *, is_signed):

@@ -19,13 +19,19 @@ from worlds.world import World
 
 from assent._client.backups import read_backup_file
 from assent.log import Log
-from cluster.keys.seed import Seed
-from cluster.messages.codec import encode
 from cluster.process.config import Config
-from cluster.roster.file import read_roster_file, write_roster_file
-from cluster.roster.public_part import PublicPart, own_entry, read_public_part, roster_of, write_public_part
-from cluster.roster.roster import NodeEntry, RosterError
-from cluster.wallets.backup import (
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.roster.file import read_roster_file, write_roster_file
+from cluster.protocol.roster.public_part import (
+    PublicPart,
+    own_entry,
+    read_public_part,
+    roster_of,
+    write_public_part,
+)
+from cluster.protocol.roster.roster import NodeEntry, RosterError
+from cluster.protocol.wallets.backup import (
     Backup,
     BackupError,
     backup_of,
@@ -35,7 +41,7 @@ from cluster.wallets.backup import (
     read_backup,
     write_backup,
 )
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 from curve import SecretScalar, tagged_hash
 
 

@@ -7,7 +7,7 @@ from worlds.company import Company
 
 from assent._client.verdicts import Verdicts
 from cluster.devices.client_views import NodeView
-from cluster.messages.kinds import Decision, Verdict
+from cluster.protocol.messages.kinds import Decision, Verdict
 
 pytestmark = pytest.mark.slow
 

@@ -12,8 +12,8 @@ from worlds.homely import AT_NODE, PASS, Home
 from worlds.spends import STRANGER, payment
 
 from assent.cli.commands import run
-from cluster.records.shadows import ShadowRecord
-from cluster.records.table import read
+from cluster.protocol.records.shadows import ShadowRecord
+from cluster.protocol.records.table import read
 from policy.explaining.budgets import BAR_WIDTH, bar
 
 TO = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"

@@ -9,8 +9,8 @@ import pytest
 from worlds.world import World
 
 from assent.cli.commands import run
-from cluster.joining.earlier_policies import EARLIER_POLICIES
-from cluster.roster.file import write_roster_file
+from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from cluster.protocol.roster.file import write_roster_file
 
 CONFIGS = Path(__file__).resolve().parents[3] / "configs"
 THREE = [str(CONFIGS / f"{name}.yaml") for name in ("home", "phone", "offline")]

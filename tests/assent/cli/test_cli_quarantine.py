@@ -17,8 +17,8 @@ from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.admin.status_replies import Heads
 from cluster.devices.client_views import NodeView
 from cluster.errors import AuthenticationError, StateError, UsageError
-from cluster.messages.kinds import Heartbeat
-from cluster.peers.heads import lineage_at
+from cluster.protocol.messages.kinds import Heartbeat
+from cluster.signer.peers.heads import lineage_at
 
 
 def lines(world_facts: Heads) -> str:

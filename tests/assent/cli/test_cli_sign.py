@@ -13,9 +13,9 @@ from worlds.world import World
 from cluster.devices import client_views
 from cluster.devices.asked import ClientRequest, same_request
 from cluster.devices.client_views import SigningView
-from cluster.messages.kinds import Kind, PartlySigned, SignerPart
-from cluster.records.journal import CosigningRecord
-from cluster.records.table import read
+from cluster.protocol.messages.kinds import Kind, PartlySigned, SignerPart
+from cluster.protocol.records.journal import CosigningRecord
+from cluster.protocol.records.table import read
 
 FIRST = (SignerPart(0, (bytes(66),), (b"\x01" * 32,)),)
 SECOND = (SignerPart(0, (bytes(66),), (b"\x02" * 32,)),)

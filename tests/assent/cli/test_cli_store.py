@@ -14,18 +14,18 @@ from worlds.state_stores import KINDS
 from worlds.vss_double import vss_double
 
 from assent.cli.commands import run
-from cluster.messages.codec import encode
+from cluster.io.state_store import StateStore, StoreUnavailable
+from cluster.io.storage.anchor import Anchor
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
 from cluster.process.config import read_config
 from cluster.process.party import opened, unseal_seed
 from cluster.process.state_mirror import open_store
-from cluster.records.journal import FrozenRecord, WalletRecord
-from cluster.records.log import Head, Record
-from cluster.records.table import note
-from cluster.state_store import StateStore, StoreUnavailable
-from cluster.storage.anchor import Anchor
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
-from cluster.wallets.charter import Charter, CharterMember
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.journal import FrozenRecord, WalletRecord
+from cluster.protocol.records.log import Head, Record
+from cluster.protocol.records.table import note
+from cluster.protocol.wallets.charter import Charter, CharterMember
 
 PASS = ("--passphrase-file", "pass")
 NODE = DataDir(Path("node"), "regtest")

@@ -19,8 +19,8 @@ from worlds.waiting import PATIENCE_S
 
 from assent.cli.commands import run
 from assent.cli.output import words_table
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
 
 pytestmark = pytest.mark.slow
 

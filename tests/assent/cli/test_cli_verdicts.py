@@ -16,12 +16,12 @@ from assent.events import Level
 from cluster.admin.request_details import _approvals
 from cluster.devices.client_views import NodeView, SigningView
 from cluster.errors import ClusterError
-from cluster.gateway.phone_backups import PhoneBackups
-from cluster.messages.kinds import NO_ID, Decision, Verdict
-from cluster.messages.states import UNPROVEN
-from cluster.requests.match_words import request_words
-from cluster.requests.subject import request_number
-from cluster.storage.datadir import DataDir
+from cluster.features.phone.gateway.phone_backups import PhoneBackups
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.kinds import NO_ID, Decision, Verdict
+from cluster.protocol.messages.states import UNPROVEN
+from cluster.protocol.requests.match_words import request_words
+from cluster.protocol.requests.subject import request_number
 from policy.judging.tags import ASK_NUMBER
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

@@ -13,8 +13,8 @@ from assent.cli.psbt import _lines
 from assent.cli.wallet_list import _row
 from cluster.admin.wallet_facts import wallet_facts
 from cluster.errors import UsageError
-from cluster.wallets.charter import LeafPlan
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.charter import LeafPlan
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import Network, PsbtFacts, strip
 
 

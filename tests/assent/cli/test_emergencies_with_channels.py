@@ -127,7 +127,7 @@ def test_after_a_theft_it_is_frozen_everywhere_and_not_to_be_moved(home):
 
 
 def test_a_member_recovered_from_its_seed_phrase_is_told_to_close_the_channels(tmp_path, monkeypatch):
-    monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 64 * 1024)
+    monkeypatch.setattr("cluster.protocol.roster.roster.WORDS_MEMORY_BYTES", 64 * 1024)
     world, events = SeededNodeWorld(), []
     make_channel_wallet(world)
     world.settle(6_000)

@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from assent.cli.commands import run
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened, unseal_seed
-from cluster.roster.public_part import read_public_part
-from cluster.storage.datadir import DataDir
+from cluster.protocol.roster.public_part import read_public_part
 
 pytestmark = pytest.mark.slow
 
@@ -26,7 +26,7 @@ SEALED = ("--kdf-memory", "19", "--passphrase-file", "pass")
 @pytest.mark.parametrize("lost", ["laptop", "ann"])
 def test_a_devices_words_bring_it_back(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, lost: str) -> None:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
+    monkeypatch.setattr("cluster.protocol.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
     for name in ("pass", "words"):
         Path(name).touch(mode=0o600)
     Path("pass").write_text("correct horse\n")

@@ -17,9 +17,9 @@ from cluster.admin.member_checks import change_with
 from cluster.admin.member_effects import effects
 from cluster.admin.node_changes import node_change
 from cluster.errors import UsageError
-from cluster.members.nodes import Exit
-from cluster.members.statements import Edits
-from cluster.settings.files import profile_of_text
+from cluster.io.settings.files import profile_of_text
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import Edits
 
 
 @pytest.fixture(scope="module")

@@ -27,12 +27,12 @@ from cluster.admin.member_checks import check_proposal
 from cluster.admin.member_replies import MemberDelay
 from cluster.admin.requests import GetBackup, ListWallets
 from cluster.errors import UsageError
-from cluster.members.copies import open_backup
-from cluster.members.describing import lines
-from cluster.members.limit import LIMIT
-from cluster.members.nodes import Exit
-from cluster.records.clocks import RecoveredRecord
-from cluster.records.table import note
+from cluster.protocol.members.copies import open_backup
+from cluster.protocol.members.describing import lines
+from cluster.protocol.members.limit import LIMIT
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.table import note
 
 
 def replacement(world, way=Exit.STOLEN):

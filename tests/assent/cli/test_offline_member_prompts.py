@@ -11,8 +11,8 @@ from worlds.members import DAY_MS
 from assent._device.airgap.signer import AirGappedSigner
 from assent.cli.offline.prompts import OwnerPrompts
 from cluster.admin import node_changes
-from cluster.members.holders import LIMIT
-from cluster.members.nodes import Exit
+from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.nodes import Exit
 
 
 def answered(typed, kind=DealingWorld):

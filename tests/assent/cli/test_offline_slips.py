@@ -9,8 +9,8 @@ from assent._client.verdicts import Verdicts, report_news
 from assent.cli.offline.pairing_relay import file_for
 from assent.cli.offline.prompts import OwnerPrompts
 from cluster.devices.client_views import NodeView
-from cluster.messages.kinds import NO_ID, Decision, Verdict
-from cluster.requests.subject import request_number
+from cluster.protocol.messages.kinds import NO_ID, Decision, Verdict
+from cluster.protocol.requests.subject import request_number
 
 
 def test_the_number_is_shown_once_and_before_any_yes():

@@ -12,12 +12,12 @@ from assent._device.joining.device import Device
 from assent._device.weak_passphrase import is_very_weak
 from assent.cli.commands import run
 from cluster.errors import WrongPassphrase
-from cluster.keys.sealed import MINIMUM_COST
-from cluster.keys.seed import Seed
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.config import COMPANION_ROLES
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
+from cluster.protocol.keys.sealed import MINIMUM_COST
+from cluster.protocol.keys.seed import Seed
 
 OLD, NEW, SEED = b"old horse", b"new horse", bytes(range(32))
 CHANGE = ("--datadir", "home", "--kdf-memory", "19", "--new-passphrase-file", "new")

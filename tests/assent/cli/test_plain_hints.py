@@ -17,11 +17,11 @@ from assent.cli.member import voting
 from assent.cli.output import Output
 from assent.cli.status import _node_line
 from cluster.admin.status_replies import PeerShown
-from cluster.gateway.phone_backups import PhoneBackups
-from cluster.members.statements import Edits
+from cluster.features.phone.gateway.phone_backups import PhoneBackups
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config_edit import store_gateway
 from cluster.process.gateway_config import GatewayConfig
-from cluster.storage.datadir import DataDir
+from cluster.protocol.members.statements import Edits
 
 
 def a_directory(datadir, role):

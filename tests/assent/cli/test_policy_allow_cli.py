@@ -10,9 +10,9 @@ from worlds.homely import AT_NODE, PASS, Home
 
 from assent._device.joining.ready import built_in_policy_texts
 from assent.cli.commands import run
-from cluster.judge.profiles import Texts
-from cluster.node.owner_commands import PolicyProposed
-from cluster.settings.payees import with_payee
+from cluster.io.settings.payees import with_payee
+from cluster.signer.judge.profiles import Texts
+from cluster.signer.node.owner_commands import PolicyProposed
 
 FRIEND = "bcrt1pzfahdtfmx7zflc0dd4eqrrpwan5j2ut6gpfhyxsdxpxasf3dz5sqsja65d"
 BOB = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"

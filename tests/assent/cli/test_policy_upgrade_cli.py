@@ -12,10 +12,10 @@ from assent._device.doctor import ProblemCode, find_problems
 from assent._device.policy_upgrade import UpgradeAvailable
 from assent.cli.commands import run
 from assent.node import Node
-from cluster.joining.earlier_policies import EARLIER_POLICIES
-from cluster.joining.set_ups import with_rescue
-from cluster.node.owner_commands import PolicyProposed
-from cluster.settings.payees import with_payee
+from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from cluster.features.pairing.protocol.set_ups import with_rescue
+from cluster.io.settings.payees import with_payee
+from cluster.signer.node.owner_commands import PolicyProposed
 from taproot import Network, WalletPath
 from taproot.scripts import script_to_address
 
@@ -125,7 +125,7 @@ def test_the_doctor_only_reminds_of_what_an_earlier_release_did_not_ask_for(make
 
 def test_a_company_without_treasurers_is_told_how_to_replace_them(make, upgrade, monkeypatch):
     with monkeypatch.context() as removed_later:
-        removed_later.setattr("cluster.node.policies.impossible_consents", lambda rule, roster: "")
+        removed_later.setattr("cluster.signer.node.policies.impossible_consents", lambda rule, roster: "")
         home = make(EARLIER_POLICIES["company"])
     with home.running():
         error = upgrade()[1]["error"]

@@ -15,9 +15,10 @@ from worlds.spends import STRANGER
 
 from assent.cli.commands import run
 from assent.cli.psbt_files import PsbtFile
-from cluster.messages.codec import encode
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.records.journal import (
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.journal import (
     CharterRecord,
     FinalRecord,
     RequestRecord,
@@ -25,7 +26,6 @@ from cluster.records.journal import (
     WalletComplete,
     WalletRecord,
 )
-from cluster.storage.datadir import DataDir
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, without_previous
 
 SIGNER = LoneSigner("psbt files")

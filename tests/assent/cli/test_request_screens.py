@@ -18,9 +18,9 @@ from assent.cli.request_rows import after_rejection, approval_rows
 from cluster.admin.node_queries import NodeQueries
 from cluster.admin.pending import Approvals
 from cluster.admin.request_details import approvals_at_approver, approvals_at_node
-from cluster.node.owner_commands import Answer
-from cluster.requests.notes import write_note
-from cluster.requests.subject import request_number
+from cluster.protocol.requests.notes import write_note
+from cluster.protocol.requests.subject import request_number
+from cluster.signer.node.owner_commands import Answer
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, read_spend
 
 POLICY = """\

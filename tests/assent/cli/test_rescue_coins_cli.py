@@ -12,8 +12,8 @@ from worlds.homely import PASS, Home
 from worlds.spends import RESCUE
 
 from assent.cli.commands import run
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.storage.datadir import DataDir
 from taproot import Network, WalletPath, read_spend, script_to_address
 
 POLICY = "schema: 1\nname: any\nnetwork: regtest\nlimits: {amount: {sent: unlimited}, velocity: unlimited}\n"

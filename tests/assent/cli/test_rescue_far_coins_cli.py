@@ -9,10 +9,10 @@ from worlds.homely import PASS, Home
 from worlds.spends import RESCUE, STRANGER
 
 from assent.cli.commands import run
-from cluster.messages.codec import encode
-from cluster.node.owner_commands import Answer
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.records.journal import (
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.journal import (
     CharterRecord,
     FinalRecord,
     RequestRecord,
@@ -20,7 +20,7 @@ from cluster.records.journal import (
     WalletComplete,
     WalletRecord,
 )
-from cluster.storage.datadir import DataDir
+from cluster.signer.node.owner_commands import Answer
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 pytestmark = pytest.mark.slow

@@ -9,14 +9,14 @@ import pytest
 
 from assent._device.roster import read_roster
 from assent.cli.commands import run
-from cluster.messages.codec import encode
-from cluster.node.vault import Vault
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import backup_of, write_backup
-from cluster.wallets.charter import MUSIG2_SCHEME, Charter, CharterMember
-from cluster.wallets.musig2 import SPEC, _descriptor
-from cluster.wallets.wallet import read_wallet
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.wallets.backup import backup_of, write_backup
+from cluster.protocol.wallets.charter import MUSIG2_SCHEME, Charter, CharterMember
+from cluster.protocol.wallets.musig2 import SPEC, _descriptor
+from cluster.protocol.wallets.wallet import read_wallet
+from cluster.signer.node.vault import Vault
 
 
 def test_a_client_that_did_not_make_the_wallet_takes_it_from_its_backup(

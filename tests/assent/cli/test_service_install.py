@@ -28,12 +28,12 @@ from assent._device.roster import accept_roster, build_roster
 from assent._device.system_services import installing, needs
 from assent.cli import service_install
 from assent.cli.commands import run
-from cluster.keys.sealed import MINIMUM_COST
-from cluster.keys.seed import Seed
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.control_socket import process_at
 from cluster.process.party import public_file
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
+from cluster.protocol.keys.sealed import MINIMUM_COST
+from cluster.protocol.keys.seed import Seed
 
 ANALYZE = shutil.which("systemd-analyze")
 PASSPHRASE = b"correct horse"

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from assent.cli.output import Output, foreign
 from assent.cli.terminal import btc_and_sat, coloured, with_btc
 from assent.events import Level
-from cluster.inputs.amounts import amount_sats
+from cluster.protocol.inputs.amounts import amount_sats
 
 
 class Terminal(io.StringIO):

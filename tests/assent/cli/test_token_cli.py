@@ -21,10 +21,10 @@ from assent._client.state import KnownWallet, synced_wallet
 from assent._client.tokens import TokenStore
 from assent.cli.commands import run
 from assent.events import ignore
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.records.payments import Origin, PaymentKind
-from cluster.records.tokens import Scope
-from cluster.storage.datadir import DataDir
+from cluster.protocol.records.payments import Origin, PaymentKind
+from cluster.protocol.records.tokens import Scope
 from taproot import Network, script_to_address
 
 CLIENT = DataDir(Path("client"), "regtest")

@@ -14,10 +14,10 @@ from assent.cli.channel import setup
 from assent.cli.commands import run
 from assent.node import Node
 from cluster.admin.requests import Decide
-from cluster.messages.codec import encode
-from cluster.node.owner_commands import Answer
-from cluster.roster.roster import digest
-from cluster.wallets.channel_shape import UNREVIEWED
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.channel_shape import UNREVIEWED
+from cluster.signer.node.owner_commands import Answer
 
 pytestmark = pytest.mark.slow
 

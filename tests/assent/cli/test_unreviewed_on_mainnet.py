@@ -20,12 +20,12 @@ from assent.cli.output import Output
 from assent.node import Node
 from cluster.admin.node_changes import UNREVIEWED
 from cluster.errors import Refused
-from cluster.joining.admission.messages import Seat
-from cluster.joining.admission.vacancies import NodeVacancy, Place
-from cluster.judge.first_policies import starting_policy
-from cluster.judge.profiles import Texts
-from cluster.members.nodes import Exit
-from cluster.members.statements import Answer, Edits
+from cluster.features.pairing.protocol.admission.messages import Seat
+from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy, Place
+from cluster.features.pairing.signer import starting_policy
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import Answer, Edits
+from cluster.signer.judge.profiles import Texts
 
 REFUSED = 4
 

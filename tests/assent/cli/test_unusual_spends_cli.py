@@ -12,7 +12,7 @@ from worlds.spends import STRANGER, payment
 
 from assent.cli.commands import run
 from cluster.devices.replaced import approved_before
-from cluster.node.owner_commands import Answer
+from cluster.signer.node.owner_commands import Answer
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 POLICY = """\

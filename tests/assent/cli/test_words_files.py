@@ -9,7 +9,7 @@ import pytest
 
 from assent.cli.output import words_table
 from assent.cli.seed_phrase import read_words
-from cluster.keys.seed import Seed
+from cluster.protocol.keys.seed import Seed
 
 SEED = Seed(bytes(range(32)))
 TEXTS = {

@@ -7,9 +7,9 @@ from msgspec.structs import replace
 from worlds import channel_log
 
 from assent._client.channels.movable import movable
-from cluster.channels.requests import HostedChannel, Phase, Status
-from cluster.host.status import _NO_COINS, _uncovered
-from cluster.host.troubles import shown
+from cluster.features.channels.host.status import _NO_COINS, _uncovered
+from cluster.features.channels.host.troubles import shown
+from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
 from lightning.log.queries import receivable_msat
 
 

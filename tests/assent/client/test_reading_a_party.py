@@ -18,11 +18,11 @@ from assent._device.locating import RETIRED
 from assent._device.renewal import delete_retired
 from cluster.admin.member_views import members_shown
 from cluster.errors import ClusterError, StateError
+from cluster.io.storage.datadir import DataDir
 from cluster.process import party as parties
 from cluster.process.control_socket import ControlServer
 from cluster.process.party import opened
 from cluster.process.unix_sockets import at_path, listen
-from cluster.storage.datadir import DataDir
 
 
 @pytest.fixture(scope="module")

@@ -15,19 +15,19 @@ from assent._client.token_use import list_tokens
 from assent._client.tokens import NewToken, TokenOrder, TokenStore, create_token, revoke_token
 from cluster.admin.sessions import Sessions
 from cluster.errors import ClusterError, StorageFault
-from cluster.keys.seed import Keys
-from cluster.messages.codec import encode
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.io.storage.witness import Witness
 from cluster.process.device_snapshots import NEEDED, write_snapshot
 from cluster.process.lending import LentKeys
 from cluster.process.party import Party, opened
-from cluster.records.journal import RosterRecord
-from cluster.records.log import Body
-from cluster.records.table import note
-from cluster.records.tokens import Scope, TokenRevokedRecord
-from cluster.requests.instructions import sign_instruction
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
-from cluster.storage.witness import Witness
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.journal import RosterRecord
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.table import note
+from cluster.protocol.records.tokens import Scope, TokenRevokedRecord
+from cluster.protocol.requests.instructions import sign_instruction
 
 
 class Client:

@@ -12,15 +12,15 @@ from assent._device.members.new_device import EnterOptions
 from assent._device.members.starting_policies import check_needs_no_clock
 from assent.events import ignore
 from cluster.errors import ClusterError
-from cluster.joining.admission.inviter import Inviter
-from cluster.joining.admission.messages import Seat
-from cluster.joining.admission.vacancies import NodeVacancy, Place
-from cluster.judge.first_policies import starting_policy
-from cluster.judge.profiles import Texts
-from cluster.offline.envelope import InvitationEnvelope
+from cluster.features.airgap.device.envelope import InvitationEnvelope
+from cluster.features.pairing.protocol.admission.inviter import Inviter
+from cluster.features.pairing.protocol.admission.messages import Seat
+from cluster.features.pairing.protocol.admission.vacancies import NodeVacancy, Place
+from cluster.features.pairing.signer import starting_policy
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import unseal_seed
-from cluster.storage.datadir import DataDir
-from cluster.wallets.origin import origin_of
+from cluster.protocol.wallets.origin import origin_of
+from cluster.signer.judge.profiles import Texts
 
 MEETING = bytes(32)
 OWNER = SimpleNamespace(

@@ -19,10 +19,10 @@ from assent._device.recover.events import CoordinatorRestored
 from assent._device.roster import accept_roster, build_roster, fingerprint_of, read_roster
 from assent.events import Event, ignore
 from cluster.errors import ClusterError
-from cluster.keys.sealed import MINIMUM_COST
-from cluster.keys.seed import Seed
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened, unseal_seed
-from cluster.storage.datadir import DataDir
+from cluster.protocol.keys.sealed import MINIMUM_COST
+from cluster.protocol.keys.seed import Seed
 
 ENDPOINT = "tcp://127.0.0.1:9"
 PARTIES = (

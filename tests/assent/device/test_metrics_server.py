@@ -20,7 +20,7 @@ from assent._device.monitoring.server import MAX_CONNECTIONS, read_endpoint
 from assent._device.program import program
 from assent.cli.commands import run
 from cluster.errors import ClusterError
-from cluster.storage.files import write_private
+from cluster.io.storage.files import write_private
 
 TOKEN = "a-token-of-some-length"
 

@@ -30,9 +30,9 @@ from assent.node import Node
 from assent.service.events import ChainChecked
 from assent.service.status import StatusBoard
 from cluster.errors import ConfigError, UsageError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
 from cluster.process.control_socket import ControlServer, Reply
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
 
 HEADS = {
     "lineage": 0,

@@ -30,23 +30,23 @@ from assent.cli.commands import run
 from assent.cli.member.new_words import renewal_note
 from assent.events import ignore
 from cluster.errors import ClusterError
-from cluster.joining.admission.messages import Seat
-from cluster.judge.grants import GrantBody, sign_grant
-from cluster.members.nodes import Exit
-from cluster.members.predecessors import earlier_keys
+from cluster.features.pairing.protocol.admission.messages import Seat
+from cluster.io.state_store.config import DirectoryLocation
+from cluster.io.storage.archive import Archive
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.store import Store
+from cluster.main.loading_node import node_of, policy_judge
 from cluster.process.config import read_config
 from cluster.process.device_connection import now
-from cluster.process.loading_node import node_of, policy_judge
 from cluster.process.party import opened, unseal_seed
-from cluster.records.heads import QuarantineRecord
-from cluster.records.journal import GrantRecord
-from cluster.records.payments import Origin, PaymentKind, PaymentRecord, QueuedRecord
-from cluster.records.table import note, read
-from cluster.records.tokens import Scope
-from cluster.state_store.config import DirectoryLocation
-from cluster.storage.archive import Archive
-from cluster.storage.datadir import DataDir
-from cluster.storage.store import Store
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.predecessors import earlier_keys
+from cluster.protocol.records.heads import QuarantineRecord
+from cluster.protocol.records.journal import GrantRecord
+from cluster.protocol.records.payments import Origin, PaymentKind, PaymentRecord, QueuedRecord
+from cluster.protocol.records.table import note, read
+from cluster.protocol.records.tokens import Scope
+from cluster.signer.judge.grants import GrantBody, sign_grant
 
 ASKING = OPEN.replace("then: approve", "then: ask")
 SEATS = (
@@ -60,7 +60,7 @@ CRASHED = 9
 @pytest.fixture(autouse=True)
 def quick_passphrase_hash(monkeypatch):
     monkeypatch.setattr(
-        "cluster.keys.sealed._derive_key", lambda text, salt, cost: sha256(text + salt).digest()
+        "cluster.protocol.keys.sealed._derive_key", lambda text, salt, cost: sha256(text + salt).digest()
     )
 
 

@@ -24,13 +24,13 @@ from assent.service import members
 from cluster.admin.coordinator_handler import CoordinatorHandler
 from cluster.admin.evidence import EvidenceHandler
 from cluster.admin.node_handler import NodeHandler
-from cluster.evidence.file import write_evidence
-from cluster.evidence.oracles import OracleEvidence
-from cluster.messages.codec import encode
-from cluster.oracles.attestations import Attestation, attest
-from cluster.records.oracles import OracleConflict
-from cluster.storage.datadir import DataDir
-from cluster.storage.files import write_private
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
+from cluster.protocol.evidence.file import write_evidence
+from cluster.protocol.evidence.oracles import OracleEvidence
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.oracles.attestations import Attestation, attest
+from cluster.protocol.records.oracles import OracleConflict
 
 pytestmark = pytest.mark.slow
 

@@ -7,7 +7,7 @@ from assent._device.recover.events import OtherWallets
 
 
 def test_a_recovery_names_the_wallets_whose_backups_were_not_given(tmp_path, monkeypatch):
-    monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 64 * 1024)
+    monkeypatch.setattr("cluster.protocol.roster.roster.WORDS_MEMORY_BYTES", 64 * 1024)
     world = SeededNodeWorld()
     world.make_wallet(1, "second")
     world.settle(6_000)

@@ -8,11 +8,11 @@ from worlds.nodes import OPEN, NodeWorld
 
 from assent._device.members import starting_policies
 from assent._device.members.starting_policies import PolicySource, profile_in
-from cluster.judge.channel_policy import first_channel_texts
-from cluster.judge.first_policies import starting_policy
-from cluster.judge.profiles import Profiles, Texts
-from cluster.records.log import NO_WALLET
-from cluster.settings.files import profile_of_texts
+from cluster.features.channels.signer.policy import first_channel_texts
+from cluster.features.pairing.signer import starting_policy
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.records.log import NO_WALLET
+from cluster.signer.judge.profiles import Profiles, Texts
 
 POLICIES = {"savings": "solo", "channels": "channels", "channels-2": "channels"}
 

@@ -5,7 +5,7 @@ from worlds.btcd import MINER
 from worlds.pairings import READY
 
 from cluster.admin.draft_facts import known_payees
-from cluster.settings.files import profile_of_text
+from cluster.io.settings.files import profile_of_text
 
 THIEF = "bcrt1q44erg00w93c2rd78gue87fyhuntmpwff5cm26a"
 RULES = READY["solo"].partition("tiers:")[0].replace("lists:", f"lists:\n  bad: [{THIEF}]\n  good: [{MINER}]")

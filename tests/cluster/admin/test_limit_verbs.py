@@ -9,8 +9,8 @@ from handset.standin import Home, Worker
 from worlds.pairings import READY
 
 from cluster.errors import ClusterError
-from cluster.settings.files import profile_of_text
-from cluster.settings.limit_fields import limits_of, with_limits
+from cluster.io.settings.files import profile_of_text
+from cluster.io.settings.limit_fields import limits_of, with_limits
 
 SOLO = READY["solo"]
 POCKET, DAILY = "tiers[0].when.sent_up_to", "tiers[0].when.velocity.sum"

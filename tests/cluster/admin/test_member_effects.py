@@ -8,7 +8,7 @@ from cluster.admin.member_checks import removal
 from cluster.admin.member_effects import check_effects, effects, suspension_warnings
 from cluster.admin.member_views import members_shown
 from cluster.errors import Refused
-from cluster.settings.files import profile_of_text
+from cluster.io.settings.files import profile_of_text
 
 BY_BOARD = """\
 schema: 1

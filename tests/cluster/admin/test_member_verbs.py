@@ -13,7 +13,7 @@ from cluster.admin.member_views import members_shown
 from cluster.admin.requests import Decide
 from cluster.coordinator.awaited import awaited
 from cluster.errors import UsageError
-from cluster.messages.codec import encode
+from cluster.protocol.messages.codec import encode
 
 COMPANY = """\
 schema: 1

@@ -19,12 +19,12 @@ from cluster.admin import member_requests as requests
 from cluster.admin.member_effects import check_effects, effects
 from cluster.admin.node_changes import UNREVIEWED, node_change
 from cluster.errors import Refused
-from cluster.members.describing import lines
-from cluster.members.holders import LIMIT, KeyHolders
-from cluster.members.nodes import Exit
-from cluster.members.statements import Edits
-from cluster.messages.codec import encode
-from cluster.settings.files import profile_of_text
+from cluster.io.settings.files import profile_of_text
+from cluster.protocol.members.describing import lines
+from cluster.protocol.members.holders import LIMIT, KeyHolders
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import Edits
+from cluster.protocol.messages.codec import encode
 
 THREE = ("node0", "node1", "node2")
 

@@ -16,13 +16,11 @@ from worlds.world import ScriptedJudge, TestIdentity, World
 from assent._device.approvals import with_fingerprint
 from cluster.admin.coordinator_handler import CoordinatorHandler
 from cluster.admin.node_handler import NodeHandler, proof_of
-from cluster.admin.pending import (
-    Matter,
-)
+from cluster.admin.pending import Matter
 from cluster.errors import AuthenticationError, StateError, UsageError
-from cluster.messages.codec import encode
-from cluster.messages.kinds import Decision
-from cluster.roster.roster import digest, match_words
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.roster.roster import digest, match_words
 
 
 class Table:
@@ -72,7 +70,7 @@ def test_a_proposed_wallet_is_shown_with_its_exact_charter_and_approved(
     [entry] = listed(table.send({"do": "pending"}), "pending")
     assert entry["kind"] == "wallet"
     assert digest(bytes.fromhex(str(entry["charter"]))) == subject
-    monkeypatch.setattr("cluster.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
+    monkeypatch.setattr("cluster.protocol.roster.roster.WORDS_MEMORY_BYTES", 8 * 1024 * 1024)
     words = match_words("charter", encode(world.charter()))
     assert with_fingerprint(convert(entry, Matter)).words == list(words), (
         "as whoever proposes it reads them out"

@@ -19,13 +19,13 @@ from assent.service.members import MemberFollower
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.member_views import members_shown
 from cluster.admin.requests import FreezeWallet, ListWallets, ThawWallet
-from cluster.members.dealing_statements import Contributed
-from cluster.members.exchange import Offer
-from cluster.members.holders import LIMIT
-from cluster.members.nodes import Exit
-from cluster.node.owner_commands import MembersImported
-from cluster.records.clocks import RecoveredRecord
-from cluster.records.table import note
+from cluster.protocol.members.dealing_statements import Contributed
+from cluster.protocol.members.exchange import Offer
+from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.table import note
+from cluster.signer.node.owner_commands import MembersImported
 
 
 @pytest.fixture

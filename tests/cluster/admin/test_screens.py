@@ -10,8 +10,8 @@ from worlds.world import World
 
 from cluster.admin.node_handler import NodeHandler
 from cluster.errors import StateError, UsageError
-from cluster.messages.codec import encode
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import RECEIVE, Network, WalletPath, script_to_address
 
 ASKS = FRIENDS.replace("then: approve", "then: ask")

@@ -11,10 +11,10 @@ from worlds.terminals import ask_sessions
 from cluster.admin.proofs import proof_of
 from cluster.admin.sessions import LONGEST_MS, SIGNABLE_KINDS, Sessions, token_digest
 from cluster.errors import AuthenticationError, UsageError
-from cluster.keys.seed import IdentityKey
-from cluster.machine.step import Now
-from cluster.messages.codec import SIGNATURE_DOMAIN, verify_signature
-from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Header, Kind
+from cluster.protocol.keys.seed import IdentityKey
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import SIGNATURE_DOMAIN, verify_signature
+from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Header, Kind
 
 MINUTE = 60_000
 OWNER, CLIENT = IdentityKey(bytes(32)), IdentityKey(bytes([1]) * 32)

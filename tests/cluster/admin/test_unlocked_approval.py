@@ -15,14 +15,14 @@ from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.admin.sessions import Sessions, token_digest
 from cluster.devices.client_views import SigningView
 from cluster.errors import AuthenticationError
-from cluster.machine.step import Now
-from cluster.messages.codec import encode
-from cluster.messages.kinds import Decision
-from cluster.node.owner_commands import Answer
-from cluster.records.journal import UnlockedAnswerRecord
-from cluster.records.table import read
-from cluster.roster.roster import digest
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.records.journal import UnlockedAnswerRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer
 
 LIFE_MS = 15 * 60_000
 SMALL = FRIENDS.replace(

@@ -14,12 +14,12 @@ from cluster.admin.requests import GetWalletCall, StartWalletCall, Unlock
 from cluster.admin.sessions import Sessions, token_digest
 from cluster.coordinator.wallet_relay import MAX_OPEN
 from cluster.errors import AuthenticationError, PeerError, StateError, UsageError, Waiting
-from cluster.messages.codec import encode
-from cluster.messages.kinds import NO_ID
-from cluster.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.process.service_calls import ServiceCalls
-from cluster.requests.phone_requests import PhoneRequest, read_phone_request
-from cluster.requests.wallet_payloads import ConfirmDraft, GetOverview
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
+from cluster.protocol.requests.phone_requests import PhoneRequest, read_phone_request
+from cluster.protocol.requests.wallet_payloads import ConfirmDraft, GetOverview
 
 
 class Relay:

@@ -12,11 +12,11 @@ from assent._client.verdicts import Verdicts
 from cluster.coordinator import activity
 from cluster.devices.activity import ActivitySearch, read_activity
 from cluster.devices.client_views import SigningView
-from cluster.messages.activity import ActivityEntry
-from cluster.messages.codec import seal_message, stored_message
-from cluster.messages.kinds import Decision, Kind, SignedMessage
-from cluster.node.owner_commands import Answer
-from cluster.requests.votes import Votes
+from cluster.protocol.messages.activity import ActivityEntry
+from cluster.protocol.messages.codec import seal_message, stored_message
+from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
+from cluster.protocol.requests.votes import Votes
+from cluster.signer.node.owner_commands import Answer
 
 
 class Office(World):

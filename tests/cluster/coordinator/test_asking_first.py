@@ -12,12 +12,12 @@ from worlds.world import ScriptedJudge, World
 
 from cluster.coordinator.asking import PATIENCE_MS
 from cluster.coordinator.news import BATCH_MS, RUN
-from cluster.messages.codec import MessageSigner, open_message
-from cluster.messages.kinds import Decision, Final, Kind, Propose
-from cluster.node.ticket import State
-from cluster.records.journal import JudgedRecord
-from cluster.records.table import read
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import MessageSigner, open_message
+from cluster.protocol.messages.kinds import Decision, Final, Kind, Propose
+from cluster.protocol.records.journal import JudgedRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.ticket import State
 
 
 class Asked(World):

@@ -27,11 +27,16 @@ from assent.events import ignore
 from cluster.devices.client_views import DrillView, SigningView
 from cluster.devices.failover import STALLED_MS
 from cluster.errors import Waiting
-from cluster.machine.step import Outgoing, Step
-from cluster.messages.codec import open_message
-from cluster.messages.drills import MAX_ROUNDS, DrillFinal, DrillOrder, DrillPropose, DrillPsigs
-from cluster.messages.hello import REVISION
-from cluster.messages.kinds import (
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport import NodeEndpoint
+from cluster.io.transport.connector import LinkState
+from cluster.process import device_connection as client_line
+from cluster.process.device_connection import PersonConnection
+from cluster.protocol.machine.step import Outgoing, Step
+from cluster.protocol.messages.codec import open_message
+from cluster.protocol.messages.drills import MAX_ROUNDS, DrillFinal, DrillOrder, DrillPropose, DrillPsigs
+from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.kinds import (
     NO_ID,
     PROTOCOL_VERSION,
     Decision,
@@ -41,19 +46,14 @@ from cluster.messages.kinds import (
     OpenList,
     Status,
 )
-from cluster.node.owner_commands import Answer
-from cluster.process import device_connection as client_line
-from cluster.process.device_connection import PersonConnection
-from cluster.records.drills import DrillPassed
-from cluster.records.table import read
-from cluster.requests.drills import copy_digest
-from cluster.requests.request_store import max_sessions
-from cluster.requests.subject import Subject
-from cluster.storage.datadir import DataDir
-from cluster.transport import NodeEndpoint
-from cluster.transport.connector import LinkState
-from cluster.wallets.scheme_table import SCHEMES
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.drills import DrillPassed
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.drills import copy_digest
+from cluster.protocol.requests.request_store import max_sessions
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.scheme_table import SCHEMES
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer
 
 BOTH = ("coord", "other")
 

@@ -16,10 +16,10 @@ from cluster.coordinator.job import Job, Session
 from cluster.coordinator.sessions import MAX_HELD_SESSIONS, Sessions
 from cluster.devices.client import REQUEST_LIFE_MS
 from cluster.devices.client_views import SigningView
-from cluster.machine.turn import Turn
-from cluster.messages.codec import MessageSigner, encode, header_of, open_message, seal_message
-from cluster.messages.hello import RESTART_EVERY_MS, REVISION
-from cluster.messages.kinds import (
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import MessageSigner, encode, header_of, open_message, seal_message
+from cluster.protocol.messages.hello import RESTART_EVERY_MS, REVISION
+from cluster.protocol.messages.kinds import (
     NO_ID,
     Body,
     Decision,
@@ -35,16 +35,16 @@ from cluster.messages.kinds import (
     SignedMessage,
     SignerPart,
 )
-from cluster.node.owner_commands import AddressesUsed, Answer
-from cluster.node.rebuilding import OFFER_EVERY_MS, RESEND_EVERY_MS
-from cluster.requests.subject import check_parts
-from cluster.roster.roster import digest
-from cluster.wallets.charter import Charter, CharterMember
-from cluster.wallets.musig2 import main_key
-from cluster.wallets.outputs import public_wallet
-from cluster.wallets.scheme import Signer
-from cluster.wallets.scheme_table import SCHEMES
-from cluster.wallets.wallet import Wallet, read_wallet
+from cluster.protocol.requests.subject import check_parts
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.charter import Charter, CharterMember
+from cluster.protocol.wallets.musig2 import main_key
+from cluster.protocol.wallets.outputs import public_wallet
+from cluster.protocol.wallets.scheme import Signer
+from cluster.protocol.wallets.scheme_table import SCHEMES
+from cluster.protocol.wallets.wallet import Wallet, read_wallet
+from cluster.signer.node.owner_commands import AddressesUsed, Answer
+from cluster.signer.node.rebuilding import OFFER_EVERY_MS, RESEND_EVERY_MS
 from curve import SecretScalar, schnorr_sign, tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

@@ -8,7 +8,7 @@ from worlds.spends import payment
 from worlds.world import ScriptedJudge, World
 
 from cluster.coordinator.awaited import awaited
-from cluster.messages.kinds import Decision
+from cluster.protocol.messages.kinds import Decision
 
 
 def names(world: World) -> set[str]:

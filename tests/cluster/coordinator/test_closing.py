@@ -14,15 +14,15 @@ from worlds.world import World
 
 from cluster.devices.client import Client
 from cluster.devices.client_views import SigningView
-from cluster.machine.step import Outgoing
-from cluster.messages.activity import Activity, ActivityEntry
-from cluster.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN, CloseRelay, CloseRequest
-from cluster.messages.codec import MessageSigner, seal_message, stored_message
-from cluster.messages.kinds import Decision, Kind, SignedMessage
-from cluster.messages.offline import BundleAsk, Outcome
-from cluster.node.owner_commands import Answer, NothingToAnswer
-from cluster.records.journal import ClosedRecord, ComplaintRecord
-from cluster.records.table import read
+from cluster.protocol.machine.step import Outgoing
+from cluster.protocol.messages.activity import Activity, ActivityEntry
+from cluster.protocol.messages.closing import REFUSED_BY_OTHERS, WITHDRAWN, CloseRelay, CloseRequest
+from cluster.protocol.messages.codec import MessageSigner, seal_message, stored_message
+from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
+from cluster.protocol.messages.offline import BundleAsk, Outcome
+from cluster.protocol.records.journal import ClosedRecord, ComplaintRecord
+from cluster.protocol.records.table import read
+from cluster.signer.node.owner_commands import Answer, NothingToAnswer
 
 ASKS = FRIENDS.replace("then: approve", "then: ask")
 

@@ -10,12 +10,18 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from cluster.devices.client_views import SigningView
-from cluster.messages.codec import MessageSigner, encode
-from cluster.messages.kinds import HeldList, HeldWallet, HeldWalletId, Kind
-from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import CopyConfirmed, RosterRecord, UsedRecord, WalletComplete, WalletRecord
-from cluster.records.table import note
-from cluster.wallets.wallet import Wallet, known_keys
+from cluster.protocol.messages.codec import MessageSigner, encode
+from cluster.protocol.messages.kinds import HeldList, HeldWallet, HeldWalletId, Kind
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.journal import (
+    CopyConfirmed,
+    RosterRecord,
+    UsedRecord,
+    WalletComplete,
+    WalletRecord,
+)
+from cluster.protocol.records.table import note
+from cluster.protocol.wallets.wallet import Wallet, known_keys
 
 
 def rebuild(world: World, name: str, wallet: Wallet, acks: tuple[bytes, ...]) -> None:

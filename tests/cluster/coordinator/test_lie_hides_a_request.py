@@ -5,8 +5,8 @@ from __future__ import annotations
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, World
 
-from cluster.messages.codec import MessageSigner
-from cluster.messages.kinds import Decision, Kind, Request
+from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.messages.kinds import Decision, Kind, Request
 
 
 class TwoClients(World):

@@ -7,8 +7,8 @@ from worlds.spends import payment
 from worlds.wire import honest
 from worlds.world import ScriptedJudge, World
 
-from cluster.messages.codec import header_of
-from cluster.messages.kinds import Decision, Kind
+from cluster.protocol.messages.codec import header_of
+from cluster.protocol.messages.kinds import Decision, Kind
 
 
 def lose(world, *kinds):

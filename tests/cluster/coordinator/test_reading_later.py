@@ -6,10 +6,10 @@ from worlds.spends import payment
 from worlds.world import World
 
 from cluster.coordinator.signing import LOOK_EVERY_MS
-from cluster.messages.codec import MessageSigner, open_message
-from cluster.messages.kinds import Kind, Request, SignedMessage, Status
-from cluster.requests.subject import describe
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import MessageSigner, open_message
+from cluster.protocol.messages.kinds import Kind, Request, SignedMessage, Status
+from cluster.protocol.requests.subject import describe
+from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 
 

@@ -7,7 +7,7 @@ from worlds.spends import STRANGER
 from worlds.world import World
 
 from cluster.devices.client_views import ENDED
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

@@ -16,11 +16,11 @@ from worlds.world import World
 
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
-from cluster.machine.step import Outgoing
-from cluster.messages.codec import open_message, seal_message
-from cluster.messages.kinds import Kind
-from cluster.node.owner_commands import Answer
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Outgoing
+from cluster.protocol.messages.codec import open_message, seal_message
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer
 
 BOTH = ("coord", "coord2")
 

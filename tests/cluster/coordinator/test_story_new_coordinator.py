@@ -19,15 +19,15 @@ from worlds.world import World
 from cluster.coordinator import held_wallets
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import DrillView, SigningView
-from cluster.machine.step import Outgoing
-from cluster.messages.codec import MessageSigner, encode, open_message, seal_message
-from cluster.messages.held import HeldList, HeldRequest, HeldWallet, HeldWalletId
-from cluster.messages.kinds import Cosigned, HeldFinal, Kind, Request, SignedMessage
-from cluster.node.owner_commands import Answer, BackupShown
-from cluster.requests.drills import copy_digest
-from cluster.requests.subject import describe
-from cluster.roster.roster import digest
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Outgoing
+from cluster.protocol.messages.codec import MessageSigner, encode, open_message, seal_message
+from cluster.protocol.messages.held import HeldList, HeldRequest, HeldWallet, HeldWalletId
+from cluster.protocol.messages.kinds import Cosigned, HeldFinal, Kind, Request, SignedMessage
+from cluster.protocol.requests.drills import copy_digest
+from cluster.protocol.requests.subject import describe
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer, BackupShown
 from curve import tagged_hash
 
 

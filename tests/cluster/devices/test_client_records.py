@@ -9,10 +9,10 @@ from worlds.world import World
 
 from cluster.devices.asked import ClientRequest, requests_spending
 from cluster.devices.client_wallets import ClientWallets
-from cluster.records.journal import ClosedRecord
-from cluster.records.log import Record
-from cluster.records.table import note
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.journal import ClosedRecord
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import note
+from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

@@ -8,10 +8,10 @@ from worlds.world import World
 
 from cluster.devices.asked import requests_spending
 from cluster.devices.client_wallets import ClientWallets
-from cluster.messages.codec import encode
-from cluster.records.journal import CharterRecord, ClosedRecord, RequestRecord, WalletRecord
-from cluster.records.table import note
-from cluster.requests import subject
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.journal import CharterRecord, ClosedRecord, RequestRecord, WalletRecord
+from cluster.protocol.records.table import note
+from cluster.protocol.requests import subject
 from taproot import PsbtRefused
 
 

@@ -12,7 +12,7 @@ from worlds.world import World
 
 from cluster.devices.sweep import own_coins, read_coin, read_scan, sweep
 from cluster.errors import UsageError
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import Network, WalletPath, read_spend
 
 ADDRESS = "bcrt1qsf800p6p285u338hc0yzr589mftr5s9m9wknx2"

@@ -8,13 +8,21 @@ from worlds.evil import EvilCoordinator, signed_by
 from worlds.wire import Envelope, honest, rough
 from worlds.world import Crash, TestIdentity, World
 
-from cluster.machine.step import Outgoing
-from cluster.messages.codec import Message, MessageSigner, open_message
-from cluster.messages.kinds import NO_ID, ApproverReply, Decision, Kind, PersonRelay, SignedMessage, Verdict
-from cluster.node.owner_commands import Freeze, Thaw
-from cluster.node.people_replies import MAX_REPLIES
-from cluster.records.journal import ApproverReplyRecord, SignedRecord
-from cluster.records.table import read
+from cluster.protocol.machine.step import Outgoing
+from cluster.protocol.messages.codec import Message, MessageSigner, open_message
+from cluster.protocol.messages.kinds import (
+    NO_ID,
+    ApproverReply,
+    Decision,
+    Kind,
+    PersonRelay,
+    SignedMessage,
+    Verdict,
+)
+from cluster.protocol.records.journal import ApproverReplyRecord, SignedRecord
+from cluster.protocol.records.table import read
+from cluster.signer.node.owner_commands import Freeze, Thaw
+from cluster.signer.node.people_replies import MAX_REPLIES
 
 
 def test_two_treasurers_say_yes_and_it_is_signed() -> None:

@@ -13,8 +13,8 @@ from worlds.world import TestIdentity
 
 from cluster.coordinator.policies import MAX_KEPT_BYTES, RETENTION_MS
 from cluster.devices.person_changes import ChangeView, PolicyChangeViews
-from cluster.messages.codec import MessageSigner, header_of, open_message, seal_message
-from cluster.messages.kinds import (
+from cluster.protocol.messages.codec import MessageSigner, header_of, open_message, seal_message
+from cluster.protocol.messages.kinds import (
     NO_ID,
     Body,
     ChangeList,
@@ -28,10 +28,10 @@ from cluster.messages.kinds import (
     Status,
     StatusQuery,
 )
-from cluster.messages.policies import MAX_ANNOUNCED, OpenChange
-from cluster.node.own_changes import ANNOUNCE_EVERY_MS, Pending
-from cluster.records.changes import ChangeAnswered, ConsentRecord
-from cluster.requests.policy_changes import Terms
+from cluster.protocol.messages.policies import MAX_ANNOUNCED, OpenChange
+from cluster.protocol.records.changes import ChangeAnswered, ConsentRecord
+from cluster.protocol.requests.policy_changes import Terms
+from cluster.signer.node.own_changes import ANNOUNCE_EVERY_MS, Pending
 
 OTHER = b"\x07" * 32
 

@@ -14,9 +14,9 @@ from worlds.world import World
 from cluster.coordinator.people import MAX_REPLIES
 from cluster.devices.client_views import SigningView
 from cluster.devices.person import MAX_INDEX, Person
-from cluster.messages.codec import MessageSigner, encode, open_message, seal_message
-from cluster.messages.hello import REVISION
-from cluster.messages.kinds import (
+from cluster.protocol.messages.codec import MessageSigner, encode, open_message, seal_message
+from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.kinds import (
     NO_ID,
     PROTOCOL_VERSION,
     ApproverReply,
@@ -34,8 +34,8 @@ from cluster.messages.kinds import (
     StatusQuery,
     WalletShown,
 )
-from cluster.wallets.scheme_table import SCHEMES
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.scheme_table import SCHEMES
+from cluster.protocol.wallets.wallet import Wallet
 
 OTHER = b"\x07" * 32
 replace = msgspec.structs.replace

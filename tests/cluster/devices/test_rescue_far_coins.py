@@ -7,12 +7,12 @@ from worlds.spends import RESCUE
 from worlds.world import World
 
 from cluster.devices.sweep import Listed, own_coins, sweep
-from cluster.messages.codec import encode
-from cluster.messages.kinds import NO_ID
-from cluster.messages.signing import Request
-from cluster.requests.subject import describe
-from cluster.wallets.backup import backup_of, read_backup, write_backup
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.messages.signing import Request
+from cluster.protocol.requests.subject import describe
+from cluster.protocol.wallets.backup import backup_of, read_backup, write_backup
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import OutPoint, WalletPath
 
 

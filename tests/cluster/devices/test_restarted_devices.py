@@ -13,8 +13,8 @@ from worlds.restarted import check_devices
 from worlds.spends import payment
 from worlds.world import Crash
 
-from cluster.node.owner_commands import Freeze, NothingToAnswer, Thaw
-from cluster.requests.drills import copy_digest
+from cluster.protocol.requests.drills import copy_digest
+from cluster.signer.node.owner_commands import Freeze, NothingToAnswer, Thaw
 
 pytestmark = pytest.mark.slow
 

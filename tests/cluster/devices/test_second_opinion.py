@@ -13,14 +13,20 @@ from worlds.world import World
 
 from assent.cli.commands import run
 from cluster.errors import UsageError
-from cluster.machine.step import Step
-from cluster.messages.codec import encode, header_of
-from cluster.messages.kinds import Kind
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import opened
-from cluster.records.journal import CharterRecord, ClosedRecord, RequestRecord, RosterRecord, WalletRecord
-from cluster.records.table import read
-from cluster.requests import subject
-from cluster.storage.datadir import DataDir
+from cluster.protocol.machine.step import Step
+from cluster.protocol.messages.codec import encode, header_of
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.journal import (
+    CharterRecord,
+    ClosedRecord,
+    RequestRecord,
+    RosterRecord,
+    WalletRecord,
+)
+from cluster.protocol.records.table import read
+from cluster.protocol.requests import subject
 from taproot import PsbtRefused
 
 

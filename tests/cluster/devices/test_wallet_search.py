@@ -17,13 +17,13 @@ from cluster.devices.client import Client
 from cluster.devices.client_wallets import ClientWallets, full_name
 from cluster.devices.taking import find_by_name, import_records, lacks, unambiguous
 from cluster.devices.wallet_search import MAX_FETCHED, WalletSearch
-from cluster.machine.turn import Turn
-from cluster.messages.codec import Message, decode, encode, open_message
-from cluster.messages.kinds import Kind, Status, WalletShown
-from cluster.node.wallet_proposals import WalletProposals
-from cluster.wallets.backup import Backup, BackupError
-from cluster.wallets.charter import Charter, LeafPlan
-from cluster.wallets.wallet import Wallet, read_wallet
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import Message, decode, encode, open_message
+from cluster.protocol.messages.kinds import Kind, Status, WalletShown
+from cluster.protocol.wallets.backup import Backup, BackupError
+from cluster.protocol.wallets.charter import Charter, LeafPlan
+from cluster.protocol.wallets.wallet import Wallet, read_wallet
+from cluster.signer.node.wallet_proposals import WalletProposals
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 MINUTE_MS = 60_000

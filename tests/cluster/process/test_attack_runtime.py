@@ -9,9 +9,9 @@ import pytest
 from worlds.world import ScriptedJudge
 
 from cluster.errors import ConfigError
-from cluster.keys.seed import Seed
-from cluster.process import serving_node as runtime
+from cluster.main import serving_node as runtime
 from cluster.process.config import Config
+from cluster.protocol.keys.seed import Seed
 
 
 class Blinded(Exception):

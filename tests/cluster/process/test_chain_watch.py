@@ -13,11 +13,11 @@ from worlds.paper_chain import PaperChain
 from worlds.waiting import eventually, polls
 
 from chain.source import Tip
-from cluster.judge.chain_report import ChainReport
+from cluster.io.walletdb.database import Utxo, WalletDb
+from cluster.io.walletdb.sync import follow
 from cluster.process import chain_watch
 from cluster.process.chain_watch import ChainWatch
-from cluster.walletdb.database import Utxo, WalletDb
-from cluster.walletdb.sync import follow
+from cluster.signer.judge.chain_report import ChainReport
 from taproot import Network, OutPoint, PublicWallet, WalletPath
 
 PUBLIC = PublicWallet.of_key(

@@ -12,14 +12,14 @@ from worlds.tails import EVEN
 
 from assent.cli.commands import run
 from cluster.errors import StateError
+from cluster.io.storage import verifying
+from cluster.io.storage.datadir import DataDir
 from cluster.process import device_snapshots, party
 from cluster.process.party import opened
-from cluster.records.journal import ClosedRecord
-from cluster.records.log import record_hash
-from cluster.records.snapshots import SnapshotRecord, digest_of
-from cluster.records.table import note
-from cluster.storage import verifying
-from cluster.storage.datadir import DataDir
+from cluster.protocol.records.journal import ClosedRecord
+from cluster.protocol.records.log import record_hash
+from cluster.protocol.records.snapshots import SnapshotRecord, digest_of
+from cluster.protocol.records.table import note
 
 EVERY, LATER_EVERY, CYCLES = 80, 4, 10
 RECORD = ClosedRecord(1, bytes(32), "request-withdrawn")

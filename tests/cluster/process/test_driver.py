@@ -13,18 +13,8 @@ from nacl.bindings import crypto_scalarmult_base as public_of
 from worlds.waiting import PATIENCE_S
 
 from cluster.errors import StateError, StorageFault
-from cluster.machine.step import ApprovalPrompt, Now, Outgoing, Step
-from cluster.process.control_socket import ControlServer, control_call
-from cluster.process.driver import (
-    HELD_BYTES,
-    HELD_MESSAGES,
-    HELD_MS,
-    Driver,
-    system_clock,
-)
-from cluster.records.log import NO_WALLET, Record
-from cluster.storage.store import Store
-from cluster.transport import (
+from cluster.io.storage.store import Store
+from cluster.io.transport import (
     MAX_LETTER_BYTES,
     Arrived,
     CoordinatorEndpoint,
@@ -32,6 +22,10 @@ from cluster.transport import (
     NodeEndpoint,
     NodeLinks,
 )
+from cluster.process.control_socket import ControlServer, control_call
+from cluster.process.driver import HELD_BYTES, HELD_MESSAGES, HELD_MS, Driver, system_clock
+from cluster.protocol.machine.step import ApprovalPrompt, Now, Outgoing, Step
+from cluster.protocol.records.log import NO_WALLET, Record
 
 ROOT = Path(__file__).resolve().parents[3]
 ME, YOU, OTHER = b"m" * 32, b"y" * 32, b"o" * 32

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 from cluster.errors import ConfigError
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import Config, read_config, write_config
 from cluster.process.gateway_config import APP, GatewayConfig, check_page
-from cluster.storage.datadir import DataDir
 
 HEAD = "version: 1\nrole: coordinator\nname: home-coordinator\nnetwork: regtest\n"
 

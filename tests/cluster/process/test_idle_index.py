@@ -3,12 +3,12 @@
 from contextlib import closing
 from unittest.mock import Mock
 
+from cluster.io.storage.archive import AT_ONCE, Archive
+from cluster.io.storage.store import Store
 from cluster.process.idle import index_or_snapshot
-from cluster.records.clocks import ClockRecord
-from cluster.records.snapshots import EVERY
-from cluster.records.table import note
-from cluster.storage.archive import AT_ONCE, Archive
-from cluster.storage.store import Store
+from cluster.protocol.records.clocks import ClockRecord
+from cluster.protocol.records.snapshots import EVERY
+from cluster.protocol.records.table import note
 
 
 def test_a_few_records_cause_no_commit_and_delay_no_snapshot(tmp_path):

@@ -13,14 +13,14 @@ from worlds.codes import has_code
 
 from assent.cli.commands import run
 from cluster.errors import StateError, StorageFault
+from cluster.io.storage import verifying
+from cluster.io.storage.datadir import DataDir
 from cluster.process import device_connection as device_line
 from cluster.process import device_snapshots
 from cluster.process import party as parties
 from cluster.process.party import Party, opened
-from cluster.records.journal import UsedRecord
-from cluster.records.table import note, read
-from cluster.storage import verifying
-from cluster.storage.datadir import DataDir
+from cluster.protocol.records.journal import UsedRecord
+from cluster.protocol.records.table import note, read
 
 
 @pytest.fixture

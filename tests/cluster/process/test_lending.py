@@ -12,9 +12,9 @@ from worlds.homely import Home
 from worlds.policed import FRIENDS
 
 from assent.node import Node
+from cluster.io.storage.datadir import DataDir
 from cluster.process import lending, shells
 from cluster.process.shells import is_shell_running
-from cluster.storage.datadir import DataDir
 
 PRINTS_ITS_SHELL = (
     "from cluster.process.shells import current_shell; print(current_shell(), flush=True); input()"

@@ -9,8 +9,8 @@ import pytest
 
 pytestmark = pytest.mark.slow
 
-RUN = "assent.cli.run, cluster.process.serving"
-NODE = f"{RUN}_node, cluster.node.node, cluster.admin.node_handler, cluster.judge.policy_judge"
+RUN = "assent.cli.run, cluster.main.serving"
+NODE = f"{RUN}_node, cluster.signer.node.node, cluster.admin.node_handler, cluster.signer.judge.policy_judge"
 COORDINATOR = f"{RUN}_coordinator, cluster.coordinator.coordinator, cluster.admin.coordinator_handler"
 WALLETS = (
     "cluster.process.ownership, assent.cli.wallet_list, assent._client.records, cluster.admin.wallet_facts"
@@ -25,10 +25,14 @@ NEVER_LOADED = {"asyncio", "cryptography", "http.client", "ssl"}
         (
             WALLETS,
             NEVER_LOADED
-            | {"btclib", "ecc", "zmq", "importlib.metadata", "cluster.state_store", "policy.judging"},
+            | {"btclib", "ecc", "zmq", "importlib.metadata", "cluster.io.state_store", "policy.judging"},
         ),
-        (NODE, NEVER_LOADED | {"cluster.coordinator", "cluster.devices", "cluster.transport.listener"}),
-        (COORDINATOR, NEVER_LOADED | {"cluster.node", "cluster.peers", "cluster.judge", "cluster.devices"}),
+        (NODE, NEVER_LOADED | {"cluster.coordinator", "cluster.devices", "cluster.io.transport.listener"}),
+        (
+            COORDINATOR,
+            NEVER_LOADED
+            | {"cluster.signer.node", "cluster.signer.peers", "cluster.signer.judge", "cluster.devices"},
+        ),
     ],
 )
 def test_only_what_is_used_is_loaded(modules: str, unused: set[str]) -> None:

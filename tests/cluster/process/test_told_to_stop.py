@@ -11,10 +11,10 @@ SERVES = """
 import atexit, os, signal, sys
 from pathlib import Path
 from types import SimpleNamespace
-from cluster.machine.step import Step
+from cluster.protocol.machine.step import Step
 from cluster.process.driver import Driver
 from cluster.process.serving import Assembled, run_until_stopped
-from cluster.transport import NodeLinks
+from cluster.io.transport import NodeLinks
 
 def tell(moment):
     if moment in sys.argv:

@@ -10,10 +10,10 @@ from worlds.swaps import invoice, locking, preimage, swap_for, without_proof
 from worlds.twins import unlike
 
 from cluster.devices.asked import ClientRequest, same_request
-from cluster.messages.kinds import Decision
-from cluster.messages.offline import Outcome
-from cluster.node.owner_commands import Answer, ClockConfirmed
-from cluster.requests.subject import request_number
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.offline import Outcome
+from cluster.protocol.requests.subject import request_number
+from cluster.signer.node.owner_commands import Answer, ClockConfirmed
 from taproot.framing import read_frame, write_frame
 
 HOUR_MS = 3_600_000

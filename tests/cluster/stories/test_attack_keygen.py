@@ -7,12 +7,12 @@ from worlds.evil import EvilCoordinator
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.codec import encode, open_message
-from cluster.messages.kinds import KeygenCertificate, KeygenFault, KeygenMessage, KeygenStart, Kind
-from cluster.node.owner_commands import Answer
-from cluster.records.journal import KeygenSecond
-from cluster.records.table import read
-from cluster.roster.roster import digest
+from cluster.protocol.messages.codec import encode, open_message
+from cluster.protocol.messages.kinds import KeygenCertificate, KeygenFault, KeygenMessage, KeygenStart, Kind
+from cluster.protocol.records.journal import KeygenSecond
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import digest
+from cluster.signer.node.owner_commands import Answer
 
 
 def test_two_wallets_of_one_index_never_share_a_key() -> None:

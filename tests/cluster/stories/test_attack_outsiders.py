@@ -11,15 +11,15 @@ from worlds.wire import Envelope, honest
 from worlds.world import World
 
 from cluster.devices.client_views import SigningView
-from cluster.evidence.proof import Evidence, NotProven, prove
-from cluster.messages.codec import MessageSigner, encode, open_message, seal_message
-from cluster.messages.kinds import HeldParts, Kind, SignedMessage, SignerPart
-from cluster.node.owner_commands import Answer
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Subject, parse_request
-from cluster.wallets.backup import backup_of
-from cluster.wallets.scheme import Signer
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.evidence.proof import Evidence, NotProven, prove
+from cluster.protocol.messages.codec import MessageSigner, encode, open_message, seal_message
+from cluster.protocol.messages.kinds import HeldParts, Kind, SignedMessage, SignerPart
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import Subject, parse_request
+from cluster.protocol.wallets.backup import backup_of
+from cluster.protocol.wallets.scheme import Signer
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer
 from musig2 import KeyShare, SignerSession
 
 CORE = Outsiderly("core")

@@ -7,15 +7,15 @@ from worlds.evil import signed_by
 from worlds.policed import PolicedWorld, kept_policy
 from worlds.thief import ASKS, BUDGET, DAY_MS, Thief, pay
 
-from cluster.machine.step import Now
-from cluster.messages.codec import open_inner
-from cluster.messages.kinds import Decision, Final, Gone, Kind, PartialSignatures, Verdict
-from cluster.node.owner_commands import Answer, ClockConfirmed, PolicyProposed
-from cluster.records.clocks import RecoveredRecord
-from cluster.records.journal import UsedRecord
-from cluster.records.table import note
-from cluster.requests.subject import Subject
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import open_inner
+from cluster.protocol.messages.kinds import Decision, Final, Gone, Kind, PartialSignatures, Verdict
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.journal import UsedRecord
+from cluster.protocol.records.table import note
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer, ClockConfirmed, PolicyProposed
 from taproot import Coin, OutPoint, WalletPath, build_psbt
 
 

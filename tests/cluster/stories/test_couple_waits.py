@@ -8,10 +8,10 @@ from assent._client.signing_errors import outcome_error
 from assent._client.signing_events import SignersAwaited
 from assent._client.verdicts import Verdicts
 from cluster.errors import ClusterError, UsageError, Waiting
-from cluster.messages.activity import ActivityEntry
-from cluster.messages.kinds import Kind
-from cluster.messages.offline import Outcome
-from cluster.node.owner_commands import ClockConfirmed, Freeze
+from cluster.protocol.messages.activity import ActivityEntry
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.offline import Outcome
+from cluster.signer.node.owner_commands import ClockConfirmed, Freeze
 from policy.judging import tags
 from policy.judging.facts import AgeFacts
 

@@ -13,10 +13,10 @@ from worlds.chaos import NODES
 from worlds.evil import signed_by
 from worlds.evil_storm import Storm, allowed, ended_well, held_bytes
 
-from cluster.messages.codec import open_message
-from cluster.records.journal import RequestRecord
-from cluster.records.table import read
-from cluster.requests.subject import parse_request
+from cluster.protocol.messages.codec import open_message
+from cluster.protocol.records.journal import RequestRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.subject import parse_request
 
 pytestmark = pytest.mark.slow
 

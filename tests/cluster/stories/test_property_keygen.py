@@ -14,13 +14,13 @@ from worlds.evil import resigned
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.codec import encode, open_message
-from cluster.messages.kinds import Kind
-from cluster.node.node import Node
-from cluster.node.owner_commands import Answer, BackupShown
-from cluster.records.journal import ComplaintRecord, KeygenSecond, WalletRecord
-from cluster.records.table import read
-from cluster.roster.roster import digest
+from cluster.protocol.messages.codec import encode, open_message
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.journal import ComplaintRecord, KeygenSecond, WalletRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import digest
+from cluster.signer.node.node import Node
+from cluster.signer.node.owner_commands import Answer, BackupShown
 
 pytestmark = pytest.mark.slow
 

@@ -21,8 +21,8 @@ from worlds.policed import PolicedWorld
 from worlds.psbt_mutations import Draft, Output, draft, random_mutations, structured_mutations
 
 from cluster.devices.client import REQUEST_LIFE_MS
-from cluster.messages.codec import Message, MessageSigner
-from cluster.messages.kinds import (
+from cluster.protocol.messages.codec import Message, MessageSigner
+from cluster.protocol.messages.kinds import (
     MAX_PSBT_BYTES,
     NO_ID,
     Busy,
@@ -35,10 +35,10 @@ from cluster.messages.kinds import (
     SignedMessage,
     Verdict,
 )
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.request_store import FAILED_WINDOW_MS
-from cluster.requests.subject import Signed, Subject, describe
-from cluster.wallets.scheme import Signer
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
+from cluster.protocol.requests.subject import Signed, Subject, describe
+from cluster.protocol.wallets.scheme import Signer
 from curve import Point
 from taproot import REFUSALS, Coin, OutPoint, Payment, WalletPath, build_psbt
 

@@ -13,7 +13,7 @@ from worlds.world import World
 
 from assent.demo.regtest import RegtestChain
 from cluster.errors import ChainError
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 
 pytestmark = pytest.mark.slow

@@ -5,8 +5,8 @@ from __future__ import annotations
 from worlds.rescuing import POLICY, Rescue, RescueWorld
 from worlds.spends import RESCUE, sweep
 
-from cluster.messages.kinds import Kind
-from cluster.node.owner_commands import QuarantineEnded
+from cluster.protocol.messages.kinds import Kind
+from cluster.signer.node.owner_commands import QuarantineEnded
 
 
 def story(*, heard: bool) -> str:

@@ -12,13 +12,13 @@ from worlds.policed import kept_policy
 from worlds.wire import Envelope
 
 from assent.cli.commands import run
-from cluster.messages.codec import MessageSigner, encode, open_message
-from cluster.messages.hello import REVISION
-from cluster.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, PolicyRelay, Status
+from cluster.io.storage.datadir import DataDir
 from cluster.process.party import active_policies, opened
-from cluster.records.journal import WalletRecord
-from cluster.storage.datadir import DataDir
-from cluster.wallets.scheme_table import SCHEMES
+from cluster.protocol.messages.codec import MessageSigner, encode, open_message
+from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.kinds import NO_ID, PROTOCOL_VERSION, Hello, Kind, PolicyRelay, Status
+from cluster.protocol.records.journal import WalletRecord
+from cluster.protocol.wallets.scheme_table import SCHEMES
 
 DAY_MS = 24 * HOUR_MS
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 from worlds.thief import ASKS, BUDGET, FRIEND, Thief
 
-from cluster.machine.step import Now
-from cluster.messages.kinds import Decision, Gone, PartialSignatures
-from cluster.node.owner_commands import Answer, ClockConfirmed
-from cluster.phone.vault import AskingJudge
-from cluster.settings.files import profile_of_texts
+from cluster.features.phone.device.vault import AskingJudge
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.kinds import Decision, Gone, PartialSignatures
+from cluster.signer.node.owner_commands import Answer, ClockConfirmed
 from taproot import Payment
 
 MINUTE_MS = 60_000

@@ -6,7 +6,7 @@ from worlds.spends import payment
 from worlds.wire import Envelope
 from worlds.world import World
 
-from cluster.messages.kinds import Kind
+from cluster.protocol.messages.kinds import Kind
 
 
 def test_the_end_of_an_unseen_request_is_no_complaint() -> None:

@@ -14,8 +14,8 @@ from worlds.world import World
 
 from cluster.coordinator.held_requests import MAX_RESTORE_MESSAGES
 from cluster.devices.client_views import SigningView
-from cluster.messages.codec import MessageSigner, open_inner
-from cluster.messages.kinds import (
+from cluster.protocol.messages.codec import MessageSigner, open_inner
+from cluster.protocol.messages.kinds import (
     Cosigned,
     Decision,
     Kind,
@@ -25,14 +25,14 @@ from cluster.messages.kinds import (
     PartlySigned,
     SignerPart,
 )
-from cluster.records.journal import ComplaintRecord, CosigningRecord
-from cluster.records.table import read
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.cosign_psbt import answer_in, parts_from, with_parts
-from cluster.requests.subject import check_parts, ended, joined
-from cluster.wallets.charter import LeafPlan
-from cluster.wallets.scheme import Blame
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.journal import ComplaintRecord, CosigningRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.cosign_psbt import answer_in, parts_from, with_parts
+from cluster.protocol.requests.subject import check_parts, ended, joined
+from cluster.protocol.wallets.charter import LeafPlan
+from cluster.protocol.wallets.scheme import Blame
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, strip
 
 COSIGNED = frozenset({0, 1, 2})

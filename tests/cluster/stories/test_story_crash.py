@@ -16,14 +16,14 @@ from worlds.world import Crash, World
 
 from cluster.coordinator.coordinator import Coordinator
 from cluster.devices.client_views import KeygenView, SigningView
-from cluster.messages.codec import encode
-from cluster.messages.kinds import Kind
-from cluster.node.node import Node
-from cluster.node.owner_commands import Answer, BackupShown
-from cluster.records.journal import SignedRecord
-from cluster.records.table import read
-from cluster.roster.roster import digest
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.journal import SignedRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.node import Node
+from cluster.signer.node.owner_commands import Answer, BackupShown
 
 pytestmark = pytest.mark.slow
 

@@ -11,8 +11,8 @@ from worlds.world import World
 
 from cluster.coordinator.coordinator import Coordinator
 from cluster.devices.client_views import DrillView
-from cluster.messages.codec import Message, MessageSigner, open_message, seal_message
-from cluster.messages.drills import (
+from cluster.protocol.messages.codec import Message, MessageSigner, open_message, seal_message
+from cluster.protocol.messages.drills import (
     MAX_ROUNDS,
     DrillFinal,
     DrillNonces,
@@ -22,13 +22,13 @@ from cluster.messages.drills import (
     DrillRequest,
     DrillRound,
 )
-from cluster.messages.kinds import Kind, SignedMessage
-from cluster.node.drills import MAX_LIVE
-from cluster.node.owner_commands import Freeze
-from cluster.records.drills import DrillPassed, DrillSigned
-from cluster.records.table import read
-from cluster.requests.drills import DRILL_LIFE_MS, challenge, copy_digest, drill_id, proves
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.kinds import Kind, SignedMessage
+from cluster.protocol.records.drills import DrillPassed, DrillSigned
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.drills import DRILL_LIFE_MS, challenge, copy_digest, drill_id, proves
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.drills import MAX_LIVE
+from cluster.signer.node.owner_commands import Freeze
 from curve import TweakContext, schnorr_verify, tagged_hash
 from taproot import WalletPath
 
@@ -211,7 +211,7 @@ def request(
 
 
 def ids(wallet: Wallet, signed: SignedMessage) -> dict[str, bytes]:
-    from cluster.messages.codec import open_inner
+    from cluster.protocol.messages.codec import open_inner
 
     return {
         "wallet_id": wallet.wallet_id,

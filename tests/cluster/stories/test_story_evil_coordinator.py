@@ -10,9 +10,9 @@ from worlds.evil import EvilCoordinator, signed_by
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, TestIdentity, World
 
-from cluster.messages.codec import BadMessage, encode
-from cluster.messages.hello import REVISION
-from cluster.messages.kinds import (
+from cluster.protocol.messages.codec import BadMessage, encode
+from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.kinds import (
     NO_ID,
     Busy,
     Decision,
@@ -31,13 +31,13 @@ from cluster.messages.kinds import (
     SignedMessage,
     Verdict,
 )
-from cluster.node.node import Node
-from cluster.node.owner_commands import Answer, BackupShown
-from cluster.records.journal import ComplaintRecord
-from cluster.records.table import read
-from cluster.requests.subject import Subject
-from cluster.roster.roster import digest
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.journal import ComplaintRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.node import Node
+from cluster.signer.node.owner_commands import Answer, BackupShown
 
 
 @dataclass

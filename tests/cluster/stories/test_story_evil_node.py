@@ -12,10 +12,10 @@ from worlds.wire import Envelope
 from worlds.world import World
 
 from cluster.devices.client_views import SigningView
-from cluster.messages.codec import open_message, seal_message
-from cluster.messages.kinds import Gone, KeygenFault, Kind, PartialSignatures
-from cluster.records.journal import ComplaintRecord
-from cluster.records.table import read
+from cluster.protocol.messages.codec import open_message, seal_message
+from cluster.protocol.messages.kinds import Gone, KeygenFault, Kind, PartialSignatures
+from cluster.protocol.records.journal import ComplaintRecord
+from cluster.protocol.records.table import read
 
 Trick = Callable[[World, Envelope], Iterable[Envelope]]
 

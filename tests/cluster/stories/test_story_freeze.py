@@ -11,14 +11,14 @@ from worlds.wire import Envelope
 from worlds.world import TestIdentity
 
 from cluster.devices.client_views import SigningView
-from cluster.machine.step import Now
-from cluster.messages.codec import MessageSigner
-from cluster.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeRequest
-from cluster.messages.kinds import Decision, Kind, SignedMessage
-from cluster.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw
-from cluster.records.freezes import FreezeReceived
-from cluster.records.table import read
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.messages.freezes import FREEZE_LIFE_MS, FreezeReceipt, FreezeRelay, FreezeRequest
+from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
+from cluster.protocol.records.freezes import FreezeReceived
+from cluster.protocol.records.table import read
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer, ClockConfirmed, Freeze, NothingToAnswer, Thaw
 
 HOUR_MS, DAY_MS = 3_600_000, 86_400_000
 POLICY = FRIENDS + f'rescue: {{to: "script:{RESCUE.hex()}", fee: 20_000sat}}\n'

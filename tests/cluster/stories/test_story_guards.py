@@ -12,14 +12,14 @@ from worlds.wire import Envelope
 from worlds.world import TestIdentity, World
 
 from cluster.devices.client_views import KeygenView
-from cluster.messages.codec import MessageSigner, encode, open_message, seal_message
-from cluster.messages.kinds import KeygenMessage, Kind, NodeStatus, Status, StatusQuery
-from cluster.node.owner_commands import Answer
-from cluster.node.vault import Vault
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Subject
-from cluster.roster.roster import ClientEntry, Roster, digest
-from cluster.wallets.scheme import KeygenError
+from cluster.protocol.messages.codec import MessageSigner, encode, open_message, seal_message
+from cluster.protocol.messages.kinds import KeygenMessage, Kind, NodeStatus, Status, StatusQuery
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.roster.roster import ClientEntry, Roster, digest
+from cluster.protocol.wallets.scheme import KeygenError
+from cluster.signer.node.owner_commands import Answer
+from cluster.signer.node.vault import Vault
 from curve import tagged_hash
 
 OTHER = TestIdentity("other client")

@@ -11,12 +11,12 @@ from worlds.spends import payment
 from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.messages.kinds import Decision, Kind
-from cluster.node.owner_commands import Answer, BackupShown, NothingToAnswer
-from cluster.records.journal import FinalRecord
-from cluster.records.table import read
-from cluster.requests.subject import Subject
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.kinds import Decision, Kind
+from cluster.protocol.records.journal import FinalRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer, BackupShown, NothingToAnswer
 
 MINUTE = 60_000
 

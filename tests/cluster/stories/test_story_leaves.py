@@ -9,14 +9,14 @@ from worlds.spends import STRANGER
 from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.messages.codec import encode
-from cluster.messages.kinds import Decision, Kind, Order, Verdict
-from cluster.node.owner_commands import Answer, BackupShown, Freeze
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Subject
-from cluster.roster.roster import digest
-from cluster.wallets.charter import LeafPlan
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.messages.kinds import Decision, Kind, Order, Verdict
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.charter import LeafPlan
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer, BackupShown, Freeze
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, PublicWallet, WalletPath, build_psbt, check_own_descriptor
 
@@ -242,7 +242,7 @@ def test_a_node_that_derives_other_addresses_never_finishes(monkeypatch: pytest.
             raise ValueError("at 0/0 it has another address")
 
     world = World()
-    monkeypatch.setattr("cluster.node.keygen.check_own_descriptor", failing)
+    monkeypatch.setattr("cluster.signer.node.keygen.check_own_descriptor", failing)
     charter = world.charter()
     view = world.propose(charter)
     subject = digest(encode(charter))
@@ -259,7 +259,7 @@ def test_a_node_that_derives_other_addresses_never_finishes(monkeypatch: pytest.
     assert sorted(one.reach for one in view.nodes.values()).count("unfinished") == 1
     stages = sorted(plan.stage for name in world.node_names if (plan := world.node(name).plan(subject)))
     assert stages == ["made", "made", "undecided"]
-    monkeypatch.setattr("cluster.node.keygen.check_own_descriptor", real)
+    monkeypatch.setattr("cluster.signer.node.keygen.check_own_descriptor", real)
 
     def copied() -> bool:
         for name in world.node_names:

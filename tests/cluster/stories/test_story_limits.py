@@ -14,18 +14,18 @@ from worlds.world import ScriptedJudge, World
 from assent.cli.output import foreign
 from cluster.coordinator import keygens
 from cluster.coordinator.quorum import Candidate, choose, choose_exact
-from cluster.messages.codec import MessageSigner, encode
-from cluster.messages.hello import REVISION
-from cluster.messages.kinds import Decision, Hello, Kind
-from cluster.node import tickets, wallet_proposals
-from cluster.node.owner_commands import Answer, NothingToAnswer
-from cluster.records.journal import RequestRecord
-from cluster.records.log import Record
-from cluster.requests import request_store as requests
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.subject import Subject
-from cluster.roster.roster import digest
-from cluster.wallets.scheme_table import SCHEMES
+from cluster.protocol.messages.codec import MessageSigner, encode
+from cluster.protocol.messages.hello import REVISION
+from cluster.protocol.messages.kinds import Decision, Hello, Kind
+from cluster.protocol.records.journal import RequestRecord
+from cluster.protocol.records.log import Record
+from cluster.protocol.requests import request_store as requests
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.scheme_table import SCHEMES
+from cluster.signer.node import tickets, wallet_proposals
+from cluster.signer.node.owner_commands import Answer, NothingToAnswer
 from policy.quorum import Conditions, Seat
 from taproot import WalletPath
 

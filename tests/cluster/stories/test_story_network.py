@@ -10,9 +10,9 @@ from worlds.spends import payment
 from worlds.wire import Hook, honest, rough
 from worlds.world import World
 
-from cluster.node.node import HELLO_EVERY_MS
-from cluster.records.journal import ComplaintRecord, FinalRecord
-from cluster.records.table import read
+from cluster.protocol.records.journal import ComplaintRecord, FinalRecord
+from cluster.protocol.records.table import read
+from cluster.signer.node.node import HELLO_EVERY_MS
 
 pytestmark = pytest.mark.slow
 

@@ -8,12 +8,20 @@ from worlds.members import MemberWorld
 from worlds.rescuing import HOUR_MS, POLICY, Rescue, RescueWorld, gathered, kinds, lost, said_by
 from worlds.spends import RESCUE, STRANGER, payment, sweep
 
-from cluster.audit.messages import Messages
-from cluster.messages.codec import MessageSigner
-from cluster.messages.kinds import Kind, NonceRequest, Propose, Request, SignedMessage, StatusQuery, Verdict
-from cluster.node.owner_commands import QuarantineEnded
-from cluster.requests.subject import describe
-from cluster.wallets.wallet import Wallet
+from cluster.features.audit.messages import Messages
+from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.messages.kinds import (
+    Kind,
+    NonceRequest,
+    Propose,
+    Request,
+    SignedMessage,
+    StatusQuery,
+    Verdict,
+)
+from cluster.protocol.requests.subject import describe
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import QuarantineEnded
 
 
 @pytest.mark.slow

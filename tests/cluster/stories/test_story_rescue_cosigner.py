@@ -11,11 +11,11 @@ from worlds.world import World
 
 from cluster.devices.asked import ClientRequest
 from cluster.devices.client_views import SigningView
-from cluster.messages.kinds import SignedMessage
-from cluster.node.owner_commands import QuarantineEnded
-from cluster.requests.bad_request import BadRequest
-from cluster.requests.cosign_psbt import joined_in, with_parts
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.kinds import SignedMessage
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.cosign_psbt import joined_in, with_parts
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import QuarantineEnded
 from taproot import finish, strip, write_contributions
 from taproot.cosign import Contribution
 

@@ -8,12 +8,12 @@ from worlds.spends import RESCUE, STRANGER, payment
 
 from cluster.devices.approver_records import ApproverRecords
 from cluster.devices.person import Person
-from cluster.messages.codec import MessageSigner
-from cluster.messages.kinds import ApproverReply, Kind, PersonRelay
-from cluster.node.owner_commands import ClockConfirmed
-from cluster.requests.subject import Subject
-from cluster.settings.files import profile_of_texts
-from cluster.wallets.wallet import Wallet
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.messages.codec import MessageSigner
+from cluster.protocol.messages.kinds import ApproverReply, Kind, PersonRelay
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import ClockConfirmed
 
 ASKS_ANN = POLICY.replace(
     "fee: 20_000sat}", "fee: 20_000sat, then: {ask: {owner: true, people: {treasurer: 1}, within: 24h}}}"

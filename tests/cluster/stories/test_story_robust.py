@@ -32,13 +32,13 @@ from worlds.wire import Envelope
 from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.messages.kinds import Decision, Kind, SignedMessage
-from cluster.node.owner_commands import Answer
-from cluster.records.heads import PeerDoubted
-from cluster.records.journal import ComplaintRecord
-from cluster.records.log import Record
-from cluster.records.table import read
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.kinds import Decision, Kind, SignedMessage
+from cluster.protocol.records.heads import PeerDoubted
+from cluster.protocol.records.journal import ComplaintRecord
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import read
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer
 
 pytestmark = pytest.mark.slow
 

@@ -8,8 +8,8 @@ from worlds.spends import payment
 from worlds.values import replace
 from worlds.world import World
 
-from cluster.messages.codec import BadMessage, encode, open_message, seal_message
-from cluster.messages.kinds import (
+from cluster.protocol.messages.codec import BadMessage, encode, open_message, seal_message
+from cluster.protocol.messages.kinds import (
     Body,
     KeygenConsent,
     KeygenStart,
@@ -20,12 +20,12 @@ from cluster.messages.kinds import (
     SignedMessage,
     Verdict,
 )
-from cluster.node.orders import _signers
-from cluster.requests.approvals import consent_fault, read_approval
-from cluster.requests.subject import spend_id
-from cluster.roster.roster import digest
-from cluster.wallets.charter import LeafPlan
-from cluster.wallets.scheme import Signer
+from cluster.protocol.requests.approvals import consent_fault, read_approval
+from cluster.protocol.requests.subject import spend_id
+from cluster.protocol.roster.roster import digest
+from cluster.protocol.wallets.charter import LeafPlan
+from cluster.protocol.wallets.scheme import Signer
+from cluster.signer.node.orders import _signers
 from curve import Tweak
 from taproot import OutPoint, PublicWallet, SigningTask, Spend, WalletKey, WalletPath
 

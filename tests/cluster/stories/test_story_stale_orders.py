@@ -15,13 +15,13 @@ from worlds.values import replace
 from worlds.wire import Envelope, honest
 from worlds.world import ScriptedJudge, World
 
-from cluster.judge.judgement import Judgement, Replies
-from cluster.machine.step import Now
-from cluster.messages.codec import Message, open_inner
-from cluster.messages.kinds import Decision, Gone, Kind, Nonces, Order, SignedMessage, Verdict
-from cluster.node.owner_commands import Answer
-from cluster.node.vault import nonces_of
-from cluster.requests.subject import Subject
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.codec import Message, open_inner
+from cluster.protocol.messages.kinds import Decision, Gone, Kind, Nonces, Order, SignedMessage, Verdict
+from cluster.protocol.requests.subject import Subject
+from cluster.signer.judge.judgement import Judgement, Replies
+from cluster.signer.node.owner_commands import Answer
+from cluster.signer.node.vault import nonces_of
 from curve import tagged_hash
 from policy.judging.tags import QUORUM_POLICY
 

@@ -8,13 +8,13 @@ from worlds.swaps import PROVIDER, SHOP, invoice, locking, preimage, swap_for
 from worlds.twins import unlike
 from worlds.world import Crash, ScriptedJudge
 
-from cluster.messages.codec import encode, header_of
-from cluster.messages.kinds import Kind, Propose
-from cluster.node.owner_commands import Answer, ClockConfirmed
-from cluster.records.journal import RosterRecord
-from cluster.records.swaps import SwapRecord
-from cluster.records.table import note
-from cluster.storage.store import Store
+from cluster.io.storage.store import Store
+from cluster.protocol.messages.codec import encode, header_of
+from cluster.protocol.messages.kinds import Kind, Propose
+from cluster.protocol.records.journal import RosterRecord
+from cluster.protocol.records.swaps import SwapRecord
+from cluster.protocol.records.table import note
+from cluster.signer.node.owner_commands import Answer, ClockConfirmed
 from taproot import OutPoint, WalletPath
 from taproot.build import build_refund
 from taproot.framing import read_frame, write_frame

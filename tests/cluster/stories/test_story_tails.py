@@ -9,15 +9,15 @@ from worlds.values import replace
 from worlds.world import World
 
 from cluster.admin.node_facts import backup_file_of
-from cluster.members.copies import open_backup
-from cluster.messages.codec import Message, decode, encode, stored_message
-from cluster.messages.kinds import NO_ID, DrillRequest, Kind, Order, PolicyChange, Request
-from cluster.records.journal import FrozenRecord
-from cluster.records.table import note, read
-from cluster.requests.drills import drill_id
-from cluster.requests.policy_changes import terms_of
-from cluster.requests.subject import describe
-from cluster.wallets.charter import Charter
+from cluster.protocol.members.copies import open_backup
+from cluster.protocol.messages.codec import Message, decode, encode, stored_message
+from cluster.protocol.messages.kinds import NO_ID, DrillRequest, Kind, Order, PolicyChange, Request
+from cluster.protocol.records.journal import FrozenRecord
+from cluster.protocol.records.table import note, read
+from cluster.protocol.requests.drills import drill_id
+from cluster.protocol.requests.policy_changes import terms_of
+from cluster.protocol.requests.subject import describe
+from cluster.protocol.wallets.charter import Charter
 
 
 def requests_at(world, name):
@@ -38,7 +38,7 @@ def test_a_cluster_signs_when_every_message_has_an_odd_field():
 
 
 def test_a_coordinator_relays_no_tail_while_a_peer_is_of_release_13(monkeypatch):
-    monkeypatch.setattr("cluster.node.node.REVISION", (8).to_bytes(32, "big"))
+    monkeypatch.setattr("cluster.signer.node.node.REVISION", (8).to_bytes(32, "big"))
     world = World()
     wallet = world.make_wallet()
     world.hook = adding(world, ODD, {"node0"})

@@ -7,7 +7,7 @@ from worlds.world import World
 
 from assent._client.member_news import member_news
 from cluster.admin.member_views import members_shown
-from cluster.messages.hello import too_old_text
+from cluster.protocol.messages.hello import too_old_text
 
 
 @pytest.fixture

@@ -9,10 +9,10 @@ from worlds.spends import STRANGER, payment
 from worlds.world import ScriptedJudge, World
 
 from cluster.devices.client_views import SigningView
-from cluster.messages.kinds import Kind, Order, Verdict
-from cluster.records.journal import ComplaintRecord
-from cluster.records.table import read
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.kinds import Kind, Order, Verdict
+from cluster.protocol.records.journal import ComplaintRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.wallets.wallet import Wallet
 from curve import tagged_hash
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
 

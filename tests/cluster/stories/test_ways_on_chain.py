@@ -12,9 +12,9 @@ from worlds.world import World
 from assent.demo.regtest import RegtestChain
 from cluster.devices.client_views import SigningView
 from cluster.errors import ChainError
-from cluster.messages.kinds import Cosigned
-from cluster.wallets.charter import LeafPlan
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.kinds import Cosigned
+from cluster.protocol.wallets.charter import LeafPlan
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import OLDER_IS_TIME, Coin, OutPoint, Payment, WalletPath, build_psbt
 
 pytestmark = pytest.mark.slow

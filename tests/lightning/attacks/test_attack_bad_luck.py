@@ -10,10 +10,10 @@ from worlds.channels import DAY_MS, Cluster
 from worlds.nested import fresh
 from worlds.wire import rough
 
-from cluster.channels.orders import AskExit, Orders
-from cluster.channels.payments import AddInvoices, PayInvoices
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.kinds import Kind
+from cluster.features.channels.protocol.orders import AskExit, Orders
+from cluster.features.channels.protocol.payments import AddInvoices, PayInvoices
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.kinds import Kind
 from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs
 from lightning.values import encode
 from lightning.wire import messages as wire

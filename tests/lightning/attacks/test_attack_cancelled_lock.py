@@ -7,7 +7,7 @@ import pytest
 from worlds.channel_signers import CHANNEL, INDEX, Members
 from worlds.nested import fresh, number
 
-from cluster.node.vault import NoncesGone
+from cluster.signer.node.vault import NoncesGone
 from curve import Point, Scalar, schnorr_verify
 from frost import nested
 from frost.locks import lock_point

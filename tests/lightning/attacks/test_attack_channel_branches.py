@@ -11,8 +11,8 @@ from worlds.channel_gate import GateWorld
 from worlds.nested import fresh
 from worlds.spends import STRANGER
 
-from cluster.messages.kinds import Decision, Kind, Request
-from cluster.requests.drills import challenge
+from cluster.protocol.messages.kinds import Decision, Kind, Request
+from cluster.protocol.requests.drills import challenge
 from curve import Point, tweaked_key
 from lightning.keys import Role, basepoints
 from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt, derivations

@@ -7,8 +7,8 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_fellows import MSAT, Unhosted
 
-from cluster.channels.orders import Acked, AskPreimage, Propose
-from cluster.node.channels.exchange import Exchange
+from cluster.features.channels.protocol.orders import Acked, AskPreimage, Propose
+from cluster.features.channels.signer.exchange import Exchange
 from lightning.htlc_deadlines import GRACE_BLOCKS
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.log.steps import Accept, Take

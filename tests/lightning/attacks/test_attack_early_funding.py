@@ -6,10 +6,10 @@ Either way the coins end up where only the peer's goodwill gets them back. The m
 import pytest
 from worlds.channel_gate import GateWorld
 
-from cluster.channels.orders import AskAbandon, AskExit
-from cluster.messages.kinds import Decision
-from cluster.node.channels.funding_gate import FundingGate
-from cluster.node.channels.judging import Judging
+from cluster.features.channels.protocol.orders import AskAbandon, AskExit
+from cluster.features.channels.signer.funding_gate import FundingGate
+from cluster.features.channels.signer.judging import Judging
+from cluster.protocol.messages.kinds import Decision
 from lightning.log.state import Stage
 from lightning.log.steps import Fact, FactKind, Seen
 from policy.judging import channel_tags as tags

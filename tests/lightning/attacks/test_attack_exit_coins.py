@@ -7,9 +7,9 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_gate import EXIT_SATS, FEE_SATS, SATS, GateWorld
 
-from cluster.judge.judgement import Gated
-from cluster.node.channels.funding_gate import FundingGate
-from cluster.node.channels.membership import Membership
+from cluster.features.channels.signer.funding_gate import FundingGate
+from cluster.features.channels.signer.membership import Membership
+from cluster.signer.judge.judgement import Gated
 from lightning.log.state import Accepted, InvoiceLock, Part
 from policy.judging.exit_coins import htlcs_cost_sats
 

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from worlds.channel_chain import THEIR_DELAY, Parties, Watchers
 from worlds.removed_rules import remove_rule
 
-from cluster.channels.orders import AskClaimNonces, Nonces, Publish
+from cluster.features.channels.protocol.orders import AskClaimNonces, Nonces, Publish
 from lightning.claim_fees import URGENT_BLOCKS, Pricing
 from lightning.claims import ClaimTag
 from lightning.views import ClaimKind

@@ -4,9 +4,9 @@ import pytest
 from worlds.channel_gate import TIP, GateWorld
 from worlds.nested import fresh
 
-from cluster.channels.orders import AskAbandon
-from cluster.messages.kinds import Decision
-from cluster.node.owner_commands import Suspend
+from cluster.features.channels.protocol.orders import AskAbandon
+from cluster.protocol.messages.kinds import Decision
+from cluster.signer.node.owner_commands import Suspend
 from lightning.log.steps import Drop, Fact, FactKind, Fund, Seen
 from lightning.sightings import Sight, Trace
 from lightning.views import ChannelView

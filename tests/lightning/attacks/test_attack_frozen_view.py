@@ -11,13 +11,13 @@ from worlds.channel_members import HOST
 from worlds.oracle_members import ORACLES, SMALL, OracleCluster, in_block
 
 from chain import blocks
-from cluster.channels.payments import PayInvoices
-from cluster.messages.blocks import BlockPiece, BlockQuery
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.kinds import Kind
-from cluster.node.channels.claiming import ChainWork, Claiming
-from cluster.node.oracles import proven_channels
-from cluster.oracles import freshness
+from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.features.channels.signer import proven_channels
+from cluster.features.channels.signer.claiming import ChainWork, Claiming
+from cluster.protocol.messages.blocks import BlockPiece, BlockQuery
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.oracles import freshness
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.log.receiving import EXIT_BLOCKS
 from lightning.preimages import hash_of

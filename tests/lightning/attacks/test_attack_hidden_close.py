@@ -12,12 +12,12 @@ from worlds.channel_returns import longer, roll_back
 from worlds.channels import Cluster
 from worlds.nested import fresh
 
-from cluster.channels.orders import NOT_READY, Refused, ShowPreimage
-from cluster.channels.payments import PayInvoices
-from cluster.channels.reports import Report
-from cluster.host import failures
-from cluster.host.preimage_relay import PreimageRelay
-from cluster.node.channels import payment_failures
+from cluster.features.channels.host import failures
+from cluster.features.channels.host.preimage_relay import PreimageRelay
+from cluster.features.channels.protocol.orders import NOT_READY, Refused, ShowPreimage
+from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.features.channels.protocol.reports import Report
+from cluster.features.channels.signer import payment_failures
 from lightning.bolt3 import shachain
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.log.steps import End, Fact, FactKind

@@ -5,7 +5,7 @@ from copy import copy
 import pytest
 from worlds.channels import Cluster
 
-from cluster.channels.payments import PayInvoices
+from cluster.features.channels.protocol.payments import PayInvoices
 from lightning import duties, htlc_deadlines
 from lightning.htlc_deadlines import live_htlcs
 

@@ -7,8 +7,8 @@ import pytest
 from worlds.channel_log import tag_of
 from worlds.channel_members import World
 
-from cluster.channels.orders import NONCES_GONE
-from cluster.node.channels.following import Follower
+from cluster.features.channels.protocol.orders import NONCES_GONE
+from cluster.features.channels.signer.following import Follower
 from lightning.log.steps import Rename
 
 

@@ -7,11 +7,11 @@ import pytest
 from worlds.channel_changes import MORE, dealt
 from worlds.channel_members import HOST, World
 
-from cluster.messages.kinds import KeygenCertificate, Kind
-from cluster.node.channels.continuity import RECORDS_LOST
-from cluster.node.channels.part import channels_of
-from cluster.peers.heads import HeadHandler
-from cluster.records.log import Anchored
+from cluster.features.channels.signer.continuity import RECORDS_LOST
+from cluster.features.channels.signer.part import channels_of
+from cluster.protocol.messages.kinds import KeygenCertificate, Kind
+from cluster.protocol.records.log import Anchored
+from cluster.signer.peers.heads import HeadHandler
 
 pytestmark = pytest.mark.slow
 

@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from worlds.channel_changes import MORE, dealt
 from worlds.channel_members import HOST
 
-from cluster.members.share_chain import ShareChain
-from cluster.node.channels.exchange import Exchange
-from cluster.node.channels.membership import Membership
+from cluster.features.channels.signer.exchange import Exchange
+from cluster.features.channels.signer.membership import Membership
+from cluster.protocol.members.share_chain import ShareChain
 from lightning.log import handover
 
 pytestmark = pytest.mark.slow

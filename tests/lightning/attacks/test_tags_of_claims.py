@@ -7,7 +7,7 @@ from worlds.channel_chain import Parties
 from worlds.channel_htlcs import HtlcWatchers, htlc
 from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of, whole
 
-from cluster.channels.orders import AskClaimNonces, Publish, Refused, SignClaim
+from cluster.features.channels.protocol.orders import AskClaimNonces, Publish, Refused, SignClaim
 from lightning import duties
 from lightning.claims import ClaimTag, ClaimTx
 from lightning.htlc_duties import HtlcOutputs

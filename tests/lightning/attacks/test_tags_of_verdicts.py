@@ -11,8 +11,8 @@ from worlds.nested import fresh
 from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of, whole
 from worlds.spends import STRANGER
 
-from cluster.channels.orders import AskAbandon, AskClose, Refused
-from cluster.node.owner_commands import Freeze
+from cluster.features.channels.protocol.orders import AskAbandon, AskClose, Refused
+from cluster.signer.node.owner_commands import Freeze
 from lightning.book import BOOK_TAG
 from lightning.log.certificates import check_verdicts
 from lightning.log.steps import Fact, FactKind

@@ -8,7 +8,7 @@ from worlds.mainnet_channels import MainnetCluster
 from worlds.oracles import chain_section
 from worlds.removed_rules import Attack, check_only_its_rule_stops, each_of
 
-from cluster.node.channels.addresses import Listening
+from cluster.features.channels.signer.addresses import Listening
 from policy.judging import channel_tags as tags
 
 pytestmark = pytest.mark.slow

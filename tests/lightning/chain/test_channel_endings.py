@@ -5,10 +5,10 @@ from msgspec.structs import replace
 from worlds.channel_chain import BALANCES, OUR_DELAY, PEER_SCRIPT, SATS, Blocks, Parties, Watchers
 
 from assent.demo.regtest import RegtestChain
-from cluster.channels.orders import Done
 from cluster.errors import ChainError
-from cluster.machine.step import Now
-from cluster.node.channels.claiming import FRESH_MS
+from cluster.features.channels.protocol.orders import Done
+from cluster.features.channels.signer.claiming import FRESH_MS
+from cluster.protocol.machine.step import Now
 from lightning.bolt3.tx import Input, Output, Tx
 from lightning.log.certificates import check_verdict
 from lightning.log.state import Stage

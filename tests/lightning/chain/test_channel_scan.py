@@ -4,8 +4,8 @@ import pytest
 from worlds.channel_chain import Parties, Watchers
 
 from chain.source import NotTaken
-from cluster.process import channel_watch
-from cluster.process.channel_scan import BATCH_BLOCKS, ChannelScan
+from cluster.features.channels.process import watch as channel_watch
+from cluster.features.channels.process.scan import BATCH_BLOCKS, ChannelScan
 from lightning.log.state import Stage
 from lightning.views import ClaimKind
 

@@ -13,15 +13,15 @@ from worlds.ports import free_port
 from worlds.waiting import polls
 
 from chain.branches import proven_transaction
-from cluster.node.channels.shared_chain import Branches
-from cluster.process import channel_watch
-from cluster.process.channel_watch import ChannelWatch
-from cluster.process.fellow_prover import Asked, FellowProver
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
-from cluster.walletdb.backends import connect_backends
-from cluster.walletdb.database import WalletDb
-from cluster.walletdb.sync import follow
+from cluster.features.channels.process import watch as channel_watch
+from cluster.features.channels.process.fellow_prover import Asked, FellowProver
+from cluster.features.channels.process.watch import ChannelWatch
+from cluster.features.channels.signer.shared_chain import Branches
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.backend_config import CoreBackend, ElectrumBackend, NodeBackend
+from cluster.io.walletdb.backends import connect_backends
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.sync import follow
 from lightning.log.state import Stage
 from taproot import Network, PublicWallet, WalletPath
 from taproot.scripts import script_to_address

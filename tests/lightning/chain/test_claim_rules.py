@@ -4,8 +4,16 @@ import pytest
 from msgspec.structs import replace
 from worlds.channel_chain import PEER_SCRIPT, THEIR_DELAY, Parties, Watcher, Watchers
 
-from cluster.channels.orders import NONCES_GONE, NOT_READY, AskClaimNonces, Done, Nonces, Publish, SignClaim
-from cluster.judge.chain_report import Spent
+from cluster.features.channels.protocol.orders import (
+    NONCES_GONE,
+    NOT_READY,
+    AskClaimNonces,
+    Done,
+    Nonces,
+    Publish,
+    SignClaim,
+)
+from cluster.signer.judge.chain_report import Spent
 from lightning.bolt3.tx import Output
 from lightning.claim_fees import URGENT_BLOCKS
 from lightning.claims import ClaimTag

@@ -5,7 +5,7 @@ from msgspec.structs import replace
 from worlds.channel_chain import Parties
 from worlds.channel_htlcs import HtlcWatchers, balances_with, htlc, preimage
 
-from cluster.channels.orders import AskClaimNonces, Refused
+from cluster.features.channels.protocol.orders import AskClaimNonces, Refused
 from lightning.sightings import Closing
 from lightning.views import Claim, ClaimKind, HtlcClue
 

@@ -8,7 +8,7 @@ from worlds.channel_chain import Parties, Watchers
 from chain.agreeing import CrossChecked
 from chain.headed import HeaderBackend
 from chain.source import NotTaken
-from cluster.process.channel_watch import _broadcast
+from cluster.features.channels.process.watch import _broadcast
 from lightning.bolt3.tx import Tx
 
 

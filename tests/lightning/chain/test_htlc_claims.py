@@ -6,8 +6,8 @@ from worlds.channel_chain import _OUR_SEED, NUMBER, OUR_DELAY, PEER_SCRIPT, Bloc
 from worlds.channel_htlcs import HtlcWatchers, balances_with, htlc, preimage
 
 from assent.demo.regtest import RegtestChain
-from cluster.channels.orders import AskClaimNonces, Nonces, ShowPreimage
-from cluster.judge.chain_report import Spent
+from cluster.features.channels.protocol.orders import AskClaimNonces, Nonces, ShowPreimage
+from cluster.signer.judge.chain_report import Spent
 from lightning import claims
 from lightning.bolt3.tx import Output
 from lightning.claims import ClaimTag

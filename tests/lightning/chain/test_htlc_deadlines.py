@@ -4,10 +4,10 @@ import pytest
 from worlds.channel_members import HOST, OTHER
 from worlds.channels import Cluster
 
-from cluster.channels.orders import AskPreimage
-from cluster.channels.payments import PayInvoices
-from cluster.judge.chain_report import ChainReport, Spent, WalletOnChain
-from cluster.node.chain import CATCH_UP_MS, UNREQUESTED_SPEND
+from cluster.features.channels.protocol.orders import AskPreimage
+from cluster.features.channels.protocol.payments import PayInvoices
+from cluster.signer.judge.chain_report import ChainReport, Spent, WalletOnChain
+from cluster.signer.node.chain import CATCH_UP_MS, UNREQUESTED_SPEND
 from lightning.claim_fees import PATIENCE_BLOCKS
 from lightning.htlc_deadlines import GRACE_BLOCKS, live_htlcs
 from lightning.log.receiving import EXIT_BLOCKS

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from worlds.channel_members import HOST
 from worlds.oracle_members import ORACLES, SMALL, OracleCluster
 
-from cluster.messages.blocks import BlockQuery, ProofsAnswer, ProofsQuery
+from cluster.protocol.messages.blocks import BlockQuery, ProofsAnswer, ProofsQuery
 from lightning.views import Ending
 
 pytestmark = pytest.mark.slow

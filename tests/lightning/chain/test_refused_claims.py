@@ -8,7 +8,7 @@ from worlds.channel_chain import Parties, Watcher
 from worlds.channel_htlcs import HtlcWatchers, htlc
 
 from chain.source import NoEvidence, NotTaken
-from cluster.process.channel_watch import _broadcast
+from cluster.features.channels.process.watch import _broadcast
 from lightning.bolt3.tx import Tx
 from lightning.claims import DUST_SATS
 

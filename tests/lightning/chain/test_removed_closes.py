@@ -5,8 +5,8 @@ from types import SimpleNamespace
 import pytest
 from worlds.channel_chain import Parties, Watchers
 
-from cluster.process import channel_watch
-from cluster.storage.datadir import DataDir
+from cluster.features.channels.process import watch as channel_watch
+from cluster.io.storage.datadir import DataDir
 
 
 class Thread(channel_watch.ChannelWatch):

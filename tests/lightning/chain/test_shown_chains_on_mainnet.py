@@ -12,12 +12,12 @@ from chain import headers
 from chain.forks import Fork
 from chain.headers import Headers, work_of
 from chain.source import ChainFault
-from cluster.channels.chain import ChainOffer
-from cluster.machine.step import Now
-from cluster.messages.blocks import HeadersAnswer
-from cluster.node.channels.shared_chain import Ports, SharedChain
-from cluster.node.channels.shown_views import PATIENCE_MS, _usable_tip
-from cluster.oracles.freshness import BEHIND_MS
+from cluster.features.channels.protocol.chain import ChainOffer
+from cluster.features.channels.signer.shared_chain import Ports, SharedChain
+from cluster.features.channels.signer.shown_views import PATIENCE_MS, _usable_tip
+from cluster.protocol.machine.step import Now
+from cluster.protocol.messages.blocks import HeadersAnswer
+from cluster.protocol.oracles.freshness import BEHIND_MS
 from lightning.sightings import Sight
 from taproot import Network
 

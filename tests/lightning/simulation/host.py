@@ -5,8 +5,8 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.channels import orders
-from cluster.channels.orders import Place
+from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol.orders import Place
 from lightning.bolt3 import commitment
 from lightning.book import Purpose
 from lightning.log import mutual, queries, sessions, updates, validator

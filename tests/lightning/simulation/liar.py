@@ -5,12 +5,12 @@ from collections import defaultdict
 import msgspec
 from msgspec.structs import replace
 
-from cluster.channels import orders
-from cluster.channels.exchange import Answer, Ask, ShownEntry, Summary
-from cluster.machine.step import Outgoing
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.codec import SignedMessage, stored_message
-from cluster.messages.kinds import Kind
+from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol.exchange import Answer, Ask, ShownEntry, Summary
+from cluster.protocol.machine.step import Outgoing
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import SignedMessage, stored_message
+from cluster.protocol.messages.kinds import Kind
 from lightning.bolt3.tx import Tx
 from lightning.log.certificates import certificate_of
 from lightning.log.openings import sign_opening

@@ -5,7 +5,7 @@ from copy import copy
 from hashlib import sha256
 from typing import NamedTuple
 
-from cluster.node.channels.secrets import ChannelSecrets
+from cluster.features.channels.signer.secrets import ChannelSecrets
 from frost.locks import unlock
 from lightning.bolt3.commitment import Commitment
 from lightning.bolt3.tx import Tx

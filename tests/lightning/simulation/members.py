@@ -7,18 +7,18 @@ from worlds.channel_members import HOST, Nodes
 from worlds.watch import Watch
 from worlds.world import Seat
 
-from cluster.channels.group import group_of
-from cluster.channels.orders import Orders
-from cluster.channels.reports import Replies
-from cluster.judge.chain_report import ChainReport, WalletOnChain
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.codec import MessageSigner, SignedMessage, stored_message
-from cluster.messages.kinds import Kind
-from cluster.node.channels.part import channels_of
-from cluster.node.owner_commands import ClockConfirmed, QuarantineEnded
-from cluster.peers.heads import OBJECTION_MS
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.orders import Orders
+from cluster.features.channels.protocol.reports import Replies
+from cluster.features.channels.signer.part import channels_of
 from cluster.process.committing import anchor_updater
-from cluster.records.log import Anchored
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import MessageSigner, SignedMessage, stored_message
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.records.log import Anchored
+from cluster.signer.judge.chain_report import ChainReport, WalletOnChain
+from cluster.signer.node.owner_commands import ClockConfirmed, QuarantineEnded
+from cluster.signer.peers.heads import OBJECTION_MS
 from lightning.publishing import unconfirmed
 from lightning.sightings import Sight, Trace, WalletCoin, advance
 from lightning.values import decode, encode

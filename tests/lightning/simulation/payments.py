@@ -6,14 +6,14 @@ from typing import NamedTuple
 from worlds.channel_members import HOST
 from worlds.paying_members import node_key
 
-from cluster.channels import orders
-from cluster.channels.requests import CloseChannel, Request
-from cluster.channels.subjects import payment_of
-from cluster.messages.channels import ChannelPayload
-from cluster.messages.kinds import Kind
-from cluster.messages.kinds import Request as Spending
-from cluster.requests.payment_orders import PaymentOrder, write_order
-from cluster.requests.subject import describe
+from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol.requests import CloseChannel, Request
+from cluster.features.channels.protocol.subjects import payment_of
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.kinds import Request as Spending
+from cluster.protocol.requests.payment_orders import PaymentOrder, write_order
+from cluster.protocol.requests.subject import describe
 from lightning.invoices import InvoiceTerms, write_invoice
 from lightning.log import queries
 from lightning.log.certificates import sign_payment_verdict

@@ -15,7 +15,7 @@ def _replacing(target, weakened):
 
 def _no_exchange(patch):
     for name in ("_take_log", "_take_entry"):
-        patch.setattr(f"cluster.node.channels.exchange.Exchange.{name}", lambda *_: None)
+        patch.setattr(f"cluster.features.channels.signer.exchange.Exchange.{name}", lambda *_: None)
 
 
 RULES = {
@@ -24,14 +24,18 @@ RULES = {
     "listing-an-exit": _replacing("lightning.log.promises.has_opened", lambda *_: False),
     "listing-a-close": _replacing("lightning.log.promises.has_signed_close", lambda *_: False),
     "one-entry-a-height": _replacing("lightning.log.promises.check_height_is_free", lambda *_: None),
-    "rule-5-waiting": _replacing("cluster.node.channels.continuity.Continuity.fault", lambda _: None),
+    "rule-5-waiting": _replacing(
+        "cluster.features.channels.signer.continuity.Continuity.fault", lambda _: None
+    ),
     "rule-5-doubt": _replacing("lightning.log.returning.is_in_doubt", lambda *_: False),
     "htlc-in-time": _replacing("lightning.log.receiving.check_in_time", lambda *_: None),
     "relayed-openings": _replacing("lightning.log.receiving.blocks_back", lambda *_: 0),
     "exit-at-36-blocks": _replacing("lightning.htlc_deadlines.EXIT_BLOCKS", -1_000),
     "justice": _replacing("lightning.duties._justice_duty", lambda *_: ()),
     "exchange": _no_exchange,
-    "failure-check": _replacing("cluster.node.channels.payment_failures.FailureCheck.check", lambda *_: None),
+    "failure-check": _replacing(
+        "cluster.features.channels.signer.payment_failures.FailureCheck.check", lambda *_: None
+    ),
     "claim-fee": lambda patch: remove_rule(patch, ClaimTag.FEE_RANGE),
     "payment-approved": lambda patch: remove_rule(patch, Tag.PAYMENT_APPROVED),
     "preimage-paid": _replacing("lightning.log.receiving.check_paid", lambda *_: None),

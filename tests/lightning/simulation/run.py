@@ -7,7 +7,7 @@ from collections import Counter
 from copy import deepcopy
 from random import Random
 
-from cluster.channels import orders
+from cluster.features.channels.protocol import orders
 from lightning.log.updates import live_balances
 from tests.lightning.simulation import peer
 from tests.lightning.simulation.chain import Chain

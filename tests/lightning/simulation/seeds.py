@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from worlds.channel_members import OTHER
 
-from cluster.channels import orders
+from cluster.features.channels.protocol import orders
 from tests.lightning.simulation import money, payments, plots
 from tests.lightning.simulation.host import Stopped
 from tests.lightning.simulation.run import COMMITMENT_FEERATE, Run

@@ -8,9 +8,9 @@ from msgspec import structs
 from worlds.channel_members import HOST, TIP, Nodes
 from worlds.policed import FRIENDS
 
-from cluster.channels import orders
-from cluster.channels.group import group_of
-from cluster.wallets.channel_wallet import spec_for_channels
+from cluster.features.channels.protocol import orders
+from cluster.features.channels.protocol.group import group_of
+from cluster.protocol.wallets.channel_wallet import spec_for_channels
 from lightning.bolt3 import funding_script
 from lightning.bolt3.tx import REPLACEABLE, Input, Output, Tx
 from lightning.dealing import Book, deal

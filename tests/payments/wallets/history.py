@@ -19,10 +19,10 @@ from assent._client.payments.listing import list_payments
 from assent._client.payments.order import Order, output_of
 from assent._client.tokens import TokenOrder, create_token
 from cluster.errors import ClusterError
-from cluster.node.owner_commands import Freeze, NothingToAnswer, Thaw
-from cluster.records.log import NO_WALLET
-from cluster.records.payments import Origin, PaymentKind
-from cluster.records.tokens import Scope
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.payments import Origin, PaymentKind
+from cluster.protocol.records.tokens import Scope
+from cluster.signer.node.owner_commands import Freeze, NothingToAnswer, Thaw
 from taproot import Network, OutPoint, WalletPath, script_to_address
 
 COIN_SATS, RESERVE_SATS = 200_000, 5_000_000

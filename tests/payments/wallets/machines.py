@@ -23,11 +23,11 @@ from assent.service.channels import ChannelWorker
 from assent.service.events import ServiceTrouble
 from assent.service.requests import OpenRequests
 from assent.service.worker import WalletWorker
-from cluster.keys.seed import Seed
-from cluster.members.statements import Member
-from cluster.node.owner_commands import Answer, BackupShown
 from cluster.process.party import opened
-from cluster.requests.subject import request_number
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.statements import Member
+from cluster.protocol.requests.subject import request_number
+from cluster.signer.node.owner_commands import Answer, BackupShown
 
 SAVINGS, SUCCESSOR, CHANNELS = "vault", "vault-2", "channels"
 FORBIDDEN, RESERVE_INDEX = script_of(666), 9

@@ -11,13 +11,13 @@ import wallycore
 from worlds.spends import RESCUE
 
 from chain.source import ChainTx
-from cluster.channels.orders import PaymentJudged
-from cluster.messages.codec import header_of, open_message
-from cluster.messages.kinds import Decision, Kind
-from cluster.records.channel_payments import PaymentBooked
-from cluster.records.journal import FinalRecord, SignedRecord
-from cluster.records.table import read
-from cluster.requests.payment_orders import is_order
+from cluster.features.channels.protocol.orders import PaymentJudged
+from cluster.protocol.messages.codec import header_of, open_message
+from cluster.protocol.messages.kinds import Decision, Kind
+from cluster.protocol.records.channel_payments import PaymentBooked
+from cluster.protocol.records.journal import FinalRecord, SignedRecord
+from cluster.protocol.records.table import read
+from cluster.protocol.requests.payment_orders import is_order
 from taproot import OutPoint, WalletPath
 
 

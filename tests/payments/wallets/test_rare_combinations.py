@@ -11,8 +11,8 @@ from worlds.spends import RESCUE
 
 from assent._client.payments.renewing import reissue_instructions
 from cluster.errors import StateError
-from cluster.node.owner_commands import Freeze
 from cluster.process.party import opened
+from cluster.signer.node.owner_commands import Freeze
 
 NOW = ("--wait", "0s")
 FEE = ("--fee", "9sat/vB", *NOW)

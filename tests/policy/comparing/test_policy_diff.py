@@ -14,7 +14,7 @@ from profiles import edits
 from profiles.harness import decode
 from worlds.values import replace
 
-from cluster.settings.files import parse_settings, profile_of_text
+from cluster.io.settings.files import parse_settings, profile_of_text
 from policy.comparing.diff import Diff, Direction, compare
 from policy.comparing.implying import GROUNDED
 from policy.judging.conditions import CONDITIONS, said_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.settings.files import profile_of_text
+from cluster.io.settings.files import profile_of_text
 from policy.comparing.diff import Direction, compare
 from policy.comparing.effort import Effort, TooHard
 from policy.comparing.layers import layers_of

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.settings.files import profile_of_text
+from cluster.io.settings.files import profile_of_text
 from policy.explaining.budgets import Budget, budgets
 from policy.judging.judge import judge
 from policy.profile.profile import Profile

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.settings.files import profile_of_text
+from cluster.io.settings.files import profile_of_text
 from policy.explaining.advice import ADVICE, advice
 from policy.explaining.prose import explain_profile
 from policy.explaining.prose_words import CONDITION_WORDS, SETTING_WORDS

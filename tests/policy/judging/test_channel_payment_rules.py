@@ -7,7 +7,7 @@ import pytest
 from profiles.shipped import texts
 from worlds.paying_members import PAYEE, policy
 
-from cluster.settings.files import profile_of_texts
+from cluster.io.settings.files import profile_of_texts
 from policy.budget.bookings import WALLET, Scope
 from policy.budget.tally import MINUTE_MS, Paid, Tally, rolled_up
 from policy.explaining.advice import advice

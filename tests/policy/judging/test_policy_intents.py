@@ -6,7 +6,7 @@ import pytest
 from profiles.harness import FRIEND, NOW_MS, SPEND_ID, STRANGER, change, coin, facts, output, spend
 from worlds.values import replace
 
-from cluster.settings.files import parse_settings
+from cluster.io.settings.files import parse_settings
 from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from policy.budget.clock import ClockReading

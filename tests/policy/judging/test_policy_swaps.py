@@ -22,8 +22,8 @@ from profiles.shipped import NAMES, shipped
 from worlds.values import replace
 
 from assent._device.allow_payee import parse_payee
-from cluster.judge.profiles import Texts
-from cluster.settings.files import profile_of_texts
+from cluster.io.settings.files import profile_of_texts
+from cluster.signer.judge.profiles import Texts
 from policy.budget.clock import ClockReading
 from policy.comparing.diff import compare
 from policy.exposure.survey import survey

@@ -5,8 +5,8 @@ from dataclasses import replace
 import pytest
 from worlds.spends import STRANGER
 
-from cluster.node.tickets import MAX_REQUEST_LIFE_MS
-from cluster.settings.files import profile_of_texts
+from cluster.io.settings.files import profile_of_texts
+from cluster.signer.node.tickets import MAX_REQUEST_LIFE_MS
 from policy.linting.attempts import LONGEST_REQUEST_MS
 from policy.linting.losses import Can, Client, Membership, Party, Person, Signer, abilities, single_losses
 from policy.linting.overview import overview

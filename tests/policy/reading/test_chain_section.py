@@ -9,7 +9,7 @@ import pytest
 from profiles.harness import PROFILE, overlay, profile
 from profiles.oracles import FILTERS, FRIEND_KEY, HOME, OFFICE, SECTION
 
-from cluster.settings.strict_yaml import SettingsError
+from cluster.io.settings.strict_yaml import SettingsError
 from curve import Point
 from policy.profile.oracles import MAX_AGE_EACH_BLOCK_MS, MAX_AGE_MS
 from policy.profile.tree import ProfileError

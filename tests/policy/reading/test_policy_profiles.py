@@ -10,7 +10,7 @@ from btclib_wallet.descriptors import checksum
 from profiles.cases_base import head
 from profiles.harness import FRIEND, PROFILE, STRANGER, overlay, profile
 
-from cluster.settings.files import parse_settings, profile_of_text
+from cluster.io.settings.files import parse_settings, profile_of_text
 from policy.explaining.reference import reference
 from policy.explaining.reference_text import EXAMPLE
 from policy.judging.conditions import CONDITIONS

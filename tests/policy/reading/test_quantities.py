@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from assent._client.values import duration_s
 from cluster.errors import UsageError
-from cluster.inputs.amounts import amount_sats
+from cluster.protocol.inputs.amounts import amount_sats
 from policy.profile.units import DURATION, RATE, SATS, SHARE, VSIZE, NotAQuantity, Unit
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from worlds.pairings import READY
 
-from cluster.settings.files import profile_of_text
+from cluster.io.settings.files import profile_of_text
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.settings.files import SettingsError, profile_of_text
+from cluster.io.settings.files import SettingsError, profile_of_text
 from policy.explaining.verdict import explained
 from policy.profile.profile import Profile
 from policy.trying.golden import CaseResult, run_case, run_cases

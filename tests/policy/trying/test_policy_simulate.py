@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.settings.files import profile_of_text
+from cluster.io.settings.files import profile_of_text
 from policy.profile.cases import Case
 from policy.profile.profile import Profile
 from policy.trying.golden import run_case

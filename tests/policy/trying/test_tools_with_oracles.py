@@ -7,7 +7,7 @@ from profiles.cases_base import amount
 from profiles.harness import NOW_MS, ROLES, facts, overlay, profile
 from profiles.oracles import AWAY, FILTERS, HOME, PENDING, SECTION, stated, with_tiers
 
-from cluster.settings.limit_fields import with_limits
+from cluster.io.settings.limit_fields import with_limits
 from policy.explaining.asking import asked_because
 from policy.explaining.prose import explain_profile
 from policy.explaining.reference_text import ORACLES

@@ -10,14 +10,20 @@ from msgspec import Struct, msgpack
 from worlds import nested
 from worlds.channels import Cluster
 
-from cluster.machine.step import Now
-from cluster.node.owner_commands import Answer
-from cluster.records.log import Anchored, Record
 from curve import SecretScalar, tagged_hash
 from lightning.log.certificates import state_hash
 from lightning.terms import Basepoints
 from lightning.values import encode
 from lightning.wire import messages as wire
+
+try:
+    from cluster.protocol.machine.step import Now
+    from cluster.protocol.records.log import Anchored, Record
+    from cluster.signer.node.owner_commands import Answer
+except ModuleNotFoundError:  # the layout of releases 10 to 13
+    from cluster.machine.step import Now
+    from cluster.node.owner_commands import Answer
+    from cluster.records.log import Anchored, Record
 
 PUSH_MSAT, SENT_MSAT, RECEIVED_MSAT = 300_000_000, (4_000_123, 3_000_001), (5_000_007, 6_000_000)
 """The amounts each way are those of the ended payment and of the open one."""
@@ -92,7 +98,10 @@ def with_listeners_and_a_return():
 
 def send(cluster, order, is_asked):
     """Send an order. A restored member's budgets are used up, so if it `is_asked` its owner approves."""
-    from cluster.channels.payments import PayInvoices, Progress
+    try:
+        from cluster.features.channels.protocol.payments import PayInvoices, Progress
+    except ModuleNotFoundError:
+        from cluster.channels.payments import PayInvoices, Progress
 
     payment_id, request = order
     cluster.ask_news(PayInvoices((request,)))

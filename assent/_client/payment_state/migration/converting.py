@@ -10,9 +10,9 @@ from assent._client.payment_state.migration.rows import LOST, NEVER_SENT, STATES
 from assent._client.payment_state.migration.sources import OldTx, Sources
 from assent._client.payment_state.model import FINAL_DEPTH, SWEEPING, fingerprint, life_ms
 from cluster.errors import one_line
-from cluster.messages.types import MAX_NOTE_CHARS
-from cluster.records.log import Body
-from cluster.records.payments import (
+from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.payments import (
     MAX_NAME_CHARS,
     AttemptRecord,
     Origin,

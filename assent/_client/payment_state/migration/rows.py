@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
-from cluster.records.payments import PaymentKind, PaymentOutput
-from cluster.walletdb.database import WalletDb
+from cluster.io.walletdb.database import WalletDb
+from cluster.protocol.records.payments import PaymentKind, PaymentOutput
 from curve import tagged_hash
 from taproot import OutPoint
 

@@ -11,12 +11,12 @@ from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.migration.rows import LOST, Intention, Row
 from assent._client.records import reading_records
 from chain.source import ChainTx
-from cluster.messages.codec import open_inner
-from cluster.messages.kinds import Kind, Request
-from cluster.records.journal import ClosedRecord, FinalRecord, RequestRecord
-from cluster.records.payments import PaymentKind, PaymentOutput
-from cluster.records.table import read
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.messages.codec import open_inner
+from cluster.protocol.messages.kinds import Kind, Request
+from cluster.protocol.records.journal import ClosedRecord, FinalRecord, RequestRecord
+from cluster.protocol.records.payments import PaymentKind, PaymentOutput
+from cluster.protocol.records.table import read
+from cluster.protocol.wallets.wallet import Wallet
 from taproot import CHANGE, RECEIVE, OutPoint, PsbtRefused, Spend, read_spend
 
 __all__ = ["OldTx", "Sources"]

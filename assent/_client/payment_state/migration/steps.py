@@ -20,9 +20,9 @@ from assent._client.payment_state.migration.converting import (
 from assent._client.payment_state.migration.rows import OLD_TABLES, Row, group_rows, read_rows, with_psbt
 from assent._client.payment_state.migration.sources import OldTx, Sources
 from assent.events import Event, Level, Progress
-from cluster.records.log import Body
-from cluster.records.table import note, read
-from cluster.wallets.wallet import Wallet
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.table import note, read
+from cluster.protocol.wallets.wallet import Wallet
 
 __all__ = ["migrate_tables", "restore_requests"]
 

@@ -11,9 +11,9 @@ import pytest
 from assent._device import checklist
 from assent._device.joining.finish import PairedWallet
 from assent.cli.joining.screen import show_wallet
-from cluster.storage.datadir import DataDir
-from cluster.walletdb.database import HistoryEntry
-from cluster.wallets.channel_wallet import spec_for_channels
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import HistoryEntry
+from cluster.protocol.wallets.channel_wallet import spec_for_channels
 
 DEPOSIT = HistoryEntry(b"", 50_000, None, 951_560, 0)
 STANDARDS = "BIP445/0.12.1 ChillDKG/0.3.0"

@@ -23,15 +23,15 @@ from assent._device.joining.progress import PROGRESS_VERSION, Invited, Progress,
 from assent.cli.joining.status import awaited
 from assent.events import ignore
 from cluster.errors import PeerError, Refused
-from cluster.joining.invitation import Invitation
-from cluster.joining.messages import ServerReply
-from cluster.joining.pairing import SUSPICIOUS_OPENINGS
-from cluster.joining.participant import PairingOver
-from cluster.keys.seed import Seed
-from cluster.messages.codec import encode
+from cluster.features.pairing.protocol.invitation import Invitation
+from cluster.features.pairing.protocol.messages import ServerReply
+from cluster.features.pairing.protocol.pairing import SUSPICIOUS_OPENINGS
+from cluster.features.pairing.protocol.participant import PairingOver
+from cluster.io.storage.datadir import DataDir
+from cluster.io.transport.pairing import PairingListener
 from cluster.process.config import read_config
-from cluster.storage.datadir import DataDir
-from cluster.transport.pairing import PairingListener
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.messages.codec import encode
 
 
 def connection(receive):

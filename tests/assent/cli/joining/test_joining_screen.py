@@ -20,11 +20,11 @@ from assent.cli.commands import run
 from assent.cli.joining import screen
 from assent.cli.joining.terminal_owner import TerminalOwner
 from cluster.errors import StateError, UsageError
-from cluster.joining.pairing import Pairing
-from cluster.joining.planning import ready_policy
-from cluster.messages.codec import decode
-from cluster.roster.roster import Roster
-from cluster.storage.datadir import DataDir
+from cluster.features.pairing.protocol.pairing import Pairing
+from cluster.features.pairing.protocol.planning import ready_policy
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.roster.roster import Roster
 
 
 class Screen:

@@ -31,14 +31,14 @@ from assent.cli.joining.phone_options import PhoneOptions
 from assent.cli.joining.screen import invite_lines
 from assent.cli.output import Output
 from cluster.errors import StateError
-from cluster.gateway.address import GatewayAddress
-from cluster.joining.gateway import GatewayLink
-from cluster.joining.invitation import Invitation
+from cluster.features.pairing.protocol.gateway import GatewayLink
+from cluster.features.pairing.protocol.invitation import Invitation
+from cluster.features.phone.gateway.address import GatewayAddress
+from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.config_edit import store_gateway
 from cluster.process.gateway_config import GatewayConfig
-from cluster.storage.datadir import DataDir
-from cluster.wallets.backup import qr_text
+from cluster.protocol.wallets.backup import qr_text
 
 HOME = "home.localhost"
 OUTPUT = Output(as_json=False)

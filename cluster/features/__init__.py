@@ -1,0 +1,1 @@
+"""Optional features. Nothing below this package imports it."""

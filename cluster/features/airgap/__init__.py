@@ -1,0 +1,1 @@
+"""Air-gapped signers, and the files (bundles) that are carried to and from them."""

@@ -1,0 +1,183 @@
+"""Builds a bundle: the file that brings an air-gapped signer its pending messages and the online nodes' nonces."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from cluster.coordinator.job import Job
+from cluster.coordinator.keygen import KeygenHandler
+from cluster.coordinator.people import PeopleHandler
+from cluster.coordinator.policies import PolicyForwarder
+from cluster.features.airgap.coordinator.known import OfflineSigners
+from cluster.features.airgap.coordinator.quorums import from_pools, possible
+from cluster.features.airgap.coordinator.round_trip import RoundTrip
+from cluster.features.airgap.coordinator.statements import StatementPoll
+from cluster.features.airgap.protocol import bundled_members
+from cluster.features.airgap.protocol.bundles import pool_digest, share_epoch
+from cluster.protocol.machine.member_sync import MemberSync
+from cluster.protocol.machine.step import Now
+from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.kinds import NO_ID, Kind, SignedMessage
+from cluster.protocol.messages.offline import (
+    MAX_BUNDLED,
+    ROUND_TRIP_MS,
+    Bundle,
+    BundleAsk,
+    BundleReply,
+    Outcome,
+    Reserved,
+)
+from cluster.protocol.roster.roster import Roster
+
+_MAX_MESSAGES_BYTES = 800 * 1024
+"""The size limit for the coordinator's own messages in a bundle."""
+
+_MAX_MEMBER_MESSAGES = 64
+"""The space for roster changes, which are never dropped for other messages."""
+
+
+@dataclass(slots=True)
+class BundleJob:
+    """An export to, or import from, the air-gapped signer `nodes[0]`, waiting for the online nodes to reply."""
+
+    letter: Message
+    ask: BundleAsk
+    nodes: tuple[bytes, ...]
+    round_trip: RoundTrip | None
+    until_ms: int
+    asked: frozenset[bytes] = frozenset()
+    reserved: dict[bytes, Message] = field(default_factory=dict)
+    deferred: Sequence[Message] = ()
+    """The answer's messages that are passed on only when its payment no longer needs the reserved nonces."""
+    poll: StatementPoll | None = None
+
+    def oracles_due_ms(self, now: Now) -> int | None:
+        """Return until when this export waits for an oracle, on the monotonic clock, or None."""
+        return None if self.poll is None else self.poll.waits_until(now.monotonic_ms)
+
+
+@dataclass(frozen=True, slots=True)
+class Packer:
+    """Builds the bundle for an air-gapped signer, collecting the messages that each handler has for it."""
+
+    roster: Roster
+    known: OfflineSigners
+    keygen: KeygenHandler
+    people: PeopleHandler
+    policies: PolicyForwarder
+    members: MemberSync
+
+    def pack(self, bundle_job: BundleJob, turn: Turn) -> BundleReply:
+        """Build the bundle (file for an air-gapped signer). Return a reply that holds it or says why that failed."""
+        node, round_trip = bundle_job.nodes[0], bundle_job.round_trip
+        # Write the messages in the bundle's order: a signer takes a lower sequence number for a replay.
+        members = turn.packed(lambda: self._brief_members(bundle_job, turn))
+        if self.roster.node(node) is None:  # it is leaving, and only deals and acknowledges
+            return _signed_bundle(Bundle(turn.now.wall_ms, members, ()), node, None, (), turn)
+        messages = _fitting(turn.packed(lambda: self._brief(node, round_trip, turn)))
+        oracles: tuple[bytes, ...] = ()
+        if bundle_job.poll is not None:
+            room = _MAX_MESSAGES_BYTES - sum(len(signed.letter) for signed in messages)
+            statements, oracles = bundle_job.poll.packed(node, room, turn)
+            messages += tuple(statements)
+        bundle = Bundle(
+            turn.now.wall_ms,
+            (*members, *messages)[:MAX_BUNDLED],
+            _valid_reservations(bundle_job, turn.now),
+            drill=bundle_job.ask.drill,
+        )
+        if round_trip is None:
+            return _signed_bundle(bundle, node, None, self.awaited(node), turn)
+        job, quorums = round_trip.job, possible(round_trip, bundle_job.nodes, self.roster)
+        if not quorums:
+            willing = {item.approval.identity for item in round_trip.reserved.values()}.union(
+                bundle_job.nodes
+            )
+            missing = (item for item in job.nodes if item not in willing and self.roster.node(item))
+            return BundleReply(Outcome.AWAITED, tuple(missing))
+        if len(bundle_job.nodes) > 1:
+            stocks = [self.known.stock(job.subject.wallet, item) for item in bundle_job.nodes]
+            pools = [stock for stock in stocks if stock is not None]
+            have_pools = len(pools) == len(stocks) and not job.subject.route.name
+            quorums = (
+                from_pools(round_trip, quorums, bundle_job.nodes, self.known, turn) if have_pools else []
+            )
+            if not quorums:
+                pairs = zip(bundle_job.nodes, stocks, strict=True)
+                short = (item for item, stock in pairs if stock is None or stock.left < job.subject.count)
+                return BundleReply(Outcome.POOL_SHORT, tuple(short))
+            own = pool_digest(pools[0].pool.pubnonces)
+            bundle = replace(bundle, pools=tuple(item.signed for item in pools[1:]), pool=own)
+        return _signed_bundle(replace(bundle, quorums=tuple(quorums)), node, job, oracles, turn)
+
+    def awaited(self, node: bytes) -> tuple[bytes, ...]:
+        """Return the members that have yet to reply in this node's unfinished key generations."""
+        keygens = (
+            keygen for keygen in self.keygen.makings.values() if keygen.charter.participant(node) is not None
+        )
+        return tuple(dict.fromkeys(member for keygen in keygens for member in keygen.awaited))
+
+    def _brief_members(self, bundle_job: BundleJob, turn: Turn) -> None:
+        with_statements = bundle_job.round_trip is None
+        bundled_members.brief(
+            self.members.board,
+            bundle_job.nodes[0],
+            turn,
+            with_statements=with_statements,
+        )
+
+    def _brief(self, node: bytes, round_trip: RoundTrip | None, turn: Turn) -> None:
+        self.keygen.brief(node, NO_ID if round_trip is None else round_trip.job.wallet_id, turn)
+        if round_trip is None:
+            self.policies.brief(node, turn)
+        else:
+            self.people.brief(round_trip.job, node, turn)
+
+
+def _valid_reservations(bundle_job: BundleJob, now: Now) -> tuple[SignedMessage, ...]:
+    """Return the online nodes' still valid nonce reservations, to be exported to an air-gapped signer.
+
+    A single expired or superseded reservation would make that signer reject the whole export.
+    """
+    round_trip, valid = bundle_job.round_trip, []
+    if round_trip is not None:
+        round_trip.reserved = {}
+    for node, message in bundle_job.reserved.items():
+        assert isinstance(message.body, Reserved)
+        with suppress(BadMessage):
+            if round_trip is not None and message.body.entry is not None:
+                round_trip.reserve(node, message.body.entry, now)
+                valid.append(message.signed)
+            elif message.body.entry is None:
+                valid.append(message.signed)
+    return tuple(valid)
+
+
+def _fitting(messages: Sequence[SignedMessage]) -> tuple[SignedMessage, ...]:
+    """Drop the longest messages until the rest fit the export size limit, so that no node can block exports."""
+    kept = list(messages)
+    while (
+        len(kept) > MAX_BUNDLED - _MAX_MEMBER_MESSAGES
+        or sum(len(signed.letter) for signed in kept) > _MAX_MESSAGES_BYTES
+    ):
+        kept.remove(max(kept, key=lambda signed: len(signed.letter)))
+    return tuple(kept)
+
+
+def _signed_bundle(
+    bundle: Bundle, node: bytes, job: Job | None, nodes: tuple[bytes, ...], turn: Turn
+) -> BundleReply:
+    topic, epoch, life_ms = Topic(), NO_ID, ROUND_TRIP_MS
+    if job is not None:
+        topic, epoch = Topic(job.wallet_id, job.request_id), share_epoch(job.subject.wallet)
+        life_ms = min(job.expires_at_ms, job.made_at_ms + ROUND_TRIP_MS) - turn.now.wall_ms
+    try:
+        signed = turn.write(topic, Kind.BUNDLE, node, bundle, session_id=epoch, life_ms=life_ms)
+    except ValueError:
+        return BundleReply(Outcome.TOO_LARGE)
+    return BundleReply(Outcome.READY, nodes, signed)

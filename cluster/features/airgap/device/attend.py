@@ -1,0 +1,156 @@
+"""The top-level steps by which an air-gapped signer processes a bundle (file of messages from a coordinator)."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+
+from cluster.errors import StateError
+from cluster.features.airgap.device import changes
+from cluster.features.airgap.device.members import advance_members, obey_links
+from cluster.features.airgap.device.owner import Owner
+from cluster.features.airgap.device.round_trip import OfflineRun, rejecting_bad_messages
+from cluster.features.airgap.device.shares import report_shares
+from cluster.features.airgap.device.signing import check_shares, sign
+from cluster.features.airgap.protocol.bundles import share_epoch
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage
+from cluster.protocol.messages.kinds import NO_ID, KeygenFault, Kind, SignedMessage
+from cluster.protocol.messages.offline import Drilled
+from cluster.protocol.messages.states import Stage
+from cluster.protocol.records.drills import DrillPassed, DrillSigned
+from cluster.protocol.requests.drills import alone, round_id
+from cluster.protocol.wallets.scheme import Signer
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.node.owner_commands import Answer, BackupShown, PolicyProposed, QuarantineEnded
+from cluster.signer.node.wallet_proposals import WalletProposal
+
+_SKIPPABLE_KINDS = frozenset({Kind.POLICY_RELAY, Kind.PERSON_RELAY, Kind.KEYGEN_FINAL})
+"""Message kinds that even an honest coordinator may relay in invalid form. An invalid one does not abort the run."""
+
+
+@dataclass(frozen=True, slots=True)
+class RunOptions:
+    """The owner's options for processing a bundle: a new policy, a size for new nonce pools, and accepting an
+    old bundle.
+    """
+
+    policy: PolicyProposed | None = None
+    pool: int = 0
+    older: bool = False
+
+
+def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> SignedMessage | None:
+    """Act on a bundle (file from a coordinator) on an air-gapped signer. Return the signed reply, or None if empty.
+
+    The node must have been loaded after `follow_links`.
+    """
+    if not options.older:
+        run.check_age()
+    with rejecting_bad_messages():
+        if not run.begin():
+            _resolve_rollback(run, owner)
+        sender_role = run.node.roster.role_of(run.maker)
+        obey_links(run, owner)
+        if run.node.roster.role_of(run.maker) != sender_role:
+            raise StateError("the members have just changed; run this command again", code="roster-changed")
+        check_shares(run)
+        _receive(run, owner)
+        _advance_keygen(run, owner)
+        if run.brought.header.request_id == NO_ID:
+            _advance_policies(run, owner)
+        else:
+            sign(run, owner)
+        if options.policy is not None:
+            changes.propose(run, options.policy, owner)
+        if run.brought.bundle.drill is not None:
+            for wallet in _signing_wallets(run):
+                run.drilled.append(run.do(partial(_drill, run, wallet, run.brought.bundle.drill)))
+                owner.tell(f"wallet {wallet.charter.name}: signed the drill, which moves no money")
+        if run.brought.header.request_id == NO_ID:
+            advance_members(run, owner)  # after all else in the bundle, since a link may remove its sender
+        for wallet in _signing_wallets(run) if options.pool else ():
+            run.do(partial(_new_pool, run, wallet, options.pool))
+        report_shares(run, owner)
+        return run.answer()
+
+
+def _signing_wallets(run: OfflineRun) -> list[Wallet]:
+    node = run.node
+    return [
+        w for w in node.keygen.wallets.values() if w.may_sign and node.roster.counts_in(node.me, w.wallet_id)
+    ]
+
+
+def _resolve_rollback(run: OfflineRun, owner: Owner) -> None:
+    heads = run.node.heads
+    reason = "this device's records were rolled back: its anchor file or another node shows newer records"
+    if heads.quarantine is None:
+        reason = f"this device's anchor file (rollback detection) cannot be verified ({heads.anchor_fault})"
+    if not owner.accepts_loss(reason):
+        raise StateError(
+            f"{reason}; nothing will be signed until you fix this or accept the loss", code="rollback"
+        )
+    run.apply_owner_command(QuarantineEnded())
+
+
+def _receive(run: OfflineRun, owner: Owner) -> None:
+    for message in run.brought.letters:
+        try:
+            run.receive(message)
+        except BadMessage as bad:
+            if message.header.kind not in _SKIPPABLE_KINDS and not bad.code.startswith("keygen-"):
+                raise
+            owner.tell(f"skipped an invalid message in the bundle ({bad})")
+    for fault in (sent.body for sent in run.said if isinstance(sent.body, KeygenFault)):
+        owner.tell(f"key generation failed ({fault.code}); import the answer to inform the other nodes")
+
+
+def _advance_keygen(run: OfflineRun, owner: Owner) -> None:
+    """Take the next key generation step for each new wallet named in the file imported from the coordinator."""
+    keygen = run.node.keygen
+    named = {message.header.request_id for message in run.brought.letters}
+    for proposal in [known for known in keygen.plans.values() if known.digest in named]:
+        if proposal.stage is Stage.PROPOSED and proposal.expires_at_ms >= run.now.wall_ms:
+            run.apply_owner_command(
+                Answer(proposal.digest, owner.wants_wallet(proposal, keygen.question(proposal)))
+            )
+        if proposal.stage is Stage.AGREED:
+            run.do(partial(keygen.deal_ahead, proposal, run.maker))
+        if proposal.stage is Stage.MADE:
+            run.apply_owner_command(BackupShown(proposal.charter.wallet_id, owner.keeps_copy(proposal)))
+        _report_stage(proposal, owner)
+
+
+def _report_stage(plan: WalletProposal, owner: Owner) -> None:
+    steps = (Stage.AGREED, Stage.UNDECIDED, Stage.COPIED)
+    if plan.stage in steps:
+        owner.tell(
+            f"wallet {plan.charter.name}: key generation step {steps.index(plan.stage) + 1} of 3 is done on this device"
+        )
+
+
+def _advance_policies(run: OfflineRun, owner: Owner) -> None:
+    changes.advance_changes(run, owner)
+    for question in run.node.policies.questions(run.now):
+        approved = owner.consents(question)
+        if approved is not None:
+            run.apply_owner_command(Answer(question.subject, approved))
+            changes.tell_if_ended(run, question.subject, owner)
+
+
+def _drill(run: OfflineRun, wallet: Wallet, nonce: bytes, turn: Turn) -> Drilled:
+    me, at_ms = wallet.charter.participant(run.node.me), turn.now.wall_ms
+    assert me is not None  # a node is a member of every wallet that it holds
+    drill, task, others = alone(wallet, me, nonce)
+    pubnonces, psigs = run.premises.vault.sign_last(wallet, "", me, others, (task,), turn.random())
+    session_id = wallet.session_id(round_id(drill, 0), (*others, Signer(me, pubnonces)), (task,))
+    policy_ms = run.premises.judge.budget_time(turn.now)
+    turn.store(DrillSigned(at_ms, drill, 0, session_id, pubnonces, psigs, policy_ms), wallet.wallet_id)
+    turn.store(DrillPassed(at_ms, drill, (me,)), wallet.wallet_id)
+    return Drilled(wallet.wallet_id, pubnonces[0], psigs[0])
+
+
+def _new_pool(run: OfflineRun, wallet: Wallet, size: int, turn: Turn) -> None:
+    pool = run.pools.make(wallet, size, turn)
+    turn.send(Kind.POOL, run.maker, pool, wallet_id=wallet.wallet_id, session_id=share_epoch(wallet))

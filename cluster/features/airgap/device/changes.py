@@ -1,0 +1,100 @@
+"""Handles policy changes on an air-gapped signer.
+
+A tighter policy applies at once. A looser one waits for a cooldown, which the online nodes measure because this
+device has no trusted clock. The owner then approves it again, in case those nodes lie.
+"""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from functools import partial
+
+from cluster.errors import ConfigError
+from cluster.features.airgap.device.owner import Owner
+from cluster.features.airgap.device.round_trip import OfflineRun
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, open_inner
+from cluster.protocol.messages.kinds import Kind
+from cluster.signer.node.own_changes import Pending
+from cluster.signer.node.owner_commands import NothingToAnswer, PolicyProposed
+from cluster.signer.peers.ages import witnessed_age
+from policy.profile.wording import remaining
+
+
+def advance_changes(run: OfflineRun, owner: Owner) -> None:
+    """Update this air-gapped signer's pending policy changes from the online nodes' reports, and show what remains."""
+    changes = run.node.policies.own
+    for pending in list(changes.pending.values()):
+        run.do(partial(_read_reports, run, pending))
+        if tell_if_ended(run, pending.terms.id, owner):
+            continue
+        standing = changes.standing(pending, run.premises.judge.budget_time(run.now))
+        missing = [f"the consent of {who}" for who in standing.missing]
+        if standing.wait_ms and pending.terms.id not in changes.ages:
+            missing.append("another node to learn of it and be online at the next export")
+        elif standing.wait_ms:
+            missing.append(f"{remaining(standing.wait_ms)} of its cooldown")
+        if missing:
+            owner.tell(f"{_name(pending.terms.id)} waits for {' and '.join(missing)}")
+        else:
+            _warn_of_silent_nodes(run, pending, owner)
+
+
+def _warn_of_silent_nodes(run: OfflineRun, pending: Pending, owner: Owner) -> None:
+    """Name the nodes whose word on the cooldown is missing. A lying first device would have left them out."""
+    node = run.node
+    age = node.policies.own.ages.get(pending.terms.id)
+    if age is None:
+        return
+    silent = [entry.name for entry in node.roster.nodes if entry.identity not in {node.me, *age.witnesses}]
+    if silent:
+        owner.tell(
+            f"{' and '.join(silent)} {'has' if len(silent) == 1 else 'have'} not confirmed that the cooldown is "
+            "over, and this device has no clock; go by your own calendar"
+        )
+
+
+def tell_if_ended(run: OfflineRun, change_id: bytes, owner: Owner) -> bool:
+    """Show how a change of this device's policy has ended. Return False if it is not such a change."""
+    ended = run.node.policies.own.ended.get(change_id)
+    if ended is not None:
+        owner.tell(f"{_name(change_id)} is {ended.code.replace('-', ' ')}")
+    return ended is not None
+
+
+def _name(change_id: bytes) -> str:
+    return f"the looser policy {change_id.hex()[:16]}"
+
+
+def propose(run: OfflineRun, proposal: PolicyProposed, owner: Owner) -> None:
+    """Propose the owner's new policy. Raise ConfigError if the node rejects it."""
+    changes = run.node.policies.own
+    before = changes.pending.get(proposal.wallet_id)
+    if before is not None and (before.texts.text, before.texts.base) == (proposal.text, proposal.base):
+        return  # repeating the command must not restart the cooldown
+    try:
+        run.apply_owner_command(proposal)
+    except NothingToAnswer as why:
+        raise ConfigError(str(why)) from None
+    pending = changes.pending.get(proposal.wallet_id)
+    if pending is None or pending is before:
+        owner.tell("the policy is active")
+        return
+    cooldown = remaining(changes.standing(pending, 0).rule.cooldown_ms)
+    owner.tell(
+        f"the policy is looser, so a cooldown applies: import the answer, and bring a new bundle {cooldown} after that"
+    )
+
+
+def _read_reports(run: OfflineRun, pending: Pending, turn: Turn) -> None:
+    """Take a policy change's age and its consents from the online nodes' signed reports."""
+    changes, known = run.node.policies.own, {}
+    for peer, report in run.brought.reserved.items():
+        for seen in (item for item in report.changes if item.change_id == pending.terms.id):
+            known[peer] = seen.known_ms
+            if seen.consent is not None:
+                with suppress(BadMessage):  # one node's invalid consent must not abort the run
+                    changes.receive(open_inner(seen.consent, Kind.POLICY_CONSENT), turn)
+    age = witnessed_age(known, run.node.keygen.wallets.values())
+    if age is not None:
+        changes.ages[pending.terms.id] = age

@@ -1,0 +1,95 @@
+"""The encoding for data that crosses the air gap: `assent-bundle` | version (1) | kind (1) | content | checksum
+(4).
+
+The checksum only distinguishes damage from forgery. The content is authenticated by signatures or by the
+fingerprint that the users compare.
+"""
+
+from __future__ import annotations
+
+from hashlib import sha256
+from typing import get_args
+
+from msgspec import Struct
+
+from cluster.errors import UsageError
+from cluster.features.airgap.encodings.limits import MAGIC
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.types import Bytes32, SignedMessage
+
+BUNDLE_VERSION = 1
+_CHECK_BYTES = 4
+
+
+class BundleEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """The wrapper in which a coordinator's signed messages (a `Bundle`) travel to an air-gapped signer."""
+
+    bundle: SignedMessage
+
+
+class AnswerEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """The wrapper in which an air-gapped signer's signed reply travels back to the coordinator."""
+
+    answer: SignedMessage
+
+
+class ServerEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """The wrapper in which a reply from the pairing (cluster setup) server travels to an air-gapped device."""
+
+    meeting: Bytes32
+    heard: bytes
+
+
+class ParticipantEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """An air-gapped participant's message to the pairing server."""
+
+    said: bytes
+
+
+class InvitationEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """An inviter's message to an air-gapped device that joins a running cluster. `meeting` is the invitation's id."""
+
+    meeting: Bytes32
+    heard: bytes
+
+
+class NewcomerEnvelope(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """An air-gapped newcomer's message to its inviter."""
+
+    said: bytes
+
+
+Content = (
+    BundleEnvelope
+    | AnswerEnvelope
+    | ServerEnvelope
+    | ParticipantEnvelope
+    | InvitationEnvelope
+    | NewcomerEnvelope
+)
+_KINDS: tuple[type[Content], ...] = get_args(Content)
+"""The position of a kind is its byte in the encoding."""
+
+
+def wrap(content: Content) -> bytes:
+    """Encode an envelope, for a file or a series of QR codes."""
+    body = MAGIC + bytes([BUNDLE_VERSION, _KINDS.index(type(content))]) + encode(content)
+    return body + sha256(body).digest()[:_CHECK_BYTES]
+
+
+def unwrap(data: bytes) -> Content:
+    """Decode an envelope. Raise UsageError if it is damaged, malformed or of a newer version."""
+    body, check = data[:-_CHECK_BYTES], data[-_CHECK_BYTES:]
+    if not data.startswith(MAGIC):
+        raise UsageError("this is not a bundle; create one with `assent offline export`", code="not-a-bundle")
+    if len(body) < len(MAGIC) + 2 or sha256(body).digest()[:_CHECK_BYTES] != check:
+        raise UsageError("this bundle is damaged or truncated; transfer it again", code="bundle-damaged")
+    version, kind = body[len(MAGIC) : len(MAGIC) + 2]
+    if version != BUNDLE_VERSION or kind >= len(_KINDS):
+        raise UsageError(
+            "this bundle is from a newer version of Assent; install that version here", code="newer-version"
+        )
+    try:
+        return decode(body[len(MAGIC) + 2 :], _KINDS[kind])
+    except ValueError:
+        raise UsageError("this bundle was altered; export it again", code="invalid-bundle") from None

@@ -1,0 +1,66 @@
+"""Builds the error that a user sees when an export to, or import from, an air-gapped signer fails."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+
+from cluster.errors import ClusterError, NonceError, NoQuorum, PeerError, Refused, UsageError, Waiting
+from cluster.protocol.messages.offline import BundleReply, Outcome
+from cluster.protocol.roster.roster import Roster
+
+_ERRORS: dict[Outcome, tuple[Callable[[str], ClusterError], str]] = {
+    Outcome.REFUSED: (Refused, "{who} did not sign; the reason is on that device's screen"),
+    Outcome.ENDED: (NoQuorum, "this request has expired or was refused; make a new request and export that"),
+    Outcome.NONCES_LOST: (
+        NonceError,
+        "the online nodes lost their nonces for this bundle after a restart, a sleep or a change of members; "
+        "export it again",
+    ),
+    Outcome.POOL_SHORT: (
+        partial(NonceError, code="pool-missing"),
+        "signing with two offline devices needs nonce pools and cannot use a recovery leaf; "
+        "too few pool nonces are known for: {who} (see `assent pages howto/air-gapped-signer`)",
+    ),
+    Outcome.TOO_LARGE: (UsageError, "the request is too large for one bundle; spend fewer coins at once"),
+    Outcome.WHICH_NODE: (partial(UsageError, code="missing-option"), "choose the device with --to: {who}"),
+    Outcome.UNKNOWN: (
+        partial(UsageError, code="unknown-id"),
+        "the coordinator has no such open request{open}",
+    ),
+    Outcome.SENSELESS: (
+        UsageError,
+        "the air-gapped signer's answer does not match the coordinator's request; export again",
+    ),
+}
+_NOT_YET = (
+    partial(Waiting, code="awaiting-approval"),
+    "too few approvals to export a bundle; waiting for the approval of one or more of: {who}",
+)
+_HALF_SIGNED = (
+    Waiting,
+    "the answer was imported; waiting for one or more of: {who}; run the same command again to resume",
+)
+
+
+def bundle_error(reply: BundleReply, roster: Roster, *, is_import: bool) -> ClusterError:
+    """Return the user-facing error for a failed export to, or import from, an air-gapped signer."""
+    errors = _ERRORS | {Outcome.AWAITED: _HALF_SIGNED if is_import else _NOT_YET}
+    error, text = errors.get(reply.outcome, (PeerError, "unexpected reply from the coordinator"))
+    listed = f"; open: {', '.join(one.hex()[:16] for one in reply.open)}" if reply.open else ""
+    return error(text.format(who=names(reply, roster) or "none", open=listed))
+
+
+def names(reply: BundleReply, roster: Roster) -> str:
+    """Return the comma-separated names of the nodes that the reply lists."""
+    return ", ".join(name for key, name in signer_names(roster).items() if key in reply.nodes)
+
+
+def signer_names(roster: Roster) -> dict[bytes, str]:
+    """Return the name of each node that can get a bundle. One whose successor has its name is called `NAME.old`."""
+    named: dict[bytes, str] = {}
+    for node in (*roster.nodes, *roster.leaving):
+        named[node.identity] = node.name
+        while list(named.values()).count(named[node.identity]) > 1:
+            named[node.identity] += ".old"
+    return named

@@ -1,0 +1,112 @@
+"""An air-gapped signer's part in changing the roster: it follows links, and asks its owner about open changes."""
+
+from __future__ import annotations
+
+from cluster.features.airgap.device.owner import Owner
+from cluster.features.airgap.device.round_trip import (
+    OfflineRun,
+    RunContext,
+    SignerRun,
+    rejecting_bad_messages,
+)
+from cluster.features.airgap.device.shares import report_shares
+from cluster.features.airgap.device.waiting import needs_approval
+from cluster.features.airgap.protocol.bundled_members import BundledMembers
+from cluster.features.airgap.protocol.bundles import BUNDLE_KINDS
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.exchange import Offer, Store, accept
+from cluster.protocol.members.statements import Answer
+from cluster.protocol.messages.codec import open_inner
+from cluster.protocol.messages.kinds import Kind, SignedMessage
+from cluster.protocol.messages.offline import LATEST_MS, Bundle
+from cluster.protocol.records.members import ProposalSeen
+from cluster.protocol.requests.approvals import check_cluster
+from cluster.signer.node.owner_commands import MembersAnswered, NothingToAnswer
+
+
+def follow_links(signed: SignedMessage, board: Board, store: Store) -> tuple[str, ...]:
+    """Verify and store a bundle's links, and return why any was left out. Raise UsageError if it is malformed.
+
+    Call this before the node is loaded. The links prove themselves, and decide whether the bundle's sender counts.
+    """
+    with rejecting_bad_messages():
+        message = open_inner(signed, Kind.BUNDLE)
+        assert isinstance(message.body, Bundle)
+        check_cluster(message, board.roster)
+        members = BundledMembers.of(open_inner(inner, *BUNDLE_KINDS) for inner in message.body.letters)
+    return members.accept_links(board, message.body.made_at_ms, store)
+
+
+def advance_members(run: OfflineRun, owner: Owner) -> None:
+    """Store a bundle's statements, do the steps of resharing that are due, and ask the owner about each open change."""
+    offer = Offer((), run.brought.members.offer.statements)
+    run.do(lambda turn: accept(run.node.members.board, offer, turn.now.wall_ms, turn.store))
+    obey_links(run, owner)
+    if run.brought.members.wants_reply:
+        ask_about_changes(run, owner)
+
+
+def obey_links(run: SignerRun, owner: Owner) -> None:
+    """Rebuild the node if this run has completed a link, and destroy the nonce pools of shares that have ended."""
+    run.obey_links()
+    for wallet in run.pools.burn_outdated(run.node.heads.lineage):
+        owner.tell(
+            f"wallet {wallet.charter.name}: its nonce pool does not fit its present shares, and was destroyed; "
+            "create another with `assent offline sign --pool 256`"
+        )
+
+
+def ask_about_changes(run: SignerRun, owner: Owner) -> None:
+    """Show each open change, and store the owner's answer. An approval after the delay also signs it."""
+    for change in run.node.members.waiting():
+        board = run.node.members.board  # an earlier answer may have made the question needless
+        if change.id not in board.open or not needs_approval(board, change, board.me):
+            continue
+        approved = owner.votes(change, run.now)
+        if approved is None:
+            continue
+        try:
+            run.apply_owner_command(MembersAnswered(change.id, approved))
+        except NothingToAnswer as why:
+            owner.tell(str(why))
+            continue
+        _report_answer(run, change, owner)
+        obey_links(run, owner)
+
+
+def _report_answer(run: SignerRun, change: Change, owner: Owner) -> None:
+    handler = run.node.members
+    name, standing = f"change {change.id.hex()[:16]}", handler.standing(change, run.now)
+    if handler.board.linked(change.id):
+        made = "has its signatures" if change.body.edits.wallets else "is made"
+        owner.tell(f"{name} {made}; this device is in epoch {handler.board.history.current.number}")
+    if standing.answer is Answer.YES and standing.wait_ms and change.id in handler.board.open:
+        owner.tell(f"{name} is approved, but not signed; approve it again once its delay has passed")
+    elif standing.is_signed and not handler.board.linked(change.id):
+        owner.tell(f"{name} is signed here, and waits for the signatures of other nodes")
+
+
+def answer_without_bundle(premises: RunContext, owner: Owner) -> SignerRun:
+    """Ask about the stored changes, do the steps of resharing that are due, and return the run."""
+    run = without_bundle(premises)
+    obey_links(run, owner)
+    ask_about_changes(run, owner)
+    report_shares(run, owner)
+    return run
+
+
+def without_bundle(premises: RunContext) -> SignerRun:
+    """Return a started run for a command that has no bundle, and therefore no date but that of the last bundle."""
+    run = SignerRun(premises)
+    handler = run.node.members
+
+    def leave_undated(turn: Turn) -> None:
+        # A proposal from a members file must not look as old as the last bundle.
+        for change in handler.board.open.values():
+            if not handler.has_seen(change.id):
+                turn.store(ProposalSeen(LATEST_MS, change.id, 0, False))
+
+    run.do(leave_undated)
+    run.begin()
+    return run

@@ -1,0 +1,47 @@
+"""The interface through which an air-gapped signer interacts with its owner."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Protocol
+
+from cluster.protocol.machine.step import ApprovalPrompt, Now
+from cluster.protocol.members.board import Change
+from cluster.signer.node.owner_commands import Answer
+from cluster.signer.node.ticket import Ticket
+from cluster.signer.node.wallet_proposals import WalletProposal
+
+
+class Owner(Protocol):
+    """Prompts for an air-gapped signer's owner. A method may abort with ClusterError; stored records are kept."""
+
+    def tell(self, text: str) -> None:
+        """Show one line of text."""
+
+    def accepts_loss(self, why: str) -> bool:
+        """Ask the owner whether to continue although this device's record log may have been rolled back. If the
+        owner agrees, all spending limits count as used up.
+        """
+
+    def shown(self, ticket: Ticket, others: Sequence[str]) -> None:
+        """Show a payment and the names of the other devices that approved it."""
+
+    def confirms(self, ticket: Ticket) -> Answer:
+        """Ask the owner to approve or reject the payment that was shown."""
+
+    def pool_words(self, words: str) -> bool:
+        """Ask the owner for the nonce pool's two-word code, which they wrote down after its last use. Return
+        True if it equals `words`; a mismatch suggests a disk rollback. Never display `words`.
+        """
+
+    def wants_wallet(self, plan: WalletProposal, question: ApprovalPrompt) -> bool:
+        """Ask the owner to approve a proposed wallet."""
+
+    def keeps_copy(self, plan: WalletProposal) -> bytes:
+        """Save a new wallet's backup and read it back. Return the check value that shows the node that it is intact."""
+
+    def votes(self, change: Change, now: Now) -> bool | None:
+        """Show a change of members, and ask the owner to approve or refuse it. Return None to postpone that."""
+
+    def consents(self, question: ApprovalPrompt) -> bool | None:
+        """Ask the owner to consent to a looser policy, this device's or another's. Return None to postpone that."""

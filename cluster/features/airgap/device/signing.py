@@ -1,0 +1,246 @@
+"""Signing on an air-gapped signer: verify the payment, apply the policy, ask the owner, and sign for each quorum."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import partial
+
+from cluster.errors import NonceError, Refused, one_line
+from cluster.features.airgap.device.owner import Owner
+from cluster.features.airgap.device.round_trip import OfflineRun
+from cluster.features.airgap.device.verified_quorum import VerifiedQuorum, verify_quorums
+from cluster.features.airgap.protocol.bundles import seat_of, share_epoch
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.activity import ActivityEntry
+from cluster.protocol.messages.codec import BadMessage
+from cluster.protocol.messages.kinds import Decision, Kind, Nonces, PartialSignatures, Verdict
+from cluster.protocol.messages.offline import SignedOffline
+from cluster.protocol.messages.statements import statement_of
+from cluster.protocol.records.journal import SignedRecord
+from cluster.protocol.wallets.scheme import Signer
+from cluster.signer.node.owner_commands import NothingToAnswer
+from cluster.signer.node.ticket import State, Ticket
+from policy.judging import tags
+from policy.profile.wording import duration, elapsed
+from policy.quorum import RoleWait
+
+_NEW_POOL = "create a new pool (`assent offline export`, then `assent offline sign --pool 256`)"
+
+
+def sign(run: OfflineRun, owner: Owner) -> None:
+    """Sign the imported payment if this air-gapped signer's policy and owner approve. Leave the results in `run`."""
+    ticket, roster = _ticket(run), run.node.roster
+    brought = run.brought
+    quorums = verify_quorums(
+        brought.bundle, brought.reserved, ticket.subject, roster, _own_index(run, ticket)
+    )
+    approving = {roster.name_of(item.identity) for quorum in quorums for item in quorum.approvals}
+    verdicts = tuple(item.entry.verdict for item in brought.reserved.values() if item.entry is not None)
+    run.do(
+        partial(run.node.signing.receive_votes, ActivityEntry(ticket.request_id, None, verdicts, (), None))
+    )
+    owner.shown(ticket, sorted(approving))
+    _show_statements(run, ticket, owner)
+    if ticket.judgement.role_wait is not None:
+        owner.tell(_age_text(ticket.judgement.role_wait))
+    decision = ticket.judgement.decision
+    lacks_chain = decision is Decision.WAIT and tags.CHAIN_QUORUM in ticket.judgement.codes
+    if (decision is not Decision.REFUSE and not lacks_chain) or ticket.said_no:
+        _ask(run, ticket, owner)
+    if ticket.live and ticket.judgement.approves:
+        chosen = run.do(partial(_acceptable_quorums, run, ticket, quorums))
+        if any(item.first is not None and _stored_signature(ticket, item) is None for item in chosen):
+            chosen = _within_pool(run, ticket, chosen, owner)
+        run.signed = _sign_quorums(run, ticket, chosen)
+    else:
+        owner.tell("Not signed. This device's policy says:")
+        for reason in ticket.judgement.reasons or ticket.judgement.codes:
+            owner.tell(f"  {one_line(reason)}")
+    run.verdict = run.do(lambda turn: turn.write(ticket, Kind.VERDICT, run.maker, ticket.verdict(turn)))
+
+
+def check_shares(run: OfflineRun) -> None:
+    """Raise unless this device still signs for the wallet of the bundle's payment, with the shares that it names."""
+    header, node = run.brought.header, run.node
+    wallet = node.keygen.wallets.get(header.wallet_id)
+    if wallet is None:
+        return  # the node refuses the request
+    if not node.roster.counts_in(node.me, wallet.wallet_id):
+        raise Refused(
+            f"this device is no longer a member of wallet {wallet.charter.name}, and signs none of its payments",
+            code="signer-removed",
+        )
+    if header.session_id != share_epoch(wallet):
+        raise NonceError(
+            f"this bundle is for other shares of wallet {wallet.charter.name} than those that count here, so nothing "
+            "was signed; make a round trip without an ID, and then export the payment again",
+            code="other-shares",
+        )
+
+
+def _show_statements(run: OfflineRun, ticket: Ticket, owner: Owner) -> None:
+    profile = run.premises.judge.profiles.profile_for(ticket.wallet_id)
+    if profile is not None and profile.oracles is not None:
+        from cluster.features.airgap.device.statements import screen_lines
+
+        for line in screen_lines(run.stated(ticket.subject), profile.oracles, ticket.subject):
+            owner.tell(line)
+
+
+def _age_text(wait: RoleWait) -> str:
+    roles = " and ".join(wait.roles)
+    return (
+        f"The other devices report that this has waited {elapsed(wait.age_ms)} of {duration(wait.delay_ms)} for "
+        f"{roles}. This device has no clock to check that. Approve only if you know why {roles} do not sign together."
+    )
+
+
+def _ticket(run: OfflineRun) -> Ticket:
+    header = run.brought.header
+    ticket = run.node.ticket(header.request_id)
+    if (
+        ticket is not None
+        and ticket.wallet_id == header.wallet_id
+        and ticket.expires_at_ms >= run.now.wall_ms
+    ):
+        return ticket
+    replies = (message.body for message in run.said if message.header.request_id == header.request_id)
+    codes = [code for body in replies if isinstance(body, Verdict) for code in body.codes]
+    why = ", ".join(dict.fromkeys(codes)) or "it has expired, or does not match the bundle"
+    raise Refused(f"this device rejects the request ({why}); see `assent pages air-gapped-signer`")
+
+
+def _own_index(run: OfflineRun, ticket: Ticket) -> int:
+    me = ticket.wallet.charter.participant(run.node.me)
+    assert me is not None  # a node is a member of every wallet that it holds
+    return me
+
+
+def _ask(run: OfflineRun, ticket: Ticket, owner: Owner) -> None:
+    """Ask the owner to confirm. An air-gapped signer always asks, even if its policy would approve automatically."""
+    answer = owner.confirms(ticket)
+    if ticket.state is State.MAY_BE_SIGNED:
+        if not answer.yes:
+            raise Refused(
+                "nothing more was signed; any earlier answer from this device remains valid",
+                code="offline-refused",
+            )
+        return
+    try:
+        run.apply_owner_command(answer)
+    except NothingToAnswer as why:
+        raise Refused(f"nothing was signed: {why}") from None
+
+
+def _acceptable_quorums(
+    run: OfflineRun, ticket: Ticket, quorums: Sequence[VerifiedQuorum], turn: Turn
+) -> list[VerifiedQuorum]:
+    """Return the quorums to sign for: those that this node's policy accepts, except any that contains another."""
+    node, judgement = run.node, ticket.judgement
+    mine = seat_of(node.roster, node.me, judgement.policy_digest)
+    chosen: list[VerifiedQuorum] = []
+    faults: list[str] = []
+    for quorum in quorums:
+        rolled_back = node.beats.approved((approval.verdict_message for approval in quorum.approvals), turn)
+        lacks = quorum.lacks(judgement.conditions, mine, ticket.subject.route)
+        lacks += (
+            [f"the records of {node.roster.name_of(rolled_back)} were rolled back"] if rolled_back else []
+        )
+        lacks += _distrusted(run, ticket, quorum)
+        faults += lacks
+        if not lacks and not any(smaller.signers <= quorum.signers for smaller in chosen):
+            chosen.append(quorum)
+    if not chosen:
+        raise BadMessage("bundle-quorum", f"this device accepts none of its quorums ({faults[0]})")
+    return chosen
+
+
+def _distrusted(run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum) -> list[str]:
+    """Name each signer that is suspended here or removed. A removed node is in the charter until its shares change."""
+    members, suspensions = ticket.wallet.charter.members, run.premises.judge.suspensions
+    keys = (members[participant].identity for participant in sorted(quorum.signers))
+    barred = (key for key in keys if suspensions.fault(key, ticket.wallet_id))
+    return [f"{run.node.roster.name_of(key)} is suspended here, or has left the roster" for key in barred]
+
+
+def _within_pool(
+    run: OfflineRun, ticket: Ticket, chosen: list[VerifiedQuorum], owner: Owner
+) -> list[VerifiedQuorum]:
+    """Return the quorums for which the nonce pool still has nonces. Raise NonceError if there are none.
+
+    Before new nonces are used, the owner must type the pool code kept on paper, which rules out a disk
+    rollback.
+    """
+    pool = run.pools.find(ticket.wallet_id, run.node.heads.lineage)
+    if pool is None or pool.digest != run.brought.bundle.pool:
+        raise NonceError(
+            f"this device does not have the nonce pool that the bundle uses; {_NEW_POOL}", code="pool-missing"
+        )
+    usable, used, count = [], pool.used, ticket.subject.count
+    for quorum in chosen:
+        if quorum.first is None or _stored_signature(ticket, quorum) is not None:
+            usable.append(quorum)
+        elif used <= quorum.first <= pool.size - count:
+            usable.append(quorum)
+            used = quorum.first + count
+    if not usable:
+        raise NonceError(
+            f"the bundle's nonces from this device's pool are used up; {_NEW_POOL}", code="pool-exhausted"
+        )
+    if used > pool.used and not owner.pool_words(pool.words):
+        run.pools.burn(ticket.wallet_id)
+        raise NonceError(
+            f"this disk may have been rolled back, so its nonce pool was destroyed; {_NEW_POOL}",
+            code="pool-destroyed",
+        )
+    return usable
+
+
+def _stored_signature(ticket: Ticket, quorum: VerifiedQuorum) -> SignedRecord | None:
+    return next((record for record in ticket.signed.values() if record.order_digest == quorum.digest), None)
+
+
+def _sign_quorums(run: OfflineRun, ticket: Ticket, chosen: Sequence[VerifiedQuorum]) -> list[SignedOffline]:
+    """Make partial signatures for each quorum in `chosen`, skipping any that fails. Raise BadMessage if all fail."""
+    parts, faults = [], []
+    for quorum in chosen:
+        try:
+            parts.append(run.do(partial(_answer_for, run, ticket, quorum)))
+        except BadMessage as bad:
+            faults.append(bad)
+    if not parts:
+        raise faults[0]
+    return parts
+
+
+def _answer_for(run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum, turn: Turn) -> SignedOffline:
+    record = _stored_signature(ticket, quorum) or _sign_and_store(run, ticket, quorum, turn)
+    write = partial(turn.write, ticket, addressee=run.maker, session_id=record.session_id)
+    return SignedOffline(
+        tuple(sorted(quorum.signers)),
+        write(Kind.NONCES, body=Nonces(record.pubnonces, ticket.expires_at_ms)),
+        write(Kind.PARTIAL_SIGNATURES, body=PartialSignatures(record.psigs, record.policy_digest)),
+    )
+
+
+def _sign_and_store(run: OfflineRun, ticket: Ticket, quorum: VerifiedQuorum, turn: Turn) -> SignedRecord:
+    node, vault, subject, me = run.node, run.premises.vault, ticket.subject, _own_index(run, ticket)
+    node.signing.verdicts.judge_again(ticket, turn)
+    if not ticket.judgement.approves:
+        raise BadMessage("policy-changed", "this device's policy no longer approves the request")
+    tasks = subject.tasks(quorum.signers)
+    try:
+        if quorum.first is None:
+            part = vault.sign_last(
+                subject.wallet, subject.route.name, me, quorum.others, tasks, turn.random()
+            )
+        else:
+            sealed = run.pools.use_up(subject.wallet, quorum.first, subject.count, turn)
+            part = vault.sign_from_pool(subject.wallet, sealed, me, quorum.others, tasks)
+    except ValueError as error:
+        raise BadMessage("order-nonces", str(error)) from None
+    session_id = subject.session_id((*quorum.others, Signer(me, part[0])))
+    node.beats.keep(
+        filter(None, (statement_of(approval.verdict_message) for approval in quorum.approvals)), turn
+    )
+    return node.signing.orders.keep(ticket, session_id, quorum.digest, part, turn)

@@ -1,0 +1,1 @@
+"""What a coordinator and an air-gapped signer both know about bundles."""

@@ -1,0 +1,140 @@
+"""Links, proposals, votes and dealings inside a bundle for an air-gapped signer.
+
+They travel as `MEMBERS` messages, each wrapped in a `POLICY_RELAY`. A signer of an older release skips a relayed
+message that it cannot read, so the coordinator need not know which release the signer runs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from cluster.protocol.machine.turn import Topic, Turn
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.exchange import Item, Offer, Store, accept, catalogue
+from cluster.protocol.members.share_chain import ShareChain, is_share_link
+from cluster.protocol.messages.codec import Message, encode, open_inner
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.members import (
+    MAX_SENT_LINKS,
+    MAX_SENT_STATEMENTS,
+    Held,
+    Link,
+    Members,
+    Statement,
+)
+from cluster.protocol.messages.policies import PolicyRelay
+
+ALL_LINKS_BYTES = 16 * 1024
+"""Up to this size a bundle has every link, so that a signer that was restored from an old backup catches up too."""
+
+MAX_BYTES = 128 * 1024
+"""The most bytes of links and statements in one bundle or answer. Links come first, and copies of wallets last."""
+
+
+@dataclass(frozen=True, slots=True)
+class BundledMembers:
+    """The unverified items in a bundle. `omitted` lists the items that the coordinator has but left out.
+
+    `wants_reply` is False if the coordinator or the carrying device could not read such items in the answer.
+    """
+
+    offer: Offer
+    omitted: tuple[Held, ...]
+    wants_reply: bool
+
+    @classmethod
+    def of(cls, messages: Iterable[Message]) -> BundledMembers:
+        """Collect the items from a bundle's messages. Raise BadMessage if a wrapped message is invalid."""
+        relays = (message.body for message in messages if is_wrapper(message))
+        bodies = (open_inner(r.letter, Kind.MEMBERS).body for r in relays if isinstance(r, PolicyRelay))
+        parts = [body for body in bodies if isinstance(body, Members)]
+        links = tuple(link for part in parts for link in part.links)
+        statements = tuple(statement for part in parts for statement in part.statements)
+        omitted = tuple(held for part in parts for held in part.inventory)
+        return cls(Offer(links, statements), omitted, any(part.wants_reply for part in parts))
+
+    def accept_links(self, board: Board, wall_ms: int, store: Store) -> tuple[str, ...]:
+        """Verify and store the links that are new, and return why any was left out."""
+        final, links = board.history.final.number, self.offer.links
+        # Acknowledgements come last. A final epoch would shut out a rival that lost, whose removals still count.
+        new = (link for link in links if is_share_link(link) or link.number > final)
+        faults = accept(
+            board, Offer(tuple(replace(link, acknowledgements=()) for link in new)), wall_ms, store
+        )
+        accept(board, Offer(links), wall_ms, store)
+        return faults
+
+    def reply(self, board: Board, *, with_statements: bool) -> list[Members]:
+        """Return the messages with what a signer's board has beyond these items."""
+        brought, omitted = {*self.offer.links, *self.offer.statements}, set(self.omitted)
+        items = catalogue(board, with_statements=with_statements).items()
+        # The signer's own statements come before the others, so that a flood cannot push them out.
+        news = sorted(
+            (item for held, item in items if item not in brought and held not in omitted),
+            key=lambda item: isinstance(item, Statement) and 1 + (item.author != board.me),
+        )
+        return list(_in_messages(news)) if self.wants_reply else []
+
+
+def is_wrapper(message: Message) -> bool:
+    """Return True if a message of a bundle holds roster changes."""
+    return isinstance(message.body, PolicyRelay) and message.body.kind == Kind.MEMBERS
+
+
+def brief(board: Board, node: bytes, turn: Turn, *, with_statements: bool) -> None:
+    """Queue the messages that bring the air-gapped signer `node` up to date, or none if nothing was ever proposed."""
+    items, needless = catalogue(board, with_statements=with_statements), set(_needless(board, node))
+    omitted = tuple(held for held, item in items.items() if item in needless)
+    for held in omitted:
+        del items[held]
+    for part in _in_messages(items.values()):
+        body, omitted = replace(part, inventory=omitted, wants_reply=True), ()
+        inner = turn.write(Topic(), Kind.MEMBERS, node, body)
+        turn.send(Kind.POLICY_RELAY, node, PolicyRelay(Kind.MEMBERS, inner))
+
+
+def _needless(board: Board, node: bytes) -> Iterator[Item]:
+    """Yield the copies of wallets that a node has, and if all links are too large, those that it has."""
+    history = board.history
+    if sum(len(encode(link)) for link in history.all_links()) > ALL_LINKS_BYTES:
+        yield from _entered([history.links[e.id] for e in history.current.line() if e.parent], node)
+        for chain in history.shares.values():
+            yield from _entered([chain.links[e.id] for e in chain.current.line() if e.parent], node)
+    copies = {
+        copy
+        for key_id, chain in history.shares.items()
+        if not _lacks_wallet(chain, node)
+        for _, copy in board.dealings.copies(key_id)
+    }
+    yield from (said.statement for said in board.dealings.live() if said.body in copies)
+
+
+def _entered(newest_first: list[Link], node: bytes) -> list[Link]:
+    """Return the links before the newest one that a node has acknowledged."""
+    for position, link in enumerate(newest_first):
+        if any(signed.node == node for signed in link.acknowledgements):
+            return newest_first[position + 1 :]
+    return []
+
+
+def _lacks_wallet(chain: ShareChain, node: bytes) -> bool:
+    has_confirmed = any(node in chain.acknowledgers(epoch) for epoch in chain.epochs.values())
+    return node not in chain.origin.members and not has_confirmed
+
+
+def _in_messages(items: Iterable[Item]) -> Iterator[Members]:
+    fitting, room = [], MAX_BYTES
+    for item in items:
+        if (size := len(encode(item))) <= room:
+            fitting.append(item)
+            room -= size
+    links = tuple(item for item in fitting if isinstance(item, Link))
+    statements = tuple(item for item in fitting if isinstance(item, Statement))
+    while links or statements:
+        is_last = len(links) <= MAX_SENT_LINKS  # a statement counts only after the link that adds its author
+        count = MAX_SENT_STATEMENTS if is_last else 0
+        yield Members((), links[:MAX_SENT_LINKS], statements[:count], False)
+        links, statements = links[MAX_SENT_LINKS:], statements[count:]

@@ -1,0 +1,286 @@
+"""Audit rule N6: every signature traces back to genuine approvals of exactly that request.
+
+A final transaction must verify, and each node that signed it must have a signing record. In the node's log,
+that record must come after the client's signed request and after the node's approval under its then active
+policy. The coordinator's signing order must hold a genuine, unexpired verdict from every signer, and those
+signers must form a quorum that meets the node's policy conditions. `cluster.features.audit.members` checks who was a
+member.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from cluster.features.audit.budget_model import layers
+from cluster.features.audit.members import check_members
+from cluster.features.audit.nonces import signed_subject
+from cluster.features.audit.record_logs import Entry, RecordLog
+from cluster.features.audit.report import Finding, Result
+from cluster.features.audit.run import Run
+from cluster.protocol.messages.codec import BadMessage, header_of, open_inner
+from cluster.protocol.messages.kinds import Decision, Kind, Order, SignedMessage, Verdict
+from cluster.protocol.records.journal import (
+    ApproverReplyRecord,
+    FinalRecord,
+    JudgedRecord,
+    PolicyRecord,
+    RequestRecord,
+    SignedRecord,
+)
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.requests.approvals import check_person_about, conditions_of, read_approval, read_person
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import Signed, Subject
+from policy.profile.later_nodes import with_later_roles
+from policy.quorum import Conditions, Seat
+
+Transaction = tuple[bytes, tuple[tuple[bytes, ...], ...], tuple[int, ...], bytes]
+
+Signers = dict[bytes, dict[bytes, set[bytes]]]
+"""The nodes that have a signing record, by request id and then by session id."""
+
+
+@dataclass(slots=True)
+class _State:
+    """The requests, policy decisions and active policies found so far while replaying one node's record log."""
+
+    requests: set[bytes] = field(default_factory=set)
+    judged: dict[bytes, JudgedRecord] = field(default_factory=dict)
+    policies: dict[bytes, PolicyRecord] = field(default_factory=dict)
+
+
+def every_approval(run: Run) -> Result:
+    """Check rule N6: every signature has genuine approvals."""
+    result = Result("N6", "signatures and approvals")
+    signed: Signers = {}
+    unseen = 0
+    for chain in run.of_role("node"):
+        state = _State()
+        for entry in chain.entries:
+            if isinstance(entry.body, SignedRecord):
+                sessions = signed.setdefault(entry.body.request_id, {})
+                sessions.setdefault(entry.body.session_id, set()).add(chain.identity)
+                unseen += not _check_signing_record(run, chain, entry, entry.body, state, result)
+            _apply_entry(run, chain, entry, state, result)
+    _check_finals(run, signed, result)
+    _check_verdicts(run, result)
+    check_members(run, result)
+    if unseen:
+        result.gaps.append(f"{unseen:_} signing records cite a signing order that is in no transcript")
+    result.gaps += [f"no database of {name}" for name in run.missing("node")]
+    return result
+
+
+def _apply_entry(run: Run, chain: RecordLog, entry: Entry, state: _State, result: Result) -> None:
+    match entry.body:
+        case RequestRecord(request=request):
+            request_id, fault = _request_fault(run, request)
+            if fault and run.lacks_wallet(request_id):
+                result.gaps.append(f"{chain.name}: a request's wallet cannot be verified from these files")
+            elif fault:
+                text = f"stored a request that no client signed: {fault}"
+                result.findings.append(Finding(chain.name, chain.file, text, entry.height, request_id))
+            else:
+                state.requests.add(request_id)
+        case JudgedRecord() as judged:
+            state.judged[judged.request_id] = judged
+        case PolicyRecord() as policy:
+            state.policies[entry.wallet_id] = policy
+        case ApproverReplyRecord(word=word, at_ms=at_ms):
+            _check_reply(run, chain, entry, word.letter, at_ms, result)
+        case _:
+            pass
+
+
+def _request_fault(run: Run, request: SignedMessage) -> tuple[bytes, str]:
+    """Verify a client's stored signing request. Return (request id, error text), where "" means that it is valid."""
+    try:
+        message = open_inner(request, Kind.REQUEST)
+    except BadMessage as bad:
+        return b"", str(bad)
+    subject = run.subject(message.header.request_id)
+    if isinstance(subject, str):
+        return message.header.request_id, subject
+    wrong_sender = message.header.sender != subject.client
+    return subject.request_id, "the sender is not the request's client" if wrong_sender else ""
+
+
+def _check_reply(
+    run: Run, chain: RecordLog, entry: Entry, message: bytes, at_ms: int, result: Result
+) -> None:
+    """Check that an approver really signed this stored approval or rejection, and for the request that it names."""
+    assert isinstance(entry.body, ApproverReplyRecord)
+    request_id = b""
+    try:
+        request_id = header_of(message).request_id
+        reply = read_person(entry.body.word, run.roster, at_ms)
+        subject = run.subject(request_id)
+        if run.lacks_wallet(request_id):
+            return
+        if isinstance(subject, str):
+            raise BadMessage("person-request", subject)
+        check_person_about(
+            reply,
+            request_id=request_id,
+            wallet_id=subject.wallet.wallet_id,
+            spend_id=subject.spend_id,
+        )
+    except BadMessage as bad:
+        text = f"stored an invalid reply from an approver: {bad}"
+        result.findings.append(Finding(chain.name, chain.file, text, entry.height, request_id))
+
+
+def _check_signing_record(
+    run: Run, chain: RecordLog, entry: Entry, record: SignedRecord, state: _State, result: Result
+) -> bool:
+    """Check that a node approved what it signed. Return False if the coordinator's instruction to sign is missing."""
+    if run.lacks_wallet(record.request_id):
+        return True
+    result.checked += 1
+
+    def broken(text: str) -> None:
+        result.findings.append(Finding(chain.name, chain.file, text, entry.height, record.request_id))
+
+    judged = state.judged.get(record.request_id)
+    policy = state.policies.get(entry.wallet_id) or state.policies.get(NO_WALLET)
+    subject = signed_subject(run, chain, entry, record)
+    if record.request_id not in state.requests or isinstance(subject, str):
+        broken("signed without first storing a valid request")
+        return True
+    if (subject.spend_id, subject.wallet.wallet_id) != (record.spend_id, entry.wallet_id):
+        broken("signed a spend that differs from the request")
+    if judged is None or judged.decision != Decision.APPROVE:
+        broken("signed a request that it had not approved")
+    elif (judged.spend_id, judged.policy_digest) != (record.spend_id, record.policy_digest):
+        broken("signed for a different spend or policy than it had approved")
+    elif record.policy_digest != (b"" if policy is None else policy.digest):
+        broken("signed under a policy that was not active")
+    order = run.letters.orders.get(record.order_digest)
+    if order is None:
+        return False
+    fault = _order_fault(run, chain, order[0], record, subject, policy)
+    if fault:
+        broken(fault)
+    return True
+
+
+def _order_fault(
+    run: Run,
+    chain: RecordLog,
+    order: Order,
+    record: SignedRecord,
+    subject: Subject,
+    policy: PolicyRecord | None,
+) -> str:
+    """Check that the coordinator's instruction to sign carried a quorum of valid approvals. Return the fault, or ""."""
+    charter = subject.wallet.charter
+    seats, ids, mine = [], [], None
+    for entry in order.entries:
+        try:
+            approval = read_approval(
+                entry, charter, record.request_id, record.spend_id, subject.nonce_count, record.at_ms
+            )
+        except BadMessage as bad:
+            return f"signed although the signing order lacks a valid approval from a signer: {bad}"
+        node = run.roster.node(approval.identity)
+        ids.append(approval.participant)
+        seats.append(Seat("" if node is None else node.role, approval.verdict.policy_digest))
+        mine = approval if approval.identity == chain.identity else mine
+    if ids != sorted(set(ids)) or not subject.admits(frozenset(ids), frozenset(order.outsiders)):
+        return "signed although the signing order's signers are not a valid quorum"
+    if mine is None:
+        return "signed although the signing order does not list it as a signer"
+    conditions = _with_later_roles(run, conditions_of(mine.verdict), policy)
+    lacks = [text for _, text in conditions.faults(tuple(seats))]
+    return f"signed although the signers do not meet its policy: {lacks[0]}" if lacks else ""
+
+
+def _with_later_roles(run: Run, conditions: Conditions, policy: PolicyRecord | None) -> Conditions:
+    """Add to `never_only` the roles of later nodes that the policy puts there, in case the verdict left them out."""
+    roles = run.roster.later_roles
+    profile = run.profile(policy) if policy and roles and conditions.never_only else None
+    if profile is None:
+        return conditions
+    quorums = (tier.quorum for layer in layers(with_later_roles(profile, roles)) for tier in layer.tiers)
+    everywhere = roles.intersection(*(never for quorum in quorums if quorum for never in quorum.never_only))
+    return replace(conditions, never_only=tuple(never | everywhere for never in conditions.never_only))
+
+
+def _check_finals(run: Run, signed: Signers, result: Result) -> None:
+    """Check that each stored transaction is validly signed, and that all its signers logged one common session."""
+    faults: dict[Transaction, str] = {}
+    here = {chain.identity for chain in run.of_role("node")}
+    for chain in run.chains:
+        for entry, record in chain.of(FinalRecord):
+            if run.lacks_wallet(record.request_id):
+                continue
+            result.checked += 1
+            key = (record.request_id, record.signatures, record.signers, record.transaction)
+            if key not in faults:
+                faults[key] = _final_fault(run, record, signed, here)
+            if faults[key]:
+                result.findings.append(
+                    Finding(chain.name, chain.file, faults[key], entry.height, record.request_id)
+                )
+
+
+def _final_fault(run: Run, record: FinalRecord, signed: Signers, here: set[bytes]) -> str:
+    subject = run.subject(record.request_id)
+    if isinstance(subject, str):
+        return f"stored a transaction whose request is missing or invalid: {subject}"
+    try:
+        transaction = subject.finalise(Signed(record.signatures, record.signers))
+    except BadRequest as bad:
+        return f"stored a transaction that does not verify: {bad}"
+    if transaction != record.transaction:
+        return "stored a transaction that does not match the signatures stored with it"
+    # A transaction does not say in which share epoch its signers are numbered.
+    wallets, signers = run.sharings.ever(subject.wallet.wallet_id), frozenset(record.signers)
+    fitting = [wallet for wallet in wallets if wallet.routes[subject.route.name].admits(signers)]
+    for wallet in fitting or wallets:
+        members = wallet.charter.members
+        nodes = {members[i].identity for i in signers if i < len(members)} & here
+        if (fitting and not nodes) or any(nodes <= who for who in signed.get(record.request_id, {}).values()):
+            return ""
+    names = ", ".join(sorted(run.roster.name_of(node) for node in nodes))
+    return f"stored a transaction whose signers ({names}) have no record of signing it together"
+
+
+def _check_verdicts(run: Run, result: Result) -> None:
+    """Check that every node wrote each of its approvals to its record log before sending that approval."""
+    approved: dict[bytes, list[tuple[RecordLog, dict[bytes, list[tuple[int, JudgedRecord]]]]]] = {}
+    for chain in run.of_role("node"):
+        judged: dict[bytes, list[tuple[int, JudgedRecord]]] = {}
+        for entry, record in chain.of(JudgedRecord):
+            judged.setdefault(record.request_id, []).append((entry.height, record))
+        approved.setdefault(chain.identity, []).append((chain, judged))
+    for spoken in run.letters.of(Kind.VERDICT):
+        header, verdict = spoken.letter.header, spoken.letter.body
+        assert isinstance(verdict, Verdict)
+        if verdict.decision is not Decision.APPROVE or header.sender not in approved:
+            continue
+        result.checked += 1
+        if not any(
+            _is_recorded(chain, judged.get(header.request_id, ()), verdict)
+            for chain, judged in approved[header.sender]
+        ):
+            text = "sent an approval that is not in its record log"
+            name = run.roster.name_of(header.sender)
+            result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
+
+
+def _is_recorded(
+    chain: RecordLog, judged: list[tuple[int, JudgedRecord]] | tuple[()], verdict: Verdict
+) -> bool:
+    height = chain.heads.get(verdict.chain_head)
+    before = [record for at, record in judged if height is not None and at < height]
+    if not before:
+        return False
+    last = before[-1]
+    return (last.decision, last.spend_id, last.policy_digest) == (
+        Decision.APPROVE,
+        verdict.spend_id,
+        verdict.policy_digest,
+    )

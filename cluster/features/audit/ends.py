@@ -1,0 +1,175 @@
+"""Audit rule N1: every acknowledged request ended, and requests and results were stored before being announced.
+
+A coordinator acknowledges a request by sending its first `Status`, and a node by storing the request. It is a
+violation if the request is still open although the machine was running a minute after the request expired. A
+request that is open but not yet expired only gets a note in the report. A payment through channels is never
+signed, so its request ends when the member books it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+
+from cluster.features.audit.rebuilt import lost_boots
+from cluster.features.audit.record_logs import RecordLog
+from cluster.features.audit.report import Finding, Result
+from cluster.features.audit.run import Run
+from cluster.protocol.messages.codec import BadMessage, Message, header_of
+from cluster.protocol.messages.kinds import NO_ID, Decision, Final, Kind, Status
+from cluster.protocol.messages.states import StatusState
+from cluster.protocol.records.channel_payments import PaymentBooked
+from cluster.protocol.records.held import WalletHeld
+from cluster.protocol.records.journal import (
+    CharterRecord,
+    ClosedRecord,
+    CosigningRecord,
+    FinalRecord,
+    JudgedRecord,
+    RequestRecord,
+    SignedRecord,
+)
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import Signed
+from cluster.protocol.roster.roster import digest
+
+GRACE_MS = 60_000
+"""How long a request may stay open after it expires, since a sleeping machine closes it only on waking."""
+
+LONGEST_LIFE_MS = 7 * 24 * 3_600_000
+"""The longest time that a node keeps a request open, whatever expiry the request states."""
+
+
+def every_end(run: Run) -> Result:
+    """Check audit rule N1: every signing request that a node or coordinator accepted was later signed or closed."""
+    result = Result("N1", "requests acknowledged")
+    for chain in run.of_role("node", "coordinator"):
+        _ends(run, chain, result)
+    _acknowledged(run, result)
+    result.gaps += [
+        f"no database of {name}" for role in ("coordinator", "node") for name in run.missing(role)
+    ]
+    if not run.transcripts:
+        result.gaps.append("no transcript was given, so it is unknown what was reported to clients")
+    return result
+
+
+def _ends(run: Run, chain: RecordLog, result: Result) -> None:
+    owed: dict[bytes, tuple[int, int]] = {}
+    refused: dict[bytes, bool] = {}
+    waiting: set[bytes] = set()
+    for entry in chain.entries:
+        match entry.body:
+            case RequestRecord(request=request, at_ms=at_ms):
+                try:
+                    header = header_of(request.letter)
+                except BadMessage:
+                    continue  # reported under N6
+                until_ms = header.expires_at_ms
+                if chain.role == "node":
+                    until_ms = min(until_ms, at_ms + LONGEST_LIFE_MS)
+                owed[header.request_id] = (entry.height, until_ms)
+                result.checked += 1
+            case JudgedRecord(request_id=request_id, decision=decision):
+                refused[request_id] = decision == Decision.REFUSE
+            case CosigningRecord(request_id=request_id):
+                waiting.add(request_id)
+            case SignedRecord(request_id=request_id) | FinalRecord(request_id=request_id):
+                owed.pop(request_id, None)
+            case ClosedRecord(request_id=request_id) | PaymentBooked(request_id=request_id):
+                owed.pop(request_id, None)
+            case _:
+                pass
+    # Ignore messages from boots after this disk was lost, which this log cannot know about.
+    lives = ((chain.identity, boot_id) for boot_id in chain.boots)
+    now_ms = max([chain.last_ms, *(run.letters.last_said_ms.get(life, 0) for life in lives)])
+    for request_id, (height, until_ms) in owed.items():
+        if refused.get(request_id):
+            continue
+        if request_id in waiting:
+            result.notes.append(
+                f"{chain.name}: request {request_id.hex()} is waiting for an external cosigner"
+            )
+        elif until_ms + GRACE_MS >= now_ms:
+            result.notes.append(
+                f"{chain.name}: request {request_id.hex()} is open and not yet overdue ({chain.file})"
+            )
+        else:
+            text = "an acknowledged request expired but was never completed or closed"
+            result.findings.append(Finding(chain.name, chain.file, text, height, request_id))
+
+
+@dataclass(frozen=True, slots=True)
+class _Written:
+    """The requests and transactions stored in a set of record logs."""
+
+    requests: frozenset[bytes]
+    finals: frozenset[tuple[bytes, bytes]]
+
+    @classmethod
+    def of(cls, chains: Iterable[RecordLog]) -> _Written:
+        requests: set[bytes] = set()
+        finals: set[tuple[bytes, bytes]] = set()
+        for chain in chains:
+            requests |= {_request_id(record) for _, record in chain.of(RequestRecord)}
+            requests |= {digest(record.charter) for _, record in chain.of(CharterRecord)}
+            requests |= {digest(record.charter) for _, record in chain.of(WalletHeld)}
+            finals |= {(record.request_id, record.transaction) for _, record in chain.of(FinalRecord)}
+        return cls(frozenset(requests), frozenset(finals))
+
+    def lacks(self, message: Message) -> str:
+        """Return a violation text if `message` reports a request or transaction missing from these logs, else ""."""
+        body, request_id = message.body, message.header.request_id
+        is_told = (
+            isinstance(body, Status) and body.state != StatusState.REJECTED and not _relays_wallet_lists(body)
+        )
+        if isinstance(body, Status) and is_told and request_id not in self.requests:
+            return f"reported a request as {body.state}, but the request is not in its record log"
+        if isinstance(body, Final) and (request_id, body.transaction) not in self.finals:
+            return "announced a final transaction that is not in its record log"
+        return ""
+
+
+def _relays_wallet_lists(status: Status) -> bool:
+    """Return True if this status message only forwards a node's list of wallets to a client."""
+    return status.state == StatusState.RUNNING and any(node.heard is not None for node in status.nodes)
+
+
+def _acknowledged(run: Run, result: Result) -> None:
+    """Check that every request and transaction that a coordinator announced is in its record log."""
+    all_logs = _Written.of(run.of_role("node", "coordinator"))
+    for identity, name in {chain.identity: chain.name for chain in run.of_role("coordinator")}.items():
+        own, lost = _Written.of(run.chains_of(identity)), lost_boots(run, identity)
+        reported: set[bytes] = set()
+        unseen: set[bytes] = set()
+        for spoken in (*run.letters.of(Kind.STATUS), *run.letters.of(Kind.FINAL)):
+            header = spoken.letter.header
+            if header.sender != identity or header.request_id in {NO_ID, *reported}:
+                continue
+            text = own.lacks(spoken.letter)
+            if text and header.boot_id in lost and _may_be_true(run, spoken.letter):
+                unseen |= {header.request_id} if all_logs.lacks(spoken.letter) else set()
+            elif text:
+                reported.add(header.request_id)
+                result.findings.append(Finding(name, spoken.where, text, request_id=header.request_id))
+        if unseen:
+            text = "acknowledged or completed before its database was lost, and are in no other database"
+            result.gaps.append(f"{name}: {len(unseen):_} requests were {text}")
+
+
+def _may_be_true(run: Run, message: Message) -> bool:
+    """Return False if the message announces a final transaction that does not verify, and True otherwise."""
+    body, subject = message.body, run.subject(message.header.request_id)
+    if not isinstance(body, Final) or isinstance(subject, str):
+        return True
+    try:
+        return subject.finalise(Signed(body.signatures, body.signers)) == body.transaction
+    except BadRequest:
+        return False
+
+
+def _request_id(record: RequestRecord) -> bytes:
+    try:
+        return header_of(record.request.letter).request_id
+    except BadMessage:
+        return NO_ID

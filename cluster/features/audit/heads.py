@@ -1,0 +1,110 @@
+"""Audit rule N5: every record log is intact and contains every log head (latest hash) that its machine
+published.
+
+A log that was altered and rehashed still has valid hash links. It is exposed by comparing it with what the
+machine produced earlier: the log heads in its verdicts, its `Hello` messages and the head file beside the
+database, and the boot ids in its messages.
+"""
+
+from __future__ import annotations
+
+from itertools import combinations
+
+from cluster.features.audit.rebuilt import lost_boots, report_rebuilds
+from cluster.features.audit.record_logs import RecordLog
+from cluster.features.audit.report import Finding, Result
+from cluster.features.audit.run import Run
+from cluster.protocol.records.heads import QuarantineRecord
+from cluster.protocol.records.log import Head, record_hash
+
+
+def every_head(run: Run) -> Result:
+    """Check audit rule N5: no record log was altered, and each contains every log hash that its machine announced."""
+    result = Result("N5", "records and published log heads")
+    for chain in run.chains:
+        result.checked += len(chain.source.rows)
+        _check_log(chain, result)
+    _check_copies(run, result)
+    _check_stated_heads(run, result)
+    _check_boots(run, result)
+    report_rebuilds(run, result)
+    result.gaps += [
+        f"no database of {name}" for role in ("node", "coordinator") for name in run.missing(role)
+    ]
+    if not run.transcripts:
+        result.gaps.append("no transcript was given, so few published log heads can be checked")
+    return result
+
+
+def _check_log(chain: RecordLog, result: Result) -> None:
+    """Check one record log for tampering: its schema, its hash chain, and the latest hash saved in a separate file."""
+    if chain.source.altered:
+        result.findings.append(Finding(chain.name, chain.file, chain.source.altered))
+    head = Head()
+    for row in chain.source.rows:
+        expected = record_hash(head.hash, head.height, row.record)
+        if (row.height, row.prev, row.hash) != (head.height, head.hash, expected):
+            text = "the record log's hash chain is broken"
+            result.findings.append(Finding(chain.name, chain.file, text, row.height))
+            break
+        head = Head(head.height + 1, expected)
+    for height, why in chain.senseless:
+        result.findings.append(Finding(chain.name, chain.file, f"a record is malformed ({why})", height))
+    for _, record in chain.of(QuarantineRecord):
+        result.notes.append(
+            f"{chain.name}: quarantined at {record.height:_} records (highest seen: {record.seen_height:_}); "
+            f"signing stopped until its owner released it ({chain.file})"
+        )
+    noted = chain.source.noted
+    if chain.heads.get(noted.hash) != noted.height:
+        text = f"its record log lacks the log head saved at {noted.height:_} records: rolled back or replaced"
+        result.findings.append(Finding(chain.name, chain.file, text))
+
+
+def _check_copies(run: Run, result: Result) -> None:
+    """Report a machine whose databases hold conflicting histories. Older copies and rebuilt coordinators are fine."""
+    for one, other in combinations(run.chains, 2):
+        if one.identity != other.identity:
+            continue
+        if one.begins(other) or other.begins(one):
+            older = one if len(one.entries) < len(other.entries) else other
+            result.notes.append(f"{older.file} is an older copy of {older.name}'s record log")
+        elif one.succeeds(other) or other.succeeds(one):
+            result.notes.append(
+                f"{one.file} and {other.file} are {one.name}'s databases from before and after a rebuild"
+            )
+        else:
+            pairs = zip(one.source.rows, other.source.rows, strict=False)
+            height = next((a.height for a, b in pairs if a.hash != b.hash), 0)
+            text = f"its record log forked: {one.file} has different records from this height on"
+            result.findings.append(Finding(other.name, other.file, text, height))
+
+
+def _check_stated_heads(run: Run, result: Result) -> None:
+    reported: set[bytes] = set()
+    lost = {chain.identity: lost_boots(run, chain.identity) for chain in run.chains}
+    for stated in run.letters.heads:
+        chains = [chain for chain in run.chains if chain.identity == stated.sender]
+        if not chains or stated.letter.header.boot_id in lost[stated.sender]:
+            continue
+        result.checked += 1
+        if any(chain.heads.get(stated.hash) == stated.height for chain in chains):
+            continue
+        if stated.sender not in reported:  # report once: all later heads are off the log too
+            reported.add(stated.sender)
+            text = "published a log head that is not in its record log"
+            request_id = stated.letter.header.request_id.strip(b"\0") and stated.letter.header.request_id
+            result.findings.append(
+                Finding(chains[0].name, stated.where, text, stated.height, request_id or b"")
+            )
+
+
+def _check_boots(run: Run, result: Result) -> None:
+    """Check that a machine logged a start-up record for every boot id (random id of a process) in its messages."""
+    explained: dict[bytes, set[bytes]] = {}
+    for chain in run.of_role("node", "coordinator"):
+        explained.setdefault(chain.identity, set()).update(chain.boots, lost_boots(run, chain.identity))
+    for (sender, boot_id), where in run.letters.boot_messages.items():
+        if sender in explained and boot_id not in explained[sender]:
+            text = "sent messages during a run whose start is not in its record log"
+            result.findings.append(Finding(run.roster.name_of(sender), where, text))

@@ -1,0 +1,183 @@
+"""The part of audit rule N6 that concerns changes of members.
+
+Each node's log is replayed, so that a record is judged by the epoch and the suspensions at its place in that log.
+A node that had not yet learnt of a removal breaks no rule by signing for the removed party.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from cluster.features.audit.dealing import Steps, check_dealing
+from cluster.features.audit.record_logs import Entry, RecordLog
+from cluster.features.audit.report import Finding, Result
+from cluster.features.audit.run import Run
+from cluster.features.audit.sharings import fits
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.epoch import Epoch
+from cluster.protocol.members.history import id_of
+from cluster.protocol.members.inherited import inherited_changes
+from cluster.protocol.members.statements import link_id
+from cluster.protocol.messages.codec import BadMessage, encode, header_of
+from cluster.protocol.messages.members import Link
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.heads import QuarantineRecord
+from cluster.protocol.records.journal import SignedRecord, WalletRecord
+from cluster.protocol.records.members import (
+    LinkRecord,
+    LinkSigned,
+    NodeJoined,
+    ProposalAnswered,
+    ProposalSeen,
+    Resumed,
+    StatementRecord,
+    Suspended,
+)
+
+
+@dataclass(slots=True)
+class _Known:
+    """What one node knew and had decided at a place in its log."""
+
+    board: Board
+    suspended: set[bytes] = field(default_factory=set)
+    approved: set[bytes] = field(default_factory=set)
+    inherited: frozenset[bytes] = frozenset()
+
+
+def check_members(run: Run, result: Result) -> None:
+    """Add to `result` what the logs show about links and dealing, and about signatures for parties that had left."""
+    for chain in run.chains:
+        for entry, record in chain.of(LinkRecord):
+            result.checked += 1
+            if fault := run.false_links.get(record.link):
+                text = f"stored an invalid change of members: {fault}"
+                result.findings.append(Finding(chain.name, chain.file, text, entry.height))
+    for chain in run.of_role("node"):
+        known = _Known(Board(run.history.first, chain.identity))
+        steps = Steps()
+        for entry in chain.entries:
+            if fault := steps.fault(entry, known.board) or _fault(run, entry, known):
+                request_id = entry.body.request_id if isinstance(entry.body, SignedRecord) else b""
+                result.findings.append(Finding(chain.name, chain.file, fault, entry.height, request_id))
+            _apply(run, entry, known)
+        _check_own_signatures(run, chain, known, result)
+    _check_forks(run, result)
+    check_dealing(run, result)
+
+
+def _apply(run: Run, entry: Entry, known: _Known) -> None:
+    match entry.body:
+        case LinkRecord(link=link) if link not in run.false_links:
+            if fits(known.board.history, link):
+                known.board.apply(entry.body)
+        case StatementRecord(statement=statement) if run.statement(statement) is not None:
+            known.board.apply(entry.body)
+        case WalletRecord() if wallet := run.wallets.get(entry.wallet_id):
+            known.board.apply(WalletRecord(0, encode(wallet.charter), b""))
+        case Suspended(member=member):
+            known.suspended.add(member)
+        case NodeJoined():
+            known.inherited = inherited_changes(known.board.history, known.board.me, known.approved)
+        case Resumed(member=member):
+            known.suspended.discard(member)
+        case ProposalAnswered(proposal_id=proposal_id, yes=True):
+            known.approved.add(proposal_id)
+        case ProposalAnswered(proposal_id=proposal_id) | ProposalSeen(proposal_id=proposal_id):
+            known.approved.discard(proposal_id)
+        case _:
+            pass
+
+
+def _fault(run: Run, entry: Entry, known: _Known) -> str:
+    if isinstance(entry.body, SignedRecord):
+        return _signature_fault(run, entry.body, entry.wallet_id, known)
+    return _link_fault(entry.body, known) if isinstance(entry.body, LinkSigned) else ""
+
+
+def _signature_fault(run: Run, record: SignedRecord, wallet_id: bytes, known: _Known) -> str:
+    subject, roster = run.subject(record.request_id), known.board.roster
+    if isinstance(subject, str):
+        return ""  # reported with the request
+    name = run.roster.name_of(subject.client)
+    if not roster.counts_in(subject.client, wallet_id):
+        return f"signed for {name}, which was not a member of this wallet in its epoch {roster.epoch}"
+    if subject.client in known.suspended:
+        return f"signed for {name}, which its owner had suspended"
+    partners = sorted(map(run.roster.name_of, known.suspended & _signers(run, record)))
+    return f"signed together with {partners[0]}, which its owner had suspended" if partners else ""
+
+
+def _signers(run: Run, record: SignedRecord) -> set[bytes]:
+    """Return the nodes in the signing order that a record cites, or none if that order is missing or invalid."""
+    order = run.letters.orders.get(record.order_digest)
+    try:
+        return set() if order is None else {header_of(e.verdict.letter).sender for e in order[0].entries}
+    except BadMessage:
+        return set()
+
+
+def _link_fault(signed: LinkSigned, known: _Known) -> str:
+    if signed.proposal_id not in known.approved:
+        return "signed a change of members that its owner had not approved"
+    history = known.board.history
+    parent = history.epochs.get(signed.parent)
+    is_late = known.board.linked(signed.proposal_id) == _id_of_signed(signed)
+    if parent is not None and not parent.follows(history.final) and not is_late:
+        return f"signed a change of members that forks behind epoch {history.final.number}, which it knew to be final"
+    return ""
+
+
+def _check_own_signatures(run: Run, chain: RecordLog, known: _Known, result: Result) -> None:
+    """Report each link with this node's signature for which its log shows no decision to sign."""
+    has_lost = any(isinstance(entry.body, RecoveredRecord | QuarantineRecord) for entry in chain.entries)
+    # A node that lost a disk has several logs, and its decision may be in any of them.
+    decisions = (signed for log in run.chains_of(chain.identity) for _, signed in log.of(LinkSigned))
+    decided = set(map(_id_of_signed, decisions))
+    for key, link in run.history.links.items():
+        is_inherited = run.history.epochs[key].proposal_id in known.inherited
+        if key in decided or is_inherited or chain.identity not in _nodes(link):
+            continue
+        text = f"signed the link to epoch {link.number}, but its log has no record of its owner's approval"
+        stored = known.board.history.links.get(key)
+        if stored is not None and chain.identity in _nodes(stored) and not has_lost:
+            result.findings.append(Finding(chain.name, chain.file, text))
+        else:
+            result.gaps.append(f"{chain.name}: {text}; that record may be lost, or newer than {chain.file}")
+
+
+def _check_forks(run: Run, result: Result) -> None:
+    """Note the links that lost to a rival. One that outranks a final epoch cannot come from honest nodes."""
+    history = run.history
+    line = {epoch.id for epoch in history.current.line()}
+    for key, link in history.links.items():
+        epoch = history.epochs[key]
+        if key in line:
+            continue
+        names = sorted(map(run.roster.name_of, _nodes(link)))
+        if epoch.follows(history.final) or epoch.rank < history.final.rank:
+            result.notes.append(
+                f"a link to epoch {epoch.number}, signed by {', '.join(names)}, lost to a rival; its removals stand"
+            )
+            continue
+        text = (
+            f"signed a link to epoch {epoch.number} that forks behind the final epoch {history.final.number}"
+        )
+        result.findings += [Finding(name, _file_with(run, epoch), text) for name in names]
+
+
+def _id_of_signed(signed: LinkSigned) -> bytes:
+    return link_id(signed.parent, signed.number, signed.proposal_id)
+
+
+def _nodes(link: Link) -> set[bytes]:
+    return {signed.node for signed in link.signatures}
+
+
+def _file_with(run: Run, epoch: Epoch) -> str:
+    return next(
+        chain.file
+        for chain in run.chains
+        for _, record in chain.of(LinkRecord)
+        if id_of(record.link) == epoch.id
+    )

@@ -1,0 +1,1 @@
+"""Lightning channels that the nodes of a wallet hold together."""

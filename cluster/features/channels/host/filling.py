@@ -1,0 +1,139 @@
+"""Adds to each entry the steps that follow from the state: preimages, facts, payments, accepts, and last the signs."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import suppress
+from hashlib import sha256
+
+from msgspec.structs import replace
+
+from cluster.features.channels.host import signing
+from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.htlcs import Outgoing, PayerSide
+from cluster.features.channels.host.next_entry import NextEntry
+from cluster.features.channels.host.receiving import Failure, Receiver
+from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.host.upgrading import check_upgradable
+from lightning.log import queries
+from lightning.log.state import PAYMENT_RULES, Add, Channel, Fail, Stage, State
+from lightning.log.steps import Seen, Sign, Take, Upgrade
+from lightning.log.validator import known_channel
+from lightning.terms import Htlc
+from lightning.values import Refusal
+
+
+def fill(wallet: WalletParts, receiver: Receiver, payer: PayerSide, entry: NextEntry) -> None:
+    """Complete an entry that has the steps for which jobs wait."""
+    if wallet.wants_upgrade and entry.state.rules < PAYMENT_RULES:
+        with suppress(Refusal):
+            check_upgradable(wallet)
+            entry.add(Upgrade(PAYMENT_RULES))
+    signable, outgoing = _signable(wallet, entry), list[Outgoing]()
+    if entry.state.rules >= PAYMENT_RULES:
+        facts = htlc_facts(wallet, entry.state)
+        if entry.steps or facts or wallet.preimages.is_overdue:
+            entry.add_each(wallet.preimages.steps(entry.state))
+        entry.add_each(facts)
+        receiver.decide(entry)
+        usable = [known_channel(entry.state, hosted.id) for hosted in signable if hosted.takes_htlcs]
+        outgoing += payer.fill(entry, usable)
+    for hosted in signable:
+        adds = [htlc for htlc in outgoing if htlc.channel == hosted.id]
+        for htlc, refusal in _sign(hosted, entry, receiver.failures(hosted.id), adds):
+            payer.dropped(htlc, refusal)
+
+
+def htlc_facts(wallet: WalletParts, state: State) -> list[Seen]:
+    """Return the steps for what w members say has become of our open HTLCs in closed channels."""
+    closed = {
+        each.id: queries.open_parts(state, each.id) for each in state.channels if each.stage is Stage.CLOSED
+    }
+    facts = wallet.members.agreed_facts() if any(closed.values()) else ()
+    return [
+        Seen(fact, wallet.members.verdicts(fact))
+        for fact in facts
+        if fact.htlc in closed.get(fact.channel, ())
+    ]
+
+
+def _signable(wallet: WalletParts, entry: NextEntry) -> list[Hosted]:
+    # With its `take`, the point of the peer's commitment 1 is in the log before the peer stops repeating it.
+    taking = {step.offered.channel for step in entry.steps if isinstance(step, Take)}
+    return [
+        hosted
+        for channel in entry.state.channels
+        if queries.may_sign(channel) and (hosted := wallet.channels.get(channel.id)) is not None
+        if (channel.their_next_point or hosted.note.second_point)
+        and (channel.id in taking or hosted.is_talking)
+        and not _waits(hosted, entry.state, is_taking=channel.id in taking)
+    ]
+
+
+def _waits(hosted: Hosted, state: State, *, is_taking: bool) -> bool:
+    talk, now_ms = hosted.talk, hosted.wallet.context.now_ms
+    if talk is None or state.rules < PAYMENT_RULES:
+        return False
+    if is_taking:
+        talk.pacing.note_taken(talk.inbox, now_ms)
+    return talk.pacing.waits(queries.open_parts(state, hosted.id), now_ms)
+
+
+def _sign(
+    hosted: Hosted, entry: NextEntry, failures: Mapping[int, Failure], outgoing: Sequence[Outgoing]
+) -> list[tuple[Outgoing, Refusal]]:
+    """Add a channel's `sign` if it would bring the peer anything new. Return the HTLCs that it leaves out."""
+    channel = known_channel(entry.state, hosted.id)
+    point = None if channel.their_next_point else hosted.note.second_point
+    if entry.state.rules < PAYMENT_RULES:
+        bare = Sign(hosted.id, queries.fails_due(channel), point)
+    else:
+        fails = (Fail(htlc_id, failure.code) for htlc_id, failure in failures.items())
+        bare = Sign(hosted.id, (*queries.settles_due(entry.state, channel), *fails), point)
+    kept, dropped = _add_sign(hosted, entry, bare, outgoing)
+    if (signed := known_channel(entry.state, hosted.id)).theirs != channel.theirs:
+        onions = {htlc_id: htlc.onion for htlc_id, htlc in enumerate(kept, channel.our_next_htlc_id)}
+        reasons = {htlc_id: failure.reason for htlc_id, failure in failures.items() if not failure.code}
+        hosted.wallet.onions.keep_signed(hosted.id, onions, reasons)
+        signing.ask_nonces_ahead(hosted, signed)
+        if (talk := hosted.talk) is not None:
+            added = range(channel.our_next_htlc_id, signed.our_next_htlc_id)
+            talk.pacing.note_added(added, hosted.wallet.context.now_ms)
+    return dropped
+
+
+def _add_sign(
+    hosted: Hosted, entry: NextEntry, bare: Sign, outgoing: Sequence[Outgoing]
+) -> tuple[Sequence[Outgoing], list[tuple[Outgoing, Refusal]]]:
+    """Add a `sign` with as many HTLCs as the rules allow. Return those, and the others with the reason."""
+    channel = known_channel(entry.state, hosted.id)
+    with suppress(Refusal):
+        if outgoing:
+            entry.add(_with_adds(channel, bare, outgoing))
+            return outgoing, []
+    kept, dropped = list[Outgoing](), []
+    for htlc in outgoing:
+        try:
+            entry.state_after(_with_adds(channel, bare, [*kept, htlc]))
+            kept.append(htlc)
+        except Refusal as refusal:
+            dropped.append((htlc, refusal))
+    try:
+        if kept or bare.updates or channel.taken:
+            entry.add(_with_adds(channel, bare, kept))
+    except Refusal as refusal:
+        # Our own updates follow from the state, so the peer's have made its commitment invalid.
+        if refusal.tag != Trouble.ENTRY_FULL and (talk := hosted.talk) is not None:
+            talk.refuse(refusal)
+    return kept, dropped
+
+
+def _with_adds(channel: Channel, bare: Sign, outgoing: Sequence[Outgoing]) -> Sign:
+    adds = (
+        Add(
+            Htlc(True, htlc_id, each.msat, each.payment_hash, each.expiry, sha256(each.onion).digest()),
+            each.payment,
+        )
+        for htlc_id, each in enumerate(outgoing, channel.our_next_htlc_id)
+    )
+    return replace(bare, updates=(*bare.updates, *adds))

@@ -1,0 +1,80 @@
+"""Keeps the terms on which peers forward into our channels. Those are not announced, so each invoice names them."""
+
+from __future__ import annotations
+
+from cluster.features.channels.host.allowances import Allowances
+from cluster.features.channels.host.hosted import WalletParts
+from lightning.invoices import Hint
+from lightning.log import queries
+from lightning.log.state import Channel
+from lightning.values import Value
+from lightning.wire import messages as wire
+
+MAX_HINTS = 6
+"""More would make an invoice too long for a QR code that is easy to scan."""
+
+MAX_STORED, STORE_EVERY_MS = 8, 600_000
+"""A channel's allowance of records, since its peer can sign new terms hundreds of times a second."""
+
+
+class _Heard(Value, frozen=True):
+    hint: Hint
+    timestamp: int
+
+
+class Hints:
+    """The peer's newest `channel_update` for each channel, by the channel's id."""
+
+    def __init__(self, wallet: WalletParts) -> None:
+        self._wallet, self._shelf = wallet, wallet.shelves.add("hints", _Heard)
+        self._stores = Allowances(MAX_STORED, STORE_EVERY_MS)
+        self._unstored: dict[bytes, _Heard] = {}
+
+    def take_update(self, peer: bytes, update: wire.ChannelUpdate) -> None:
+        """Keep an update that the peer has signed, if it is about a channel with it."""
+        fitting = [
+            each.id for each in self._wallet.records.state.channels if self._fits(each, peer, update.scid)
+        ]
+        heard = self._shelf.open | self._unstored
+        # Members do not report a transaction's place in its block, so two channels may fit.
+        same = [key for key in fitting if key in heard and heard[key].hint.scid == update.scid]
+        channel_id = next(iter(same or [key for key in fitting if key not in heard] or fitting), None)
+        if channel_id is None:
+            return
+        hint, before = (
+            Hint(peer, update.scid, update.base_msat, update.ppm, update.delta),
+            heard.get(channel_id),
+        )
+        if before is None or (hint != before.hint and update.timestamp >= before.timestamp):
+            self._unstored[channel_id] = _Heard(hint, update.timestamp)
+            self._store()
+
+    def paths(self) -> tuple[tuple[Hint, ...], ...]:
+        """Return the hints for an invoice: the channels with a connection first, and then those that can take most."""
+        wallet, heard = self._wallet, self._shelf.open | self._unstored
+
+        def rank(channel: Channel) -> tuple[bool, int]:
+            return wallet.peers.connection(channel.proposal.peer) is None, -queries.receivable_msat(channel)
+
+        known = [
+            each for each in wallet.records.state.channels if each.id in heard and queries.is_usable(each)
+        ]
+        return tuple((heard[channel.id].hint,) for channel in sorted(known, key=rank)[:MAX_HINTS])
+
+    def tidy(self) -> None:
+        """Store the hints that had to wait, and drop those of channels that have left the log."""
+        self._store()
+        if closed := [key for key in self._shelf.open if self._wallet.records.state.channel(key) is None]:
+            self._shelf.drop(*closed)
+
+    def _store(self) -> None:
+        now_ms = self._wallet.context.now_ms
+        for channel_id in [key for key in self._unstored if self._stores.has_left(key, now_ms)]:
+            self._stores.use(channel_id, 1, now_ms)
+            self._shelf.put(self._unstored.pop(channel_id), channel_id, is_open=True)
+
+    def _fits(self, channel: Channel, peer: bytes, scid: int) -> bool:
+        note = self._wallet.records.notes.get(channel.id)
+        if channel.proposal.peer != peer or channel.terms is None or note is None or note.view is None:
+            return False
+        return (scid >> 40, scid & 0xFFFF) == (note.view.funding_height, channel.terms.vout)

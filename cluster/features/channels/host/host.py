@@ -1,0 +1,274 @@
+"""The host of a coordinator: all its channel wallets, behind one Lightning node id."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from functools import partial
+from typing import TypeVar
+
+from cluster.features.channels.host.context import Context
+from cluster.features.channels.host.negotiation import decline
+from cluster.features.channels.host.peers import Connection, Peers, partners_in
+from cluster.features.channels.host.ports import Books, PeerAction, PeerEvent
+from cluster.features.channels.host.troubles import Trouble, unexpected
+from cluster.features.channels.host.wallet import HostedWallet
+from cluster.features.channels.protocol.group import group_of, successor_of
+from cluster.features.channels.protocol.kept import keep_shares
+from cluster.features.channels.protocol.payments import PaymentRequest
+from cluster.features.channels.protocol.reports import Replies
+from cluster.features.channels.protocol.requests import Request
+from cluster.protocol.machine.step import Notice
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.board import Board
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.kinds import NO_ID, Kind
+from cluster.protocol.records.channels import ChannelHostRecord, ChannelItemRecord
+from cluster.protocol.wallets.channel_wallet import channel_spec
+from cluster.protocol.wallets.frost import FrostKey
+from cluster.protocol.wallets.wallet import Wallet
+from lightning.gossip.graph import Graph
+from lightning.group import certifying_quorum
+from lightning.node_key import NodeKey
+from lightning.values import Refusal, decode, encode
+
+BUSY_POLL_MS, IDLE_POLL_MS = 250, 1_000
+"""How often timers are checked. A message is acted on at once, unless its round needs more replies."""
+
+OFFER_EVERY_MS = 1_000
+"""Members judge at most one peer's offer in this time, since anybody can connect and make one."""
+
+_T = TypeVar("_T")
+
+
+class Host:
+    """A pure machine inside the coordinator's turns. For its process it is a `ports.PeerSide`."""
+
+    def __init__(self, context: Context) -> None:
+        self._context = context
+        self._peers = Peers()
+        self.wallets: dict[bytes, HostedWallet] = {}
+        self._wanted: dict[bytes, str] = {}
+        self._partners: set[bytes] = set()
+        self._due_ms = self._offer_at_ms = 0
+        self._reported: set[str] = set()
+
+    # For the coordinator.
+
+    def add_wallet(self, wallet: Wallet) -> None:
+        """Serve a channel wallet."""
+        spec = channel_spec(wallet.charter)
+        if spec is not None and isinstance(wallet.key, FrostKey) and wallet.wallet_id not in self.wallets:
+            group = group_of(wallet, self._context.roster)
+            try:
+                certifying_quorum(group.t, group.n, group.f)
+            except ValueError:
+                return  # honest nodes make no such wallet, but one hostile node can make and offer it alone
+            leads = self._context.identity.startswith(spec.host_prefix)
+            key, successor = wallet.key.threshold_key, successor_of(wallet, self._context.roster)
+            self.wallets[wallet.wallet_id] = HostedWallet(
+                group, key, self._context, self._peers, leads, successor
+            )
+            self.wallets[wallet.wallet_id].succession.other_key = partial(self._key_beside, wallet.wallet_id)
+
+    def apply(self, record: ChannelHostRecord | ChannelItemRecord, wallet_id: bytes) -> None:
+        """Take a new or replayed record."""
+        if (wallet := self.wallets.get(wallet_id)) is None:
+            return
+        if isinstance(record, ChannelHostRecord):
+            wallet.parts.records.apply(record.payload)
+        elif (shelf := wallet.parts.shelves.get(record.shelf)) is not None:
+            shelf.apply(record)
+            wallet.succession.follow()
+
+    def needs(self, record: ChannelHostRecord | ChannelItemRecord, wallet_id: bytes) -> bool:
+        """Return True if a start must replay the record."""
+        if (wallet := self.wallets.get(wallet_id)) is None:
+            return True
+        if isinstance(record, ChannelHostRecord):
+            return wallet.parts.records.needs(record.payload)
+        return record.shelf not in wallet.parts.shelves or wallet.parts.shelves[record.shelf].needs(record)
+
+    def forget_archived(self) -> None:
+        """Take note of a snapshot, after which ended payments and invoices are found on disk."""
+        for wallet in self.wallets.values():
+            for shelf in wallet.parts.shelves.values():
+                shelf.forget_archived()
+
+    def carry(self, message: Message, turn: Turn) -> None:
+        """Take a client's request or a member's replies. Raise BadMessage if the payload is malformed."""
+        header, wallet = message.header, self.wallets.get(message.header.wallet_id)
+        if wallet is None:
+            return
+        self._context.enter(turn)
+        if header.kind is Kind.CHANNEL_ADDRESSES:
+            wallet.addresses.take(message, wallet.parts.group)
+            return
+        due_ms, self._due_ms = self._due_ms, 0
+        if header.kind is Kind.CHANNEL_REQUEST:
+            request = _read(message, Request)
+            with self._contained():
+                if (status := wallet.answer(request, message)) is not None:
+                    with suppress(ValueError):  # too large; the client reports that the host is silent
+                        turn.reply(message, Kind.CHANNEL_STATUS, ChannelPayload(encode(status)))
+        elif header.kind is Kind.CHANNEL_PAYMENTS:
+            asks = _read(message, PaymentRequest).asks
+            with self._contained():
+                wallet.answer_payments(asks, message)
+        elif header.sender in (members := wallet.parts.group.members):
+            replies = _read(message, Replies)
+            with self._contained():
+                is_awaited = wallet.handover.take_replies(header.sender, header.session_id, replies.replies)
+                member = members.index(header.sender)
+                if not wallet.take_replies(member, header.session_id, replies) and not is_awaited:
+                    self._due_ms = due_ms
+        elif wallet.parts.records.state.retiring is not None:
+            wallet.handover.take_replies(header.sender, header.session_id, _read(message, Replies).replies)
+
+    def keep_shares(self, board: Board, turn: Turn) -> None:
+        """Keep each wallet's members in the share epoch that its log has reached."""
+        for wallet_id, wallet in self.wallets.items():
+            keep_shares(board, wallet_id, wallet.parts.records.state, turn)
+
+    def tick(self, turn: Turn) -> int:
+        """Do all that is due, and return the time of the next turn."""
+        now_ms = turn.now.monotonic_ms
+        if now_ms >= self._due_ms:
+            self._context.enter(turn)
+            for connection in self._peers.connections():
+                with self._contained():
+                    self._take_offers(connection)
+            with self._contained():
+                self._pass_on_unfiled()
+            dues = []
+            for wallet in self.wallets.values():
+                with self._contained():
+                    if (due := wallet.run()) is not None:
+                        dues.append(due)
+            with self._contained():
+                self._keep_connections()
+            dues += self._context.take_alarms()
+            is_busy = any(wallet.is_busy for wallet in self.wallets.values())
+            self._due_ms = max(now_ms + 1, min([now_ms + (BUSY_POLL_MS if is_busy else IDLE_POLL_MS), *dues]))
+        return self._due_ms
+
+    # For the process.
+
+    @property
+    def node_key(self) -> NodeKey | None:
+        """The key to attach, which may be an earlier host's. It is None while this coordinator hosts no wallet."""
+        return self._key_beside(NO_ID)
+
+    def give_key(self, own: NodeKey) -> None:
+        """Give the coordinator the node key that derives from its seed. It also seals any other."""
+        self._context.own_key, self._due_ms = own, 0
+
+    def detach(self) -> None:
+        """Take note that all connections to peers are closed."""
+        self._context.books, self._context.listens = None, ""
+        for connection in self._peers.connections():
+            connection.is_open = False
+
+    def attach(self, key: NodeKey, listens: str, books: Books, graph: Graph) -> None:
+        """Give the host its node key, the address at which it listens (or ""), its books, and the public channels."""
+        self._context.node_id, self._context.listens, self._context.books = key.node_id, listens, books
+        self._context.key, self._context.graph = key, graph
+        self._due_ms = 0
+
+    def partners(self) -> set[bytes]:
+        """Return the peers with which we have a channel that is funded, or that we fund."""
+        return self._partners
+
+    def handle(self, event: PeerEvent, turn: Turn) -> None:
+        """Take note of an event. The end of the turn acts on it."""
+        self._peers.handle(event, turn.now.monotonic_ms)
+        self._due_ms = 0
+
+    def wanted(self) -> dict[bytes, str]:
+        """Return the address of each peer to which the process should connect."""
+        return self._wanted
+
+    def take_actions(self) -> list[PeerAction]:
+        """Return the queued actions, in order. Call it only when the records of all steps so far are committed."""
+        actions = list(self._peers.actions)
+        self._peers.actions.clear()
+        return actions
+
+    # Internals.
+
+    def _key_beside(self, wallet_id: bytes) -> NodeKey | None:
+        """Return the one node key of the wallets that this coordinator hosts besides this one, or None."""
+        led = [each for key, each in self.wallets.items() if key != wallet_id and each.parts.log.leads]
+        adopted = (each.succession.adopted_key() for each in led)
+        return next(filter(None, adopted), self._context.own_key) if led else None
+
+    @contextmanager
+    def _contained(self) -> Iterator[None]:
+        """Report an unexpected error once and go on, since the coordinator also serves the other wallets."""
+        try:
+            yield
+        except Exception as fault:
+            if (reason := unexpected(fault).reason) not in self._reported:
+                self._reported.add(reason)
+                self._context.turn.notify(Notice(NO_ID, "", reason, Trouble.FAULT.value))
+
+    def _pass_on_unfiled(self) -> None:
+        """Show every wallet the peers' preimages, forwarding terms and `channel_reestablish`."""
+        peers = self._peers
+        preimages, updates, peers.preimages, peers.channel_updates = (
+            peers.preimages,
+            peers.channel_updates,
+            [],
+            [],
+        )
+        greetings, peers.greetings = peers.greetings, []
+        for wallet in self.wallets.values():
+            for peer, greeting in greetings:
+                wallet.take_greeting(peer, greeting)
+            for preimage in preimages if wallet.parts.log.leads else ():
+                wallet.parts.preimages.learn(preimage)
+            for peer, update in updates if wallet.parts.log.leads else ():
+                wallet.money.hints.take_update(peer, update)
+
+    def _take_offers(self, connection: Connection) -> None:
+        context = self._context
+        while connection.offers:
+            taker = next((wallet for wallet in self.wallets.values() if wallet.takes_offers), None)
+            is_starting = not context.is_settled and not all(
+                wallet.parts.log.is_working for wallet in self.wallets.values() if wallet.parts.log.leads
+            )
+            if is_starting if taker is None else context.now_ms < self._offer_at_ms:
+                return
+            offer = connection.offers.popleft()
+            talk = connection.talk(offer.channel_id)
+            if taker is None:
+                decline(talk, Refusal(Trouble.NO_OFFERS, "this node takes no channel now"))
+            elif talk.trouble is None and not talk.has_greeted:
+                self._offer_at_ms = context.now_ms + OFFER_EVERY_MS
+                taker.take_offer(talk, offer)
+
+    def _keep_connections(self) -> None:
+        """Stay connected only while w members answer, so that no peer waits for a revocation that cannot come."""
+        served: dict[bytes, str] = {}
+        stalled: dict[bytes, str] = {}
+        for wallet in self.wallets.values():
+            peers = served if wallet.parts.log.is_working else stalled
+            for peer, address in wallet.peers().items():
+                peers[peer] = address or peers.get(peer, "")
+            served |= {peer: address or served.get(peer, "") for peer, address in wallet.lost_peers.items()}
+        for connection in self._peers.connections() if self._context.is_settled else ():
+            if connection.peer in stalled and connection.peer not in served:
+                connection.hang_up()
+        needed = served.keys() | stalled.keys()
+        self._peers.prune(needed, self._context.now_ms)
+        self._partners = needed & partners_in(wallet.parts.records.state for wallet in self.wallets.values())
+        self._wanted = {peer: address for peer, address in served.items() if address}
+
+
+def _read(message: Message, kind: type[_T]) -> _T:
+    assert isinstance(message.body, ChannelPayload)
+    try:
+        return decode(message.body.payload, kind)
+    except ValueError:
+        raise BadMessage("letter-form", f"the message is no valid {kind.__name__} about channels") from None

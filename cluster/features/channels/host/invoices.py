@@ -1,0 +1,166 @@
+"""Signs and stores the wallet's invoices, and tells their clients when they are paid."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from cluster.features.channels.host.allowances import Allowances
+from cluster.features.channels.host.hints import Hints
+from cluster.features.channels.host.hosted import WalletParts
+from cluster.features.channels.host.news import blank_news, send_news
+from cluster.features.channels.host.troubles import Trouble, shown
+from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.payments import (
+    MAX_BATCH,
+    InvoiceNews,
+    NewInvoice,
+    OldInvoice,
+    PayTrouble,
+)
+from lightning import invoices
+from lightning.log import capacity, queries
+from lightning.log.state import Accepted
+from lightning.preimages import check_invoice_lock
+from lightning.values import Refusal, Value
+from taproot.invoices import NotProven
+
+MAX_UNPAID, UNPAID_EVERY_MS = 20_000, 1_000
+"""A client's allowance of invoices, since each stays on disk for ever. One that is paid does not count."""
+
+_UNKNOWN = Refused(
+    Trouble.UNKNOWN_INVOICE.value, "the host has no such invoice, so it cannot be paid; make a new one"
+)
+_NO_COINS = (
+    "the wallet's confirmed coins could not pay for claiming this payment on chain; send the channel wallet "
+    "another coin and let it confirm (it needs about 170_000sat at the default exit_rate)"
+)
+
+
+class Issued(Value, frozen=True):
+    """One of our invoices. `secret` is its payment secret, and `client` the identity that asked for it."""
+
+    asked: NewInvoice
+    client: bytes
+    secret: bytes
+    text: str
+    preimage: bytes | None = None
+    received_msat: int = 0
+    paid_at_ms: int = 0
+
+    def news(self) -> InvoiceNews:
+        """Return what a client is told."""
+        payment_hash = self.asked.lock.payment_hash
+        return InvoiceNews(payment_hash, self.text, self.preimage, self.received_msat, self.paid_at_ms)
+
+
+class Invoices:
+    """All invoices of a wallet. None is replayed at a start: each is found on disk by its hash."""
+
+    def __init__(self, wallet: WalletParts, hints: Hints) -> None:
+        self._wallet, self._hints = wallet, hints
+        self._shelf = wallet.shelves.add("invoices", Issued)
+        self._unpaid = Allowances(MAX_UNPAID, UNPAID_EVERY_MS)
+        self._untold: dict[bytes, list[InvoiceNews]] = {}
+
+    def find(self, payment_hash: bytes) -> Issued | None:
+        """Return the invoice with this hash, or None."""
+        return self._shelf.get(payment_hash)
+
+    def news(self, payment_hash: bytes) -> InvoiceNews:
+        """Return the news of the invoice with this hash."""
+        issued = self.find(payment_hash)
+        return InvoiceNews(payment_hash, refused=_UNKNOWN) if issued is None else issued.news()
+
+    def add(self, asked: Sequence[NewInvoice], client: bytes) -> list[InvoiceNews]:
+        """Sign and store invoices, and return the news of each. A repeat gets the same invoice."""
+        paths, news = self._hints.paths(), []
+        for new in asked:
+            try:
+                news.append(self._add(new, client, paths).news())
+            except Refusal as refusal:
+                news.append(InvoiceNews(new.lock.payment_hash, refused=shown(refusal)))
+        return news
+
+    def restore(self, old: Sequence[OldInvoice], client: bytes) -> list[InvoiceNews]:
+        """Store invoices that our node key has signed and that the records lack, and return the news of each."""
+        news = []
+        for each in old:
+            try:
+                news.append((self.find(each.lock.payment_hash) or self._restore(each, client)).news())
+            except Refusal as refusal:
+                news.append(InvoiceNews(each.lock.payment_hash, refused=shown(refusal)))
+        return news
+
+    def _restore(self, old: OldInvoice, client: bytes) -> Issued:
+        context, group, lock = self._wallet.context, self._wallet.group, old.lock
+        if not self._unpaid.has_left(client, context.now_ms):
+            raise Refusal(PayTrouble.BUSY, "this client has too many invoices that are unpaid; try again")
+        self._unpaid.use(client, 1, context.now_ms)
+        check_invoice_lock(group.key, lock)
+        try:
+            payable = invoices.read_payable(old.invoice, group.network)
+        except NotProven:
+            raise Refusal(Trouble.BAD_REQUEST, "the invoice cannot be read") from None
+        if (payable.payee, payable.payment_hash, payable.msat) != (
+            context.node_id,
+            lock.payment_hash,
+            lock.msat,
+        ):
+            raise Refusal(Trouble.BAD_REQUEST, "the invoice is of another node id, or not that of its lock")
+        asked = NewInvoice(lock, min(payable.invoice.expires_s, 2**62), 0)
+        issued = Issued(asked, client, payable.secret, old.invoice)
+        self._shelf.put(issued, lock.payment_hash, is_open=False)
+        return issued
+
+    def mark_paid(self, accepted: Accepted, preimage: bytes) -> None:
+        """Store that an invoice is paid. One that an earlier host signed is kept for the client that asks."""
+        unknown = Issued(NewInvoice(accepted.invoice, 0, 0), b"", b"", "")
+        issued = self.find(accepted.invoice.payment_hash) or unknown
+        if issued.preimage is None:
+            msat, now_ms = sum(part.msat for part in accepted.parts), self._wallet.context.turn.now.wall_ms
+            paid = replace(issued, preimage=preimage, received_msat=msat, paid_at_ms=now_ms)
+            self._shelf.put(paid, accepted.invoice.payment_hash, is_open=False)
+            if paid.client:
+                self._unpaid.use(paid.client, -1, self._wallet.context.now_ms)
+                self._untold.setdefault(paid.client, []).append(paid.news())
+
+    def tell_clients(self) -> None:
+        """Send the news of the invoices that were paid in this turn. A client that misses it asks."""
+        while self._untold:
+            client, paid = self._untold.popitem()
+            for start in range(0, len(paid), MAX_BATCH):
+                batch = tuple(paid[start : start + MAX_BATCH])
+                send_news(self._wallet, client, replace(blank_news(self._wallet), invoices=batch))
+
+    def _add(self, new: NewInvoice, client: bytes, paths: invoices.Hints) -> Issued:
+        wallet, lock = self._wallet, new.lock
+        if (known := self.find(lock.payment_hash)) is not None:
+            if known.asked != new:
+                raise Refusal(Trouble.BAD_REQUEST, "another invoice has this payment hash; make a new one")
+            return known
+        if not any(map(queries.is_usable, wallet.records.state.channels)):
+            raise Refusal(
+                Trouble.NO_CHANNEL, "the wallet has no open channel that could receive; open one first"
+            )
+        if not capacity.is_small(lock.msat) and wallet.members.channels_covered() == 0:
+            raise Refusal(Trouble.NO_COINS, _NO_COINS)
+        if not self._unpaid.has_left(client, wallet.context.now_ms):
+            raise Refusal(
+                PayTrouble.BUSY,
+                "this client has made too many invoices that are unpaid; try again in a second",
+            )
+        self._unpaid.use(client, 1, wallet.context.now_ms)
+        check_invoice_lock(wallet.group.key, lock)
+        key, secret = wallet.context.key, wallet.context.turn.random()
+        assert key is not None
+        terms = invoices.InvoiceTerms(
+            lock.msat, lock.payment_hash, secret, new.made_s, new.life_s, new.note, paths
+        )
+        try:
+            issued = Issued(new, client, secret, invoices.write_invoice(key, wallet.group.network, terms))
+        except ValueError as fault:
+            raise Refusal(Trouble.BAD_REQUEST, f"the invoice cannot be written: {fault}") from None
+        self._shelf.put(issued, lock.payment_hash, is_open=False)
+        return issued

@@ -1,0 +1,335 @@
+"""Reads a wallet's log from its members, and extends it by one stored entry at a time."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+
+from cluster.features.channels.host.context import Context
+from cluster.features.channels.host.jobs import Action, Job, Worker
+from cluster.features.channels.host.members import Members
+from cluster.features.channels.host.next_entry import NextEntry
+from cluster.features.channels.host.records import HostRecords, Proposed, Reached, store
+from cluster.features.channels.host.rounds import RESEND_MS, Answers, Rounds
+from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.orders import Acked, AskLog, Certified, Log, Propose
+from lightning.group import Group
+from lightning.log.certificates import certificate_of, check_ack, check_certified, entry_hash, vouches
+from lightning.log.queries import has_uncounted_revocation
+from lightning.log.returning import sure_members
+from lightning.log.state import State
+from lightning.log.steps import Back, Certificate, CertifiedEntry, Entry, Step, Take
+from lightning.log.validator import apply, apply_steps, begin
+from lightning.values import Refusal
+
+EMPTY_ENTRY_AFTER_MS = 1_000
+"""How long a revocation waits for other steps, before an empty entry makes it count."""
+
+READ_EVERY_MS = 5_000
+
+
+@dataclass(slots=True)
+class _Wish:
+    steps: tuple[Step, ...]
+    is_certified: bool = False
+    refusal: Refusal | None = None
+
+
+def _has_back(steps: Iterable[Step]) -> bool:
+    return any(isinstance(step, Back) for step in steps)
+
+
+class LogLeader:
+    """The log as one coordinator knows it. It proposes entries only if it `leads`, as the wallet's host does."""
+
+    def __init__(
+        self,
+        group: Group,
+        context: Context,
+        members: Members,
+        rounds: Rounds,
+        records: HostRecords,
+        leads: bool,
+    ) -> None:
+        self._group, self._context, self._members = group, context, members
+        self._rounds, self._records, self.leads = rounds, records, leads
+        self.worker = Worker(self._choose)
+        self._queued: list[_Wish] = []
+        self._flying: list[_Wish] = []
+        self._is_read = self._was_behind = self._is_current = False
+        self._read_at_ms = -READ_EVERY_MS
+        self._reached_at_ms = 0
+        self.fill: Callable[[NextEntry], None] = lambda entry: None
+        """Adds to an entry, after the steps that jobs wait for, those that follow from the state."""
+        self.on_reached: Callable[[State, CertifiedEntry | None], None] = lambda before, proof: None
+        """Gets the state before each newer one, and the entry between them if that was ours."""
+        self._is_woken, self._has_stale_entry = True, False
+        self._begun: tuple[Certificate | None, State] | None = None
+        self._built: tuple[Entry, State] | None = None
+
+    def lead(self, leads: bool) -> None:
+        """Begin or cease to propose entries. A new leader reads the members' logs first."""
+        if leads == self.leads:
+            return
+        self.leads, self._is_read, self._is_current = leads, False, False
+        for wish in (*self._queued, *self._flying):
+            wish.refusal = Refusal(Trouble.NOT_HOST, "another coordinator has become the host")
+        self._queued, self._flying = [], []
+        self.worker.hurry()
+
+    def prefer_held_entry(self) -> None:
+        """Let an entry that members hold replace ours. Another host has led since we stored it."""
+        self._has_stale_entry = True
+
+    def wake(self) -> None:
+        """Call `fill` again, since it may have new steps although the state is the same."""
+        self._is_woken = True
+
+    @property
+    def is_current(self) -> bool:
+        """True once the stored state is known to be the newest, and no entry from before the start is open."""
+        return self._is_current
+
+    @property
+    def is_working(self) -> bool:
+        """True while this coordinator can get entries certified."""
+        has_quorum = len(self._members.awake()) >= self._group.w
+        is_free = self._is_current and not self._is_changing
+        return self.leads and is_free and has_quorum and self.worker.trouble is None
+
+    @property
+    def _is_changing(self) -> bool:
+        state = self._records.state
+        return state.retiring is not None or state.epoch != self._group.epoch
+
+    @property
+    def is_at_rest(self) -> bool:
+        """True if the newest certificate is so old that a member who lacks it has missed it."""
+        return self._context.now_ms - self._reached_at_ms >= RESEND_MS
+
+    @property
+    def may_be_behind(self) -> bool:
+        """True if members may know channels that this coordinator has yet to learn of."""
+        heights = [report.height for report in self._members.reports().values()]
+        is_early = not self._context.is_settled and len(heights) < self._group.n
+        is_lower = sum(height > self._records.state.height for height in heights) > self._group.f
+        return is_lower or (is_early and not self._is_current)
+
+    def obstacle(self) -> Refusal:
+        """Return why the log does not work."""
+        awake = self._members.awake()
+        if self.worker.trouble is not None and len(awake) >= self._group.w:
+            return self.worker.trouble
+        if len(awake) < self._group.w:
+            return self._members.too_few(self._group.w, awake)
+        if self._is_changing:
+            return Refusal(
+                Trouble.MEMBERS_ASLEEP, "the members are changing; keep the old and the new ones running"
+            )
+        return Refusal(
+            Trouble.MEMBERS_ASLEEP, "the host is still reading the members' logs; try again shortly"
+        )
+
+    def begun(self) -> State:
+        """Return the state from which the next entry's steps start."""
+        certificate = self._records.certificate
+        if self._begun is None or self._begun[0] is not certificate:
+            self._begun = certificate, begin(self._group, self._records.state, certificate)
+        return self._begun[1]
+
+    def try_out(self, *steps: Step) -> State:
+        """Return the state that `steps` would lead to as the next entry. Raise Refusal if they break a rule."""
+        return apply_steps(self._group, self.begun(), steps)
+
+    def commit(self, *steps: Step) -> Job[None]:
+        """Wait until an entry with these steps is certified. Raise Refusal if they break a rule."""
+        wish = _Wish(steps)
+        self._queued.append(wish)
+        while not wish.is_certified:
+            if wish.refusal is not None:
+                raise wish.refusal
+            yield
+
+    def gather(self) -> Job[dict[int, Log]]:
+        """Ask all members for their logs, take the newest certified state, and return the valid replies."""
+        self._read_at_ms = self._context.now_ms
+        answers = yield from self._rounds.ask(AskLog(), Log, need=self._group.n, is_valid=self._adopt)
+        for member, log in answers.good.items():
+            if log.state.height < self._records.state.height:
+                self._rounds.catch_up(member)
+        return answers.good
+
+    def held_entries(self, logs: Iterable[Log]) -> list[Entry]:
+        """Return the valid entries on top of the newest state that members hold, the most widely held first."""
+        held = Counter(log.pending for log in logs if log.pending is not None)
+        return [
+            entry
+            for entry, holders in held.most_common()
+            if self._is_next(entry) and (holders > self._group.f or not self._hides_vouches(entry))
+        ]
+
+    # The worker.
+
+    def _choose(self) -> Action | None:
+        records, now_ms = self._records, self._context.now_ms
+        ahead = sum(report.height > records.state.height for report in self._members.reports().values())
+        if ahead > (self._group.f if self.leads else 0) and now_ms - self._read_at_ms >= READ_EVERY_MS:
+            return self._read
+        if not self.leads or not self._members.can_certify():
+            return None
+        if records.state.epoch != self._group.epoch:
+            return None
+        if not self._is_read:
+            return self._read
+        if records.pending is not None:
+            return self._certify
+        self._is_current = True
+        leads_back = records.state.retiring is not None or any(_has_back(wish.steps) for wish in self._queued)
+        if self._members.going_last() is not None and not leads_back:
+            return None
+        return self._propose if self._queued or self._is_woken or self._is_empty_entry_due() else None
+
+    def _is_empty_entry_due(self) -> bool:
+        has_waited = self._context.now_ms - self._reached_at_ms >= EMPTY_ENTRY_AFTER_MS
+        return has_waited and has_uncounted_revocation(self._records.state)
+
+    def _read(self) -> Job[None]:
+        """Catch up with the members. An entry that one of them holds comes first, since a rival could block the log."""
+        logs = yield from self.gather()
+        if not self.leads:
+            return
+        if len(logs) < self._group.w:
+            raise self._members.too_few(self._group.w, logs)
+        has_own_records = self._records.certificate is not None and not self._was_behind
+        if len(logs) < self._group.n and not has_own_records and not self._context.is_settled:
+            raise Refusal(
+                Trouble.MEMBERS_ASLEEP, "the host waits for the other members' logs; try again shortly"
+            )
+        may_replace = self._records.pending is None or self._has_stale_entry
+        if may_replace and (held := self.held_entries(logs.values())):
+            self._store(Proposed(held[0]))
+            self._is_current = False
+        self._is_read, self._has_stale_entry = True, False
+
+    def _adopt(self, member: int, log: Log) -> bool:
+        """Verify a member's state, and store it if it is newer than ours."""
+        try:
+            check_certified(self._group, log.state, log.certificate)
+        except Refusal:
+            return False
+        ours, theirs = self._records.certificate, log.certificate
+        # A hostile member could hide vouches in a certificate. Ours stays if it is already in an entry.
+        is_better = theirs is not None and (ours is None or self._rank(theirs) > self._rank(ours))
+        is_newer = log.state.height > self._records.state.height
+        if theirs is not None and (is_newer or (is_better and self._records.pending is None)):
+            self._was_behind |= is_newer
+            self._reach(log.state, theirs)
+        return True
+
+    def _rank(self, certificate: Certificate) -> tuple[int, int]:
+        channels, w = self._records.state.channels, self._group.w
+        return certificate.height, -sum(vouches(certificate, channel.id) < w for channel in channels)
+
+    def _hides_vouches(self, entry: Entry) -> bool:
+        """Return True if the entry would force a channel to close, as one that a hostile member made up might."""
+        ours, theirs = self._records.certificate, entry.certificate
+        return ours is not None and theirs is not None and self._rank(theirs) < self._rank(ours)
+
+    def _is_next(self, entry: Entry) -> bool:
+        try:
+            apply(self._group, self._records.state, entry)
+        except Refusal:
+            return False
+        return True
+
+    def _propose(self) -> None:
+        """Store the next entry, with all waiting steps that are valid."""
+        building = NextEntry(self._group, self.begun())
+        while self._queued:
+            try:
+                building.add(*self._queued[0].steps)
+            except Refusal as refusal:
+                if refusal.tag == Trouble.ENTRY_FULL:
+                    break
+                self._queued.pop(0).refusal = refusal
+            else:
+                self._flying.append(self._queued.pop(0))
+        self._is_woken = False
+        try:
+            # Clients of release 11 must be able to read every entry in which a payment ends.
+            if not _has_back(building.steps):
+                self.fill(building)
+        finally:  # the next certificate tells the waiting jobs that their steps are in the log
+            self._keep(building)
+
+    def _keep(self, building: NextEntry) -> None:
+        if self._flying or building.steps or self._is_empty_entry_due():
+            entry = Entry(building.state.height, self._records.certificate, tuple(building.steps))
+            self._built = entry, building.state
+            self._store(Proposed(entry))
+
+    def _certify(self) -> Job[None]:
+        group, entry = self._group, self._records.pending
+        assert entry is not None
+        built = self._built
+        state = built[1] if built and built[0] == entry else apply(group, self._records.state, entry)
+        subject = certificate_of(group, entry, state, ())
+        revoking = [step.offered.channel for step in entry.steps if isinstance(step, Take)]
+
+        def is_valid(member: int, acked: Acked) -> bool:
+            try:
+                check_ack(group, subject, acked.ack)
+            except Refusal:
+                return False
+            return acked.ack.member == member
+
+        def certificate(answers: Answers[Acked]) -> Certificate:
+            return certificate_of(group, entry, state, [acked.ack for acked in answers.good.values()])
+
+        def is_vouched(answers: Answers[Acked]) -> bool:
+            # Without w vouches the channel must close, so the remaining members are worth waiting for.
+            return all(vouches(certificate(answers), channel) >= group.w for channel in revoking)
+
+        answers = yield from self._rounds.ask(
+            Propose(entry), Acked, need=group.w, is_valid=is_valid, is_enough=is_vouched
+        )
+        if len(answers.good) == group.n - 1 and (last := self._members.going_last()) in answers.refused:
+            order = Propose(entry, certificate(answers).acks)
+            late = yield from self._rounds.ask(order, Acked, need=1, members=(last,), is_valid=is_valid)
+            answers.good |= late.good
+            answers.refused |= late.refused
+        if self._records.pending != entry:
+            return
+        if len(answers.good) < group.w:
+            raise self._rounds.failure(answers, group.w)
+        for channel_id in revoking:
+            self._check_not_early(certificate(answers), channel_id)
+        self._rounds.tell(range(group.n), Certified(certificate(answers)))
+        self._reach(state, certificate(answers))
+
+    def _check_not_early(self, certificate: Certificate, channel_id: bytes) -> None:
+        """Raise Refusal if a restored member has taken the place of a sleeper whose vouch would save a channel."""
+        group, state, vouching = self._group, self._records.state, vouches(certificate, channel_id)
+        if vouching < group.w and (channel := state.channel(channel_id)) is not None:
+            sure, present = set(sure_members(group, state, channel)), {ack.member for ack in certificate.acks}
+            absent = sure - present - self._members.returning().keys()
+            if present - sure and vouching + len(absent) >= group.w:
+                raise self._members.too_few(len(present) + group.w - vouching, present)
+
+    def _reach(self, state: State, certificate: Certificate) -> None:
+        """Store a certified state, and tell those who wait for the entry in flight what became of it."""
+        entry, before = self._records.pending, self._records.state
+        self._store(Reached(state, certificate))
+        self._reached_at_ms, self._is_woken = self._context.now_ms, True
+        is_ours = entry is not None and certificate.entry_hash == entry_hash(self._group, entry)
+        if entry is not None and self._records.pending is None:
+            for wish in self._flying:
+                wish.is_certified = is_ours
+                wish.refusal = Refusal(Trouble.INTERRUPTED, "the members hold a newer log than the host did")
+            self._flying = []
+        if self.leads and state.height > before.height:
+            self.on_reached(before, CertifiedEntry(entry, certificate) if entry and is_ours else None)
+
+    def _store(self, item: Proposed | Reached) -> None:
+        store(self._context.turn, self._group.wallet_id, item)

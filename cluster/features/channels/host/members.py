@@ -1,0 +1,194 @@
+"""What the members of a channel wallet report. Up to f of them lie, so no figure comes from one alone."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Mapping
+from statistics import median_low
+
+from cluster.features.channels.host.context import Context
+from cluster.features.channels.host.records import HostRecords
+from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.reports import Report, Wishes
+from cluster.protocol.machine.turn import Turn
+from lightning.group import Group
+from lightning.log.certificates import check_verdict
+from lightning.log.state import Bounds
+from lightning.log.steps import Back, Fact, Verdict
+from lightning.values import Refusal
+from lightning.views import ChannelView
+
+ASLEEP_AFTER_MS = 15_000
+
+
+class Members:
+    """The members' latest reports, and the order in which they are asked to sign. Nothing here is stored."""
+
+    def __init__(self, group: Group, context: Context, records: HostRecords) -> None:
+        self._group, self._context, self._records = group, context, records
+        self._reports: dict[int, tuple[Report, int]] = {}
+        self._recent: tuple[int, dict[int, Report]] | None = None
+        """The result of `reports` and the time of the oldest, until that expires or another comes."""
+        self._verdicts: dict[int, dict[Fact, Verdict]] = {}
+        self._preferred = list(range(group.n))
+        self._reachable: tuple[Turn | None, list[int]] = None, []
+        self._views: dict[tuple[bytes, tuple[int, ...]], ChannelView | None] = {}
+        """The shared view by channel and reporting members, until one of them reports other views."""
+
+    def take_report(self, member: int, report: Report) -> None:
+        """Keep a member's report, and those of its verdicts that are valid."""
+        before = self._reports.get(member)
+        self._reports[member], self._recent = (report, self._context.now_ms), None
+        if before is None or before[0].views != report.views:
+            self._views.clear()
+        if before is None or before[0].facts != report.facts:
+            self._verdicts[member] = {
+                fact: verdict for fact, verdict in report.facts if self.is_verdict(member, fact, verdict)
+            }
+
+    def is_verdict(self, member: int, fact: Fact, verdict: Verdict) -> bool:
+        """Return True if `verdict` is this member's valid statement of the fact."""
+        try:
+            check_verdict(self._group, fact, verdict)
+        except Refusal:
+            return False
+        return verdict.member == member
+
+    def name(self, member: int) -> str:
+        """Return a member's name in the roster."""
+        identity = self._group.members[member]
+        names = (node.name for node in self._context.roster.nodes if node.identity == identity)
+        return next(names, f"member {member}")
+
+    def reachable(self) -> list[int]:
+        """Return the members to which orders can be sent."""
+        context = self._context
+        if self._reachable[0] is not context.turn:
+            keys, now_ms = enumerate(self._group.members), context.now_ms
+            found = [i for i, key in keys if context.can_reach(key, now_ms)]
+            self._reachable = context.turn, found
+        return self._reachable[1]
+
+    def reports(self) -> Mapping[int, Report]:
+        """Return the recent reports, by member."""
+        oldest_ms = self._context.now_ms - ASLEEP_AFTER_MS
+        if self._recent is None or self._recent[0] < oldest_ms:
+            recent = {i: heard for i, heard in sorted(self._reports.items()) if heard[1] >= oldest_ms}
+            first_ms = min((at_ms for _, at_ms in recent.values()), default=oldest_ms)
+            self._recent = first_ms, {i: report for i, (report, _) in recent.items()}
+        return self._recent[1]
+
+    def awake(self) -> list[int]:
+        """Return the members that report, and say that they can acknowledge entries."""
+        return [member for member, report in self.reports().items() if not report.trouble]
+
+    def returning(self) -> dict[int, Back]:
+        """Return the unverified step of each member that asks to come back."""
+        asking = ((member, report.back) for member, report in self.reports().items() if report.trouble)
+        return {member: step for member, step in asking if step is not None and step.verdict.member == member}
+
+    def going_last(self) -> int | None:
+        """Return the member that asks to come back where w = n, if all others are awake."""
+        is_needed = len(self.awake()) + 1 == self._group.w == self._group.n
+        return next(iter(self.returning()), None) if is_needed else None
+
+    def can_certify(self) -> bool:
+        """Return True if enough members are there for an entry, if only for a `back` step."""
+        return len(self.awake()) >= self._group.w or self.going_last() is not None
+
+    def too_few(self, need: int, present: Iterable[int]) -> Refusal:
+        """Return the refusal for a task that needs `need` members and has only those `present`."""
+        reports, there = self.reports(), set(present)
+        absent = [
+            self.name(i) + (f" ({reports[i].trouble[:150]})" if i in reports and reports[i].trouble else "")
+            for i in range(self._group.n)
+            if i not in there
+        ]
+        return Refusal(
+            Trouble.MEMBERS_ASLEEP,
+            f"{len(there)} of {self._group.n} members answer, and this needs {need}; "
+            f"start or unlock {', '.join(absent)}",
+        )
+
+    # Signers.
+
+    def blame(self, members: Iterable[int]) -> None:
+        """Note that these members spoiled a signature, or may have, so that others are asked next."""
+        self._preferred.sort(key=set(members).__contains__)
+
+    def choose_signers(self) -> tuple[int, ...]:
+        """Return the t members that are most likely to sign. Raise Refusal if fewer are awake."""
+        awake = self.awake()
+        if len(awake) < self._group.t:
+            raise self.too_few(self._group.t, awake)
+        return tuple(sorted(sorted(awake, key=self._preferred.index)[: self._group.t]))
+
+    # Figures.
+
+    def tip(self) -> int:
+        """Return the height of the chain, or 0 if too few members see it."""
+        return self._middle(report.tip for report in self.reports().values() if report.tip)
+
+    def feerate(self) -> int:
+        """Return the recent blocks' fee rate in sat per 1,000 weight, or 0 if it is not known."""
+        return self._middle(report.feerate for report in self.reports().values() if report.tip)
+
+    def channels_covered(self) -> int | None:
+        """Return in how many channels at once t members say that the coins can claim HTLCs, or None if fewer know."""
+        counts = (report.channels_covered for report in self.reports().values())
+        known, t = sorted(count for count in counts if count is not None), self._group.t
+        return known[-t] if len(known) >= t else None
+
+    def change_index(self) -> int:
+        """Return the index of the wallet's next change address."""
+        return self._middle(report.change_index for report in self.reports().values())
+
+    def wishes(self) -> Wishes | None:
+        """Return terms that w members accept, or None if fewer have a policy for channels."""
+        wishes = [report.wishes for report in self.reports().values() if report.wishes is not None]
+        w = self._group.w
+        if len(wishes) < w:
+            return None
+
+        def most(value_of: Callable[[Bounds], int]) -> int:
+            return sorted((value_of(wish.bounds) for wish in wishes), reverse=True)[w - 1]
+
+        bounds = Bounds(
+            most(lambda bounds: bounds.max_delay),
+            most(lambda bounds: bounds.max_reserve_sats),
+            most(lambda bounds: bounds.max_feerate),
+        )
+        delay = sorted(wish.min_peer_delay for wish in wishes)[w - 1]
+        return Wishes(delay, bounds, sum(wish.peers_may_open for wish in wishes) >= w)
+
+    def view(self, channel_id: bytes) -> ChannelView | None:
+        """Return the view of a channel that most members share, if they are more than f."""
+        reports = self.reports()
+        if (key := (channel_id, tuple(reports))) not in self._views:
+            views = Counter(
+                next((view for view in report.views if view.channel == channel_id), None)
+                for report in reports.values()
+            )
+            shared = (view for view, count in views.most_common() if view and count > self._group.f)
+            self._views[key] = next(shared, None)
+        return self._views[key]
+
+    def exiting(self, channel_id: bytes) -> int:
+        """Return how many members say that they approved a channel's exit and lack the transaction."""
+        return sum(channel_id in report.exiting for report in self.reports().values())
+
+    def verdicts(self, fact: Fact) -> tuple[Verdict, ...]:
+        """Return the members' current, valid statements of a fact."""
+        return tuple(stated[fact] for _, stated in sorted(self._verdicts.items()) if fact in stated)
+
+    def agreed_facts(self) -> list[Fact]:
+        """Return the facts that w members state."""
+        stated = Counter(fact for facts in self._verdicts.values() for fact in facts)
+        return [fact for fact, count in stated.items() if count >= self._group.w]
+
+    def _middle(self, reported: Iterable[int]) -> int:
+        """Return a value that an honest member reported, or that lies between two such values. Else return 0."""
+        values, f = list(reported), self._group.f
+        if len(values) > 2 * f:
+            return median_low(values)
+        return next((value for value, count in Counter(values).most_common(1) if count > f), 0)

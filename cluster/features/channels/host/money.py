@@ -1,0 +1,121 @@
+"""A wallet's payments in both directions, as its host serves them: requests, reports, and each entry of the log."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from cluster.features.channels.host import filling
+from cluster.features.channels.host.hints import Hints
+from cluster.features.channels.host.hosted import WalletParts
+from cluster.features.channels.host.htlcs import PayerSide
+from cluster.features.channels.host.invoices import Invoices
+from cluster.features.channels.host.news import blank_news, send_news
+from cluster.features.channels.host.next_entry import NextEntry
+from cluster.features.channels.host.receiving import Receiver
+from cluster.features.channels.host.upgrading import ask_upgrade, check_upgradable
+from cluster.features.channels.protocol.payments import (
+    AskInvoices,
+    AskQuote,
+    PayInvoices,
+    PaymentAsks,
+    RestoreInvoices,
+)
+from cluster.features.channels.protocol.reports import Report
+from cluster.protocol.messages.codec import Message
+from lightning.log.state import State
+from lightning.log.steps import CertifiedEntry
+
+REFILL_MS = 1_000
+"""How often steps are looked for while the log rests, since time and members' reports can make some due."""
+
+
+class Money:
+    """Joins the payer, the invoices and the receiver to the log. Only the wallet's host calls it."""
+
+    def __init__(self, wallet: WalletParts, payer: PayerSide) -> None:
+        self._wallet, self.payer = wallet, payer
+        self.hints = Hints(wallet)
+        self._invoices = Invoices(wallet, self.hints)
+        self._receiver = Receiver(wallet, self._invoices)
+        self._refill_at_ms = 0
+        self._has_run = False
+        wallet.log.fill, wallet.log.on_reached = self._fill, self._reached
+        wallet.preimages.on_learned = self._learned
+        wallet.on_failed = payer.failed
+
+    @property
+    def is_busy(self) -> bool:
+        """True while something waits for members or a short timer."""
+        return self._wallet.opener.is_busy or self.payer.is_busy
+
+    def answer(self, asks: PaymentAsks, message: Message) -> None:
+        """Carry out a client's request, and answer it. Raise Refusal if it is refused as a whole."""
+        wallet = self._wallet
+        if isinstance(asks, AskQuote):
+            check_upgradable(wallet)
+        elif not isinstance(asks, AskInvoices):
+            ask_upgrade(wallet)
+        if isinstance(asks, AskQuote | PayInvoices):
+            return self.payer.answer(asks, message)
+        if isinstance(asks, AskInvoices):
+            news = [self._invoices.news(payment_hash) for payment_hash in asks.hashes]
+        elif isinstance(asks, RestoreInvoices):
+            news = self._invoices.restore(asks.invoices, message.header.sender)
+        elif self._can_be_paid():
+            news = self._invoices.add(asks.invoices, message.header.sender)
+        else:
+            return None  # the client asks again
+        send_news(wallet, message, replace(blank_news(wallet), invoices=tuple(news)))
+        return None
+
+    def take_report(self, member: int, report: Report) -> None:
+        """Take the preimages that a member has seen on the chain, and the payments whose end it has missed."""
+        for preimage in report.preimages:
+            self._wallet.preimages.learn(preimage)
+        self.payer.take_report(member, report)
+
+    def run(self, now_ms: int) -> bool:
+        """Do what is due, and return True if anything moved."""
+        if not self._has_run:
+            self._has_run = True
+            self._mark_paid_before()
+        if now_ms >= self._refill_at_ms:
+            self._refill_at_ms = now_ms + REFILL_MS
+            self._wallet.log.wake()
+        self._wallet.opener.run(now_ms)
+        return self.payer.run(now_ms)
+
+    def end_turn(self) -> None:
+        """Store and send what this turn has collected."""
+        self._wallet.preimages.store()
+        self._invoices.tell_clients()
+
+    def _can_be_paid(self) -> bool:
+        """Return True if the upgrade is stored. An invoice from before that could stay unpayable after a restart."""
+        log, records = self._wallet.log, self._wallet.records
+        if not records.is_upgrading:
+            log.worker.run(self._wallet.context.now_ms)
+        if not records.is_upgrading and not log.is_working:
+            raise log.obstacle()
+        return records.is_upgrading
+
+    def _fill(self, entry: NextEntry) -> None:
+        filling.fill(self._wallet, self._receiver, self.payer, entry)
+
+    def _reached(self, before: State, proof: CertifiedEntry | None) -> None:
+        self._wallet.onions.tidy(self._wallet.records.state)
+        self.hints.tidy()
+        if proof is None:
+            self._mark_paid_before()
+        self.payer.certified(before, proof)
+
+    def _mark_paid_before(self) -> None:
+        """Store the preimages that another host, or this one before it lost its records, has put into the log."""
+        for accepted in self._wallet.records.state.accepted:
+            if accepted.preimage is not None:
+                self._invoices.mark_paid(accepted, accepted.preimage)
+
+    def _learned(self, payment_hash: bytes, preimage: bytes) -> None:
+        if (accepted := self._wallet.records.state.accepted_for(payment_hash)) is not None:
+            self._invoices.mark_paid(accepted, preimage)
+        self.payer.fulfilled(payment_hash, preimage)

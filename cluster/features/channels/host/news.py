@@ -1,0 +1,29 @@
+"""Sends clients the news of their payments and invoices."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from cluster.features.channels.host.hosted import WalletParts
+from cluster.features.channels.protocol.payments import News
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import Kind
+from lightning.values import encode
+
+
+def blank_news(wallet: WalletParts) -> News:
+    """Return news with only the heights of the log and the chain."""
+    return News(wallet.records.state.height, wallet.members.tip())
+
+
+def send_news(wallet: WalletParts, to: Message | bytes, news: News) -> bool:
+    """Answer a message, or send news unasked to the client with this identity. Return False if it is too large."""
+    turn, body = wallet.context.turn, ChannelPayload(encode(news))
+    with suppress(ValueError):
+        if isinstance(to, bytes):
+            turn.send(Kind.CHANNEL_NEWS, to, body, wallet_id=wallet.group.wallet_id)
+        else:
+            turn.reply(to, Kind.CHANNEL_NEWS, body)
+        return True
+    return False

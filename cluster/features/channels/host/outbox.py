@@ -1,0 +1,111 @@
+"""Puts the orders of one turn into one message for each member, and hands each reply to the round that asked."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from msgspec import Raw
+
+from cluster.features.channels.host.context import Context
+from cluster.features.channels.host.members import Members
+from cluster.features.channels.protocol.orders import MAX_ORDERS, Order, Reply
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.kinds import Kind
+from lightning.group import Group
+from lightning.values import encode
+
+
+@dataclass(slots=True, eq=False)
+class Inbox:
+    """The unread replies for one round, each with the index of its order and the member."""
+
+    replies: deque[tuple[int, int, Reply]] = field(default_factory=deque)
+    lacking: int | None = 1
+    """How many more members must answer before the round can end, or None once it has."""
+
+
+Asker = tuple[Inbox, int] | None
+
+_MAX_BYTES = 256 * 1024
+"""The most bytes of orders in a message, unless it has only one."""
+
+_REPLY_MS = 30_000
+
+
+class _Queued(NamedTuple):
+    order: bytes
+    asker: Asker
+
+
+class Outbox:
+    """The orders to the members of one wallet. Each member gets them in the order in which they were put."""
+
+    def __init__(self, group: Group, context: Context, members: Members) -> None:
+        self._group, self._context, self._members = group, context, members
+        self._queued: dict[int, list[_Queued]] = {}
+        self._sent: dict[tuple[int, bytes], tuple[int, list[Asker]]] = {}
+        """By member and session id, when a message was sent and who waits for its replies."""
+
+    def put(self, members: Iterable[int], order: Order, asker: Asker) -> None:
+        """Queue an order until `flush`."""
+        queued = _Queued(encode(order), asker)
+        for member in members:
+            self._queued.setdefault(member, []).append(queued)
+
+    def flush(self) -> None:
+        """Send the queued orders to the members that can be reached, and drop the others."""
+        queued, self._queued, now_ms = self._queued, {}, self._context.now_ms
+        while self._sent and now_ms - self._sent[oldest := next(iter(self._sent))][0] > _REPLY_MS:
+            del self._sent[oldest]
+        for member in self._members.reachable() if queued else ():
+            for batch in _batches(queued.get(member, ())):
+                session_id = self._context.turn.random()
+                self._sent[member, session_id] = now_ms, [each.asker for each in batch]
+                self._send(member, [Raw(each.order) for each in batch], session_id)
+
+    def send(self, members: Iterable[int], orders: Sequence[Order], session_id: bytes) -> None:
+        """Send orders at once, in a message whose replies the caller reads itself."""
+        reachable = self._members.reachable()
+        for member in members:
+            if member in reachable:
+                self._send(member, orders, session_id)
+
+    def take_replies(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> bool:
+        """Hand on the replies to one message. Return True if a round may be able to end."""
+        _, askers = self._sent.pop((member, session_id), (0, []))
+        may_end, counted = False, set[Inbox]()
+        for asker, reply in zip(askers, replies, strict=False):
+            if asker is not None and (inbox := asker[0]).lacking is not None:
+                inbox.replies.append((asker[1], member, reply))
+                inbox.lacking -= inbox not in counted
+                counted.add(inbox)
+                may_end |= inbox.lacking <= 0
+        return may_end
+
+    def _send(self, member: int, orders: Sequence[Order | Raw], session_id: bytes) -> None:
+        group, body = self._group, ChannelPayload(encode({"orders": orders}))
+        with suppress(ValueError):  # too large; the round ends as if the member were silent
+            self._context.turn.send(
+                Kind.CHANNEL_ORDERS,
+                group.members[member],
+                body,
+                wallet_id=group.wallet_id,
+                session_id=session_id,
+            )
+
+
+def _batches(queued: Iterable[_Queued]) -> Iterator[list[_Queued]]:
+    batch: list[_Queued] = []
+    size = 0
+    for each in queued:
+        if batch and (len(batch) == MAX_ORDERS or size + len(each.order) > _MAX_BYTES):
+            yield batch
+            batch, size = [], 0
+        batch.append(each)
+        size += len(each.order)
+    if batch:
+        yield batch

@@ -1,0 +1,76 @@
+"""A client's payment, from its request until its end is certified."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field
+
+from cluster.features.channels.host.troubles import shown
+from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.payments import PaymentNews, PayTrouble, Progress
+from cluster.features.channels.protocol.subjects import payment_of
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.subject import parse_request
+from cluster.protocol.wallets.wallet import Wallet
+from lightning.log.state import Payment
+from lightning.log.steps import PaymentVerdict
+from lightning.values import Refusal
+from taproot.spend import Invoice
+
+TRY_FOR_MS = 60_000
+"""How long the host asks members for verdicts, and then how long it starts new attempts."""
+
+
+@dataclass(slots=True, eq=False)
+class Pending:
+    """Only `request` and `stop` are stored. A restart finds the rest in the log, or asks for it again."""
+
+    request: Message
+    payment: Payment
+    invoice: Invoice
+    progress: Progress = Progress.JUDGING
+    verdicts: tuple[PaymentVerdict, ...] = ()
+    preimage: bytes | None = None
+    trouble: Refused | None = None
+    """Why it waits."""
+    stop: Refused | None = None
+    """Why it gets no further HTLC. It ends when none is open."""
+    started_ms: int = 0
+    """When the host took it on, on the monotonic clock, or 0 if that was before a restart."""
+    until_ms: int = 0
+    """When its present stage is given up, on the monotonic clock."""
+    ask_at_ms: int | None = 0
+    """When members may be asked about it next, or None while they are."""
+    refusers: set[bytes] = field(default_factory=set)
+    """The members that approved its job, and then gave no verdict."""
+
+    @property
+    def id(self) -> bytes:
+        """The id of the request and of the payment."""
+        return self.payment.id
+
+    @property
+    def client(self) -> bytes:
+        """The identity key of the client."""
+        return self.request.header.sender
+
+    def news(self) -> PaymentNews:
+        """Return what its client is told."""
+        trouble = None if self.preimage else self.stop or self.trouble
+        return PaymentNews(self.id, self.progress, self.preimage, trouble)
+
+
+def read_pending(wallet: Wallet, request: Message) -> Pending:
+    """Parse a request whose signature is verified. Raise Refusal unless it orders a payment of this wallet."""
+    try:
+        subject = parse_request(wallet, request)
+        payment = payment_of(subject)
+    except BadRequest as bad:
+        raise Refusal(PayTrouble.BAD_REQUEST, f"the request is no valid order to pay: {bad}") from None
+    assert subject.spend.channel_payment is not None
+    return Pending(request, payment, subject.spend.channel_payment.invoice)
+
+
+def trouble(tag: str, reason: str) -> Refused:
+    """Return a reason as one escaped line for a client."""
+    return shown(Refusal(tag, reason))

@@ -1,0 +1,140 @@
+"""Finds routes over our channels as they are, and says why there are none: for now, or for good."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.opening import unreachable
+from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.payments import AskQuote, PayTrouble, Quote
+from lightning.invoices import Payable, read_payable
+from lightning.log import queries
+from lightning.log.sessions import terms_of
+from lightning.log.state import Channel, State
+from lightning.routing.finding import FirstHop, Lack, NoRoute, Wish, find_routes
+from lightning.routing.learning import Failed
+from lightning.routing.routes import Route
+from lightning.values import MAX_HTLCS, Refusal
+from taproot.invoices import NotProven
+
+QUOTED_BLOCKS = 2_016
+"""For how long the routes of a quote may lock the money."""
+
+_TROUBLES = {
+    Lack.CAPACITY: PayTrouble.NO_CAPACITY,
+    Lack.ROUTE: PayTrouble.NO_ROUTE,
+    Lack.FEE: PayTrouble.FEE_CAP,
+    Lack.TIME: PayTrouble.TOO_SLOW,
+}
+
+
+class Later(Refusal):
+    """There are no routes now, but there may be when a peer returns or other HTLCs end."""
+
+
+def quote(wallet: WalletParts, asked: AskQuote) -> Quote:
+    """Return what the routes cost that would be tried first. Raise Refusal if there are none."""
+    payable, state = payable_of(wallet, asked.invoice), wallet.records.state
+    check_unexpired(wallet, payable)
+    if not wallet.log.is_working:
+        raise wallet.log.obstacle()
+    tip = known_tip(wallet)
+    wish = Wish(payable, payable.msat, asked.max_fee_msat, tip, tip + QUOTED_BLOCKS, wallet.context.node_id)
+    channels = [channel for channel in state.channels if _takes_htlcs(wallet, channel)]
+    hops = [first_hop(channel)._replace(slots=MAX_HTLCS) for channel in channels]
+    routes = plan(wallet, state, wish, hops, Failed())
+    blocks = max(route.expiry for route in routes) - tip
+    return Quote(sum(route.fee_msat for route in routes), len(routes), blocks)
+
+
+def payable_of(wallet: WalletParts, invoice: str) -> Payable:
+    """Parse an invoice. Raise Refusal if no channel could ever pay it."""
+    try:
+        payable = read_payable(invoice, wallet.group.network)
+    except NotProven as fault:
+        raise Refusal(PayTrouble.INVOICE, str(fault)) from None
+    if payable.payee == wallet.context.node_id:
+        raise Refusal(
+            PayTrouble.INVOICE, "it is one of this wallet's own invoices; give it to the payer instead"
+        )
+    return payable
+
+
+def check_unexpired(wallet: WalletParts, payable: Payable) -> None:
+    """Raise Refusal if the payee no longer takes the payment."""
+    if wallet.context.turn.now.wall_ms // 1_000 >= payable.invoice.expires_s:
+        raise Refusal(PayTrouble.INVOICE, "the invoice has expired; ask the payee for a new one")
+
+
+def known_tip(wallet: WalletParts) -> int:
+    """Return the height of the chain. Raise Later if too few members see it."""
+    if not (tip := wallet.members.tip()):
+        raise Later(Trouble.MEMBERS_ASLEEP, "too few members see the chain; check their chain sources")
+    return tip
+
+
+def first_hop(channel: Channel) -> FirstHop:
+    """Return what a channel can take now."""
+    least_msat = max(1, terms_of(channel).theirs.limits.htlc_min_msat)
+    spendable_msat, slots = queries.spendable_msat(channel), queries.free_slots(channel)
+    return FirstHop(channel.id, channel.proposal.peer, spendable_msat, least_msat, slots)
+
+
+def plan(
+    wallet: WalletParts, state: State, wish: Wish, hops: Sequence[FirstHop], failed: Failed
+) -> list[Route]:
+    """Return routes over `hops`. Raise Later if our channels may have some soon, and otherwise Refusal."""
+    graph, channels = wallet.context.graph, open_channels(wallet, state)
+    if not channels:
+        raise Refusal(PayTrouble.NO_CHANNEL, "the wallet has no open channel; open one first")
+    try:
+        return find_routes(graph, wish, hops, failed)
+    except NoRoute as now:
+        hoped = [_hoped_for(state, channel) for channel in channels]
+        if {hop[:3] for hop in hoped} == {hop[:3] for hop in hops} and all(
+            h.slots == MAX_HTLCS for h in hops
+        ):
+            raise Refusal(_TROUBLES[now.lack], str(now)) from None
+    try:
+        routes = find_routes(graph, wish, hoped, failed)
+    except NoRoute as ever:
+        raise Refusal(_TROUBLES[ever.lack], str(ever)) from None
+    raise why_later(wallet, (route.channel_id for route in routes))
+
+
+def open_channels(wallet: WalletParts, state: State) -> list[Channel]:
+    """Return the channels that take HTLCs whenever their peers are connected."""
+    usable = (channel for channel in state.channels if queries.is_usable(channel))
+    return [
+        channel for channel in usable if channel.id in wallet.channels and _stays(wallet.channels[channel.id])
+    ]
+
+
+def why_later(wallet: WalletParts, channel_ids: Iterable[bytes]) -> Later:
+    """Return why these open channels cannot carry a payment now."""
+    for hosted in (wallet.channels[channel_id] for channel_id in channel_ids):
+        if hosted.connection is None:
+            return Later(PayTrouble.PEER_AWAY, unreachable(hosted).reason)
+        if not hosted.takes_htlcs:
+            return Later(
+                PayTrouble.PEER_AWAY, "the peer has not resumed the channel; see `assent channel list`"
+            )
+    return Later(PayTrouble.BUSY, "other payments in flight use the channels' capacity")
+
+
+def _takes_htlcs(wallet: WalletParts, channel: Channel) -> bool:
+    return channel.id in wallet.channels and wallet.channels[channel.id].takes_htlcs
+
+
+def _stays(hosted: Hosted) -> bool:
+    note = hosted.note
+    is_closing = note.is_shut_down or (note.closing is not None and note.closing.is_approved)
+    return hosted.needs_peer and not is_closing and not hosted.is_exiting
+
+
+def _hoped_for(state: State, channel: Channel) -> FirstHop:
+    """Return what a channel could take if all HTLCs of ours failed."""
+    hop = first_hop(channel)
+    parts = (part for held in state.payments for part in held.parts if part.channel == channel.id)
+    return hop._replace(spendable_msat=hop.spendable_msat + sum(part.msat for part in parts), slots=MAX_HTLCS)

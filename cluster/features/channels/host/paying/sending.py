@@ -1,0 +1,246 @@
+"""Chooses the HTLCs of approved payments, oldest payment first, and tries other routes when some fail."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from hashlib import sha256
+
+from cluster.features.channels.host.hosted import WalletParts
+from cluster.features.channels.host.htlcs import Outgoing
+from cluster.features.channels.host.paying import planning
+from cluster.features.channels.host.paying.attempts import Attempt, Attempts
+from cluster.features.channels.host.paying.judging import WAS_WITHDRAWN, why_frozen
+from cluster.features.channels.host.paying.ledger import Ledger
+from cluster.features.channels.host.paying.pending import TRY_FOR_MS, Pending, trouble
+from cluster.features.channels.host.paying.planning import Later
+from cluster.features.channels.host.paying.telling import Teller
+from cluster.features.channels.host.troubles import shown, unexpected
+from cluster.features.channels.protocol.payments import PayTrouble, Progress
+from lightning.log import queries
+from lightning.log.capacity import check_dust, is_small
+from lightning.log.paying import unspent_msat
+from lightning.log.state import MAX_PARTS, Channel, Paying, Payment, State
+from lightning.routing.finding import FirstHop, Wish
+from lightning.routing.routes import Route, onion_for
+from lightning.routing.search import MAX_WORK
+from lightning.terms import Htlc
+from lightning.values import Refusal
+
+MAX_ROUNDS = 24
+"""How often routes are sent for one payment. Each time uses up locks of the channel's book."""
+
+MAX_VAIN_SEARCHES = 8
+"""The most searches without a result for one entry, which the other payments wait for."""
+
+MAX_ENTRY_WORK = 4 * MAX_WORK
+"""The work after which an entry starts no search. The host does nothing else meanwhile, for about half a second."""
+
+RETRY_MS, _WORK_PER_MS = 400, 100
+"""A payment pauses after a search without a result, and for longer after a costly one, so that others get a turn."""
+
+
+class _Room:
+    """What the channels can still take in one entry."""
+
+    def __init__(self, state: State, usable: Sequence[Channel], has_peer: bool) -> None:
+        self._has_peer = has_peer
+        self.state, self._channels = state, {channel.id: channel for channel in usable}
+        self.hops = {channel.id: planning.first_hop(channel) for channel in usable}
+        self._amounts: dict[bytes, list[int]] = {channel.id: [] for channel in usable}
+        self.vain_searches = self.work = 0
+
+    @property
+    def is_full(self) -> bool:
+        """True if a peer is there, but no channel has a free slot in this entry."""
+        return self._has_peer and not any(hop.slots for hop in self.hops.values())
+
+    def hops_for(self, msat: int) -> list[FirstHop]:
+        """Return the channels for a payment. A small one avoids those that are full of dust, unless all are."""
+        hops = list(self.hops.values())
+        if len(hops) < 2 or not is_small(msat):
+            return hops
+        return [hop for hop in hops if self._takes_dust(hop.channel_id, msat)] or hops
+
+    def _takes_dust(self, channel_id: bytes, msat: int) -> bool:
+        try:
+            check_dust(self.state, self._channels[channel_id], [*self._amounts[channel_id], msat])
+        except Refusal:
+            return False
+        return True
+
+    def take(self, routes: Sequence[Route]) -> None:
+        """Reserve capacity for all routes, or raise Later."""
+        amounts = {route.channel_id: list(self._amounts[route.channel_id]) for route in routes}
+        for route in routes:
+            amounts[route.channel_id].append(route.sent_msat)
+        try:
+            for channel_id, amounts_msat in amounts.items():
+                queries.check_room(self.state, self._channels[channel_id], amounts_msat)
+        except Refusal as refusal:
+            raise Later(PayTrouble.NO_CAPACITY, refusal.reason) from None
+        self._amounts |= amounts
+        for route in routes:
+            hop = self.hops[route.channel_id]
+            left_msat = hop.spendable_msat - route.sent_msat
+            self.hops[route.channel_id] = hop._replace(spendable_msat=left_msat, slots=hop.slots - 1)
+
+
+class Sending:
+    """The attempts of all approved payments."""
+
+    def __init__(self, wallet: WalletParts, ledger: Ledger, teller: Teller) -> None:
+        self._wallet, self._ledger, self._teller = wallet, ledger, teller
+        self._attempts: dict[bytes, Attempts] = {}
+        self._by_hash: dict[bytes, Pending] = {}
+        """The log approves one payment of a hash at a time."""
+        self._freed_at_ms = 0
+
+    def review(self) -> None:
+        """Have the next entry built if a payment should look for routes again."""
+        if any(attempts.is_waiting for attempts in self._attempts.values()):
+            self._wallet.log.wake()
+
+    def fill(self, state: State, usable: Sequence[Channel]) -> list[Outgoing]:
+        """Return the HTLCs to add to `state`, and stop the payments that cannot succeed."""
+        has_peer = any(hosted.takes_htlcs for hosted in self._wallet.channels.values())
+        room, htlcs = _Room(state, usable, has_peer), []
+        for held in state.payments:
+            pending = self._ledger.of(held.payment)
+            if pending is None or not held.is_approved:
+                continue
+            self._by_hash[held.payment.payment_hash] = pending
+            if held.preimage is not None:
+                self.fulfilled(held.payment.payment_hash, held.preimage)
+            if self._wallet.context.desk.is_withdrawn(pending.request):
+                self._ledger.stop(pending, WAS_WITHDRAWN)
+            if pending.stop or pending.preimage or held.sent_msat:
+                self._attempts.pop(pending.id, None)
+            elif pending.progress is Progress.SENDING:
+                htlcs += self._advance(pending, held, room)
+        return htlcs
+
+    def dropped(self, htlc: Outgoing, refusal: Refusal) -> None:
+        """Learn that an HTLC of the last `fill` is not in the entry."""
+        if (attempts := self._attempts.get(htlc.payment)) is not None:
+            attempts.out.pop(sha256(htlc.onion).digest(), None)
+            self._wait(self._ledger.open[htlc.payment], attempts, Later(PayTrouble.BUSY, refusal.reason))
+
+    def fulfilled(self, payment_hash: bytes, preimage: bytes) -> None:
+        """Learn a verified preimage, of which the client hears before the payment ends."""
+        pending = self._by_hash.get(payment_hash)
+        if pending is not None and pending.preimage is None:
+            pending.preimage = preimage
+            self._teller.note(pending)
+
+    def failed(self, htlc: Htlc, reason: bytes, code: int) -> None:
+        """Keep the peer's reason until the HTLC leaves the state."""
+        pending = self._by_hash.get(htlc.payment_hash)
+        attempts = None if pending is None else self._attempts.get(pending.id)
+        if attempts is not None and (attempt := attempts.out.get(htlc.onion_hash)) is not None:
+            attempt.has_failed, attempt.reason = True, None if code else reason
+
+    def forget(self, payment: Payment, was_sent: bool) -> None:
+        """Drop what is known of a payment that has ended."""
+        self._attempts.pop(payment.id, None)
+        if (pending := self._by_hash.get(payment.payment_hash)) is not None and pending.id == payment.id:
+            del self._by_hash[payment.payment_hash]
+        if was_sent:
+            self._freed_at_ms = self._wallet.context.now_ms
+
+    def _advance(self, pending: Pending, held: Paying, room: _Room) -> list[Outgoing]:
+        context, attempts = self._wallet.context, self._attempts.get(pending.id)
+        if attempts is None and held.parts:  # from before a restart
+            return []
+        is_in_line = attempts is not None and attempts.is_waiting and not attempts.out
+        if is_in_line and room.is_full and context.now_ms < pending.until_ms:
+            return []
+        try:
+            if attempts is None:
+                payable = planning.payable_of(self._wallet, pending.invoice.text)
+                attempts = self._attempts[pending.id] = Attempts(payable)
+            attempts.conclude(context.graph, room.state, held, context.turn.now.wall_ms // 1_000)
+            if not attempts.left_msat:
+                return []
+            self._check_time(pending, attempts)
+            return self._send(pending, attempts, self._routes(held, attempts, room))
+        except Later as later:
+            assert attempts is not None
+            self._wait(pending, attempts, later)
+        except Refusal as refusal:
+            reason = refusal.reason if attempts is None else attempts.explained(refusal.reason)
+            self._ledger.stop(pending, trouble(refusal.tag, reason))
+        except Exception as fault:  # it would come back with every entry, and so halt all channels
+            self._ledger.stop(pending, shown(unexpected(fault)))
+        return []
+
+    def _check_time(self, pending: Pending, attempts: Attempts) -> None:
+        """Raise Refusal if no further attempt may start. Waiting behind payments that succeed does not count."""
+        planning.check_unexpired(self._wallet, attempts.payable)
+        if frozen := why_frozen(self._wallet, pending):
+            raise Refusal(frozen.tag, frozen.reason)
+        waits = pending.trouble
+        if not attempts.rounds and waits is not None and waits.tag != PayTrouble.PEER_AWAY:
+            pending.until_ms = max(pending.until_ms, self._freed_at_ms + TRY_FOR_MS)
+        if attempts.rounds >= MAX_ROUNDS:
+            raise Refusal(PayTrouble.NO_ROUTE, f"{MAX_ROUNDS} attempts have failed")
+        if self._wallet.context.now_ms < pending.until_ms:
+            return
+        if waits is not None:
+            tag = PayTrouble.TIMEOUT if waits.tag == PayTrouble.BUSY else waits.tag
+            raise Refusal(tag, f"{waits.reason[:300]} (the payment waited {TRY_FOR_MS // 1_000} s)")
+        raise Refusal(PayTrouble.TIMEOUT, f"no attempt succeeded within {TRY_FOR_MS // 1_000} s")
+
+    def _routes(self, held: Paying, attempts: Attempts, room: _Room) -> list[Route]:
+        """Return routes for all that is left, and reserve their capacity. Return none if it is not this one's turn."""
+        wallet, now_ms = self._wallet, self._wallet.context.now_ms
+        if room.is_full:
+            raise planning.why_later(wallet, ())
+        if (
+            room.vain_searches >= MAX_VAIN_SEARCHES
+            or room.work >= MAX_ENTRY_WORK
+            or now_ms < attempts.search_at_ms
+        ):
+            attempts.is_waiting = True
+            return []
+        left_msat, tip = attempts.left_msat, planning.known_tip(wallet)
+        fee_msat = unspent_msat(held) - left_msat
+        wish = Wish(
+            attempts.payable, left_msat, fee_msat, tip, held.payment.last_block, wallet.context.node_id
+        )
+        room.vain_searches, attempts.failed.work = room.vain_searches + 1, 0
+        try:
+            routes = planning.plan(wallet, room.state, wish, room.hops_for(left_msat), attempts.failed)
+        finally:
+            room.work += attempts.failed.work
+            attempts.search_at_ms = now_ms + RETRY_MS + attempts.failed.work // _WORK_PER_MS
+        if len(held.parts) + len(routes) > MAX_PARTS:
+            raise Refusal(PayTrouble.NO_ROUTE, f"the known routes would need more than {MAX_PARTS} parts")
+        room.take(routes)
+        room.vain_searches, attempts.search_at_ms = room.vain_searches - 1, 0
+        return routes
+
+    def _send(self, pending: Pending, attempts: Attempts, routes: Sequence[Route]) -> list[Outgoing]:
+        htlcs, payment = [], pending.payment
+        for route in routes:
+            onion = onion_for(route, attempts.payable, self._wallet.context.turn.random())
+            attempts.out[sha256(onion.packet).digest()] = Attempt(route, onion.secrets)
+            htlcs.append(
+                Outgoing(
+                    route.channel_id,
+                    payment.id,
+                    route.sent_msat,
+                    payment.payment_hash,
+                    route.expiry,
+                    onion.packet,
+                )
+            )
+        if routes:
+            attempts.rounds, attempts.is_waiting, pending.trouble = attempts.rounds + 1, False, None
+        return htlcs
+
+    def _wait(self, pending: Pending, attempts: Attempts, later: Later) -> None:
+        attempts.is_waiting = True
+        if pending.trouble is None or pending.trouble.reason != later.reason:
+            pending.trouble = shown(later)
+            if later.tag != PayTrouble.BUSY:
+                self._teller.note(pending)

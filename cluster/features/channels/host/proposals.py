@@ -1,0 +1,119 @@
+"""Chooses the terms of a new channel, and gets it into the log with the members' verdicts."""
+
+from __future__ import annotations
+
+from itertools import count
+
+from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.jobs import Job
+from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.mainnet import dealer_fault
+from cluster.features.channels.protocol.orders import AskVerdict, Judged
+from cluster.features.channels.protocol.reports import Wishes
+from cluster.protocol.messages.types import SignedMessage
+from lightning.book import BookHeader
+from lightning.log.certificates import check_verdict
+from lightning.log.opening import MAX_DUST_SATS, MIN_DUST_SATS, check_proposal
+from lightning.log.returning import first_last_height
+from lightning.log.state import MAX_INDEXES, Proposal
+from lightning.log.steps import Open
+from lightning.log.updates import MIN_FEERATE
+from lightning.terms import Limits
+from lightning.values import MAX_HTLCS, Refusal
+
+DEALER_TAG = "policy-channel-dealer"
+
+LEAST_FEERATE = 2_500
+"""We never send `update_fee`, so a commitment starts at a rate that a busy mempool still takes, if policy allows."""
+
+_ENTRIES_TO_ENTER = 1_000
+
+
+def free_books(wallet: WalletParts) -> list[BookHeader]:
+    """Return the oldest free book of each dealer that may deal for this host. Raise Refusal if there is none."""
+    reserved = {proposal.book.id for proposal in wallet.reserved()}
+    by_dealer: dict[bytes, BookHeader] = {}
+    for header in wallet.unused_books():
+        if header.id not in reserved:
+            by_dealer.setdefault(header.dealer, header)
+    if not by_dealer:
+        raise Refusal(Trouble.NO_BOOK, "the host has no unused book; make one with `assent channel deal`")
+    faults = {key: dealer_fault(wallet.context.roster, wallet.context.identity, key) for key in by_dealer}
+    if all(faults.values()):
+        raise Refusal(Trouble.MAINNET, next(iter(faults.values())))
+    return [header for key, header in by_dealer.items() if not faults[key]]
+
+
+def wishes_of(wallet: WalletParts) -> Wishes:
+    """Return the terms that enough members accept. Raise Refusal if too few can judge a channel now."""
+    members, group = wallet.members, wallet.group
+    wishes = members.wishes()
+    if wishes is None:
+        raise Refusal(
+            Trouble.NO_POLICY, f"fewer than {group.w} members have a policy with a `channels:` section"
+        )
+    if not members.tip():
+        raise Refusal(Trouble.MEMBERS_ASLEEP, "too few members see the chain; check their chain backends")
+    return wishes
+
+
+def propose(
+    hosted: Hosted, book: BookHeader, closing_index: int, *, push_msat: int = 0, feerate: int | None = None
+) -> Proposal:
+    """Return a proposal that the validator accepts. `feerate` is the peer's, if it funds."""
+    wallet, note = hosted.wallet, hosted.note
+    state, wishes = wallet.records.state, wishes_of(wallet)
+    taken = {*state.used_indexes, *(proposal.index for proposal in wallet.reserved())}
+    index = next(index for index in count() if index not in taken)
+    if index >= MAX_INDEXES:
+        raise Refusal(Trouble.TOO_MANY, f"the wallet has had {MAX_INDEXES:,} channels; set up a new one")
+    if feerate is None:
+        wanted = max(wallet.members.feerate(), LEAST_FEERATE)
+        feerate = max(min(wanted, wishes.bounds.max_feerate), MIN_FEERATE)
+    limits = Limits(
+        dust_sats=MIN_DUST_SATS,
+        in_flight_msat=note.sats * 1000,
+        reserve_sats=max(note.sats // 100, MAX_DUST_SATS),  # BOLT 2: not below the peer's dust limit
+        htlc_min_msat=1,
+        delay=wishes.min_peer_delay,
+        max_htlcs=MAX_HTLCS,
+    )
+    after_returns = (first_last_height(wallet.group, state, member) for member in range(wallet.group.n))
+    proposal = Proposal(
+        channel=hosted.id,
+        peer=note.peer,
+        we_fund=note.we_fund,
+        sats=note.sats,
+        push_msat=push_msat,
+        feerate=feerate,
+        limits=limits,
+        bounds=wishes.bounds,
+        book=book,
+        index=index,
+        closing_index=closing_index,
+        birth_height=wallet.members.tip(),
+        last_height=max(state.height + _ENTRIES_TO_ENTER, *after_returns),
+    )
+    check_proposal(wallet.group, state, proposal)
+    return proposal
+
+
+def enter(wallet: WalletParts, proposal: Proposal, request: SignedMessage | None) -> Job[None]:
+    """Collect w verdicts and certify the `open` step. Only that uses up the book and the key index."""
+
+    def is_valid(member: int, judged: Judged) -> bool:
+        try:
+            check_verdict(wallet.group, proposal, judged.verdict)
+        except Refusal:
+            return False
+        return judged.verdict.member == member
+
+    wallet.book(proposal.book.id)
+    wallet.proposals[proposal.channel] = proposal
+    try:
+        order = AskVerdict(proposal, request)
+        judged = yield from wallet.rounds.ask_quorum(order, Judged, wallet.group.w, is_valid)
+        verdicts = tuple(reply.verdict for _, reply in sorted(judged.items()))
+        yield from wallet.log.commit(Open(proposal, verdicts, wallet.name_signers(proposal.book.id, 0)))
+    finally:
+        del wallet.proposals[proposal.channel]

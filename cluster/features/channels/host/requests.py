@@ -1,0 +1,159 @@
+"""Takes clients' requests. Each is checked as far as the host can, and stored; the channel's workers do the rest."""
+
+from __future__ import annotations
+
+import re
+
+from cluster.features.channels.host import closing, opening, proposals
+from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.records import Closing, Note, Opening, store
+from cluster.features.channels.host.rollback import check_current
+from cluster.features.channels.host.status import phase_of
+from cluster.features.channels.host.troubles import WITH_FORCE, Trouble
+from cluster.features.channels.protocol.orders import NOT_READY
+from cluster.features.channels.protocol.requests import (
+    MAX_BOOKS,
+    BookPiece,
+    CloseChannel,
+    FundChannel,
+    OpenChannel,
+    Phase,
+)
+from cluster.protocol.messages.codec import Message
+from lightning.book import check_header
+from lightning.log.opening import check_point
+from lightning.log.sessions import terms_of
+from lightning.log.state import Stage
+from lightning.log.tags import Tag
+from lightning.values import MAX_CHANNELS, Refusal
+
+_ADDRESS = re.compile(r"([A-Za-z0-9._-]+|\[[0-9A-Fa-f:.]+\]):([0-9]{1,5})")
+_REMEMBERED_REQUESTS = 16
+
+
+def check_host(wallet: WalletParts) -> None:
+    """Raise Refusal unless this coordinator is the one that speaks to the wallet's peers."""
+    if not wallet.log.leads:
+        raise Refusal(
+            Trouble.NOT_HOST,
+            "this coordinator is not the wallet's host, or no longer; it can only close by force",
+        )
+    if wallet.context.books is None:
+        raise Refusal(NOT_READY, "the host is starting; try again shortly")
+
+
+def add_piece(wallet: WalletParts, piece: BookPiece) -> int:
+    """Store a piece of a book, and return the offset of the next."""
+    check_host(wallet)
+    group, state, books = wallet.group, wallet.records.state, wallet.context.books
+    assert books is not None
+    check_header(piece.header, group.network, group.key)
+    is_in_use = any(channel.proposal.book == piece.header for channel in state.channels)
+    if piece.header.id in state.used_ids and not is_in_use:
+        raise Refusal(Tag.ONCE, "this book has served a channel; deal a new one")
+    unused = wallet.unused_books()
+    if len(unused) >= MAX_BOOKS and piece.header not in unused and not is_in_use:
+        raise Refusal(Trouble.TOO_MANY, f"the host has {MAX_BOOKS} unused books, which is the limit")
+    return books.add_piece(group, piece.header, piece.offset, piece.data)
+
+
+def open_channel(wallet: WalletParts, asked: OpenChannel, message: Message) -> None:
+    """Store a request for a channel, unless it plainly cannot succeed."""
+    records, context, channel_id = wallet.records, wallet.context, message.header.request_id
+    if channel_id in records.notes or channel_id in records.state.used_ids:
+        return
+    check_host(wallet)
+    _check_peer(wallet, asked)
+    if sum(not note.ended for note in records.notes.values()) >= MAX_CHANNELS:
+        raise Refusal(
+            Trouble.TOO_MANY, f"the wallet has {MAX_CHANNELS} channels, which is the limit; close one"
+        )
+    if context.is_settled and len(wallet.members.awake()) < wallet.group.w:
+        raise wallet.log.obstacle()
+    proposals.free_books(wallet)
+    request = Opening(message.signed, asked.closing_index, context.turn.now.wall_ms + opening.OPENING_MS)
+    address = _address_in_use(wallet, asked.peer) or asked.address
+    note = Note(channel_id, asked.peer, asked.sats, we_fund=True, address=address, opening=request)
+    wallet.peers.failures.pop(asked.peer, None)
+    store(context.turn, wallet.group.wallet_id, note)
+
+
+def _address_in_use(wallet: WalletParts, peer: bytes) -> str:
+    """Return the address of a connected peer, or "".
+
+    A new one would not be tried, and a mistake in it would cut off all of the peer's channels after a restart.
+    """
+    notes = wallet.records.notes.values() if wallet.peers.connection(peer) else ()
+    known = [note.address for note in notes if note.peer == peer and note.address and not note.ended]
+    return known[-1] if known else ""
+
+
+def fund_channel(hosted: Hosted, asked: FundChannel) -> None:
+    """Hand the client's transaction to the opening that waits for it."""
+    if hosted.fund is not None and hosted.fund.unsigned_tx == asked.unsigned_tx:
+        return
+    if hosted.accepted is not None and hosted.fund is None:
+        hosted.fund = opening.funding_step(hosted, hosted.accepted, asked.unsigned_tx)
+    elif not opening.is_funded_by(hosted, asked.unsigned_tx):
+        raise _wrong_phase(hosted, "takes no funding transaction")
+
+
+def cancel_channel(hosted: Hosted) -> None:
+    """Give up a channel that is not funded. Members agree only if they have not signed its funding."""
+    check_host(hosted.wallet)
+    phase = phase_of(hosted)
+    if phase is Phase.FAILED:
+        return
+    is_ours = phase is Phase.PENDING and hosted.note.we_fund
+    if not is_ours and phase not in {Phase.NEGOTIATING, Phase.NEEDS_FUNDING}:
+        raise _wrong_phase(hosted, "can no longer be cancelled; close it instead")
+    hosted.amend(is_cancelled=True, trouble=None)
+
+
+def close_channel(hosted: Hosted, asked: CloseChannel, message: Message) -> None:
+    """Store a request to close. A later one can raise the fee, or close by force after all."""
+    note, header, phase = hosted.note, message.header, phase_of(hosted)
+    if header.request_id in note.close_requests or phase in {Phase.CLOSED, Phase.FORCE_CLOSING}:
+        return
+    if hosted.logged is None or not hosted.logged.ours:
+        raise _wrong_phase(hosted, "holds no coins to close")
+    check_current(hosted)
+    request = Closing(message.signed, header.expires_at_ms, asked.fee_sats)
+    requests = (*note.close_requests, header.request_id)[-_REMEMBERED_REQUESTS:]
+    if asked.force:
+        hosted.amend(forcing=request, close_requests=requests, trouble=None)
+        return
+    _check_mutual(hosted, asked.fee_sats)
+    if not note.mutual_tx or asked.fee_sats > note.paid_sats:
+        hosted.amend(closing=request, close_requests=requests, trouble=None)
+
+
+def _check_peer(wallet: WalletParts, asked: OpenChannel) -> None:
+    try:
+        check_point(asked.peer, Tag.TERMS)
+    except Refusal:
+        raise Refusal(Trouble.BAD_REQUEST, "the peer's node id is not a public key") from None
+    if asked.peer == wallet.context.node_id:
+        raise Refusal(Trouble.BAD_REQUEST, "the peer's node id is the host's own")
+    check_address(asked.address)
+
+
+def check_address(text: str) -> None:
+    """Raise Refusal unless this is a peer's `HOST:PORT`."""
+    address = _ADDRESS.fullmatch(text)
+    if address is None or not 0 < int(address[2]) < 2**16:
+        raise Refusal(Trouble.BAD_REQUEST, "the peer's address must have the form HOST:PORT")
+
+
+def _check_mutual(hosted: Hosted, fee_sats: int) -> None:
+    check_host(hosted.wallet)
+    channel = hosted.channel
+    if channel.stage is not Stage.FUNDED or hosted.is_exiting:
+        raise _wrong_phase(hosted, f"cannot be closed together with the peer; wait, or close it {WITH_FORCE}")
+    most_sats = channel.ours[-1].balances.ours_msat // 1000 - terms_of(channel).ours.limits.dust_sats
+    if closing.can_offer(hosted) and fee_sats > most_sats:
+        raise Refusal(Tag.MUTUAL_FEE, f"the fee is {fee_sats:,} sat, and our balance can pay {most_sats:,}")
+
+
+def _wrong_phase(hosted: Hosted, consequence: str) -> Refusal:
+    return Refusal(Trouble.WRONG_PHASE, f"the channel is {phase_of(hosted)}, so it {consequence}")

@@ -1,0 +1,59 @@
+"""Puts the `back` step of a member that has lost records into the log, and says who may vouch after it."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from cluster.features.channels.host.hosted import WalletParts
+from cluster.features.channels.host.jobs import Action, Job, Worker
+from cluster.features.channels.host.upgrading import check_upgradable, upgrades
+from lightning.log import returning
+from lightning.log.state import RECOVERY_RULES
+from lightning.log.steps import Back
+from lightning.values import Refusal
+
+FIRST_PAUSE_MS, LONGEST_PAUSE_MS = 5_000, 3_600_000
+"""How long a member waits for its next return. The pause doubles, so that a hostile one cannot fill the log."""
+
+
+class Returns:
+    """The work on one wallet's members that ask to come back."""
+
+    def __init__(self, wallet: WalletParts) -> None:
+        self._wallet = wallet
+        self.worker = Worker(self._choose)
+        self._paused: dict[int, tuple[int, int]] = {}
+        """By member, the time of its last return and the pause after it."""
+
+    def _choose(self) -> Action | None:
+        wallet = self._wallet
+        asking = wallet.members.returning()
+        if not asking or not (wallet.log.leads and wallet.log.is_current and wallet.members.can_certify()):
+            return None
+        if wallet.records.state.retiring is not None:  # `resume` comes first
+            return None
+        for member, step in asking.items():
+            at_ms, pause_ms = self._paused.get(member, (0, 0))
+            if wallet.context.now_ms >= at_ms + pause_ms and self._is_next(step):
+                return partial(self._enter, member, step)
+        return None
+
+    def _is_next(self, step: Back) -> bool:
+        """Return False for a step that is forged, or is from a member that has yet to be caught up."""
+        try:
+            returning.back(self._wallet.group, self._wallet.records.state, step)
+        except Refusal:
+            return False
+        return True
+
+    def _enter(self, member: int, step: Back) -> Job[None]:
+        wallet = self._wallet
+        # An entry in flight may bring an upgrade itself.
+        while wallet.records.coming_rules != wallet.records.state.rules:
+            yield
+        # With fewer, members would refuse the entry, and it cannot be replaced.
+        check_upgradable(wallet, RECOVERY_RULES, wallet.group.t + wallet.group.f)
+        yield from wallet.log.commit(*upgrades(wallet, wallet.records.state, RECOVERY_RULES), step)
+        _, pause_ms = self._paused.get(member, (0, 0))
+        self._paused[member] = wallet.context.now_ms, min(max(2 * pause_ms, FIRST_PAUSE_MS), LONGEST_PAUSE_MS)
+        wallet.rounds.catch_up(member)

@@ -1,0 +1,220 @@
+"""Sends orders to members, repeats them, and collects the replies that pass a check."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Generic, TypeVar
+
+from cluster.features.channels.host.context import Context
+from cluster.features.channels.host.jobs import Job
+from cluster.features.channels.host.members import Members
+from cluster.features.channels.host.outbox import Inbox, Outbox
+from cluster.features.channels.host.records import HostRecords
+from cluster.features.channels.host.troubles import Trouble
+from cluster.features.channels.protocol.orders import (
+    BEHIND,
+    NOT_READY,
+    AskNonces,
+    CatchUp,
+    Order,
+    Refused,
+    Reply,
+)
+from lightning.group import Group
+from lightning.values import Refusal
+
+RESEND_MS = 2_000
+ROUND_MS = 15_000
+"""How long members have to answer. It is well below the minute after which lnd gives up on a connection."""
+
+_CATCH_UP_EVERY_MS = 1_000
+
+_R = TypeVar("_R", bound=Reply)
+
+
+@dataclass(slots=True)
+class Answers(Generic[_R]):
+    """The outcome of a round so far. `waiting` holds the members without a final answer."""
+
+    waiting: set[int]
+    good: dict[int, _R] = field(default_factory=dict)
+    refused: dict[int, Refused] = field(default_factory=dict)
+
+    def add(self, member: int, reply: Reply, kind: type[_R], is_valid: Callable[[int, _R], bool]) -> None:
+        """File a member's reply. One that is not ready yet is asked again."""
+        if isinstance(reply, Refused):
+            self.refused[member] = reply
+            if reply.tag in {BEHIND, NOT_READY}:
+                return
+        elif isinstance(reply, kind) and is_valid(member, reply):
+            self.good[member] = reply
+            self.refused.pop(member, None)
+        else:
+            self.refused[member] = Refused(Trouble.MEMBER_FAULT.value, "a member's reply is not valid")
+        self.waiting.remove(member)
+
+    def lacking(self, need: int, reachable: Iterable[int]) -> int:
+        """Return how many more members must answer before the round has enough replies, or can expect no more."""
+        return min(need - len(self.good), len(self.waiting.intersection(reachable)))
+
+    def commonest_refusal(self) -> list[int]:
+        """Return the members that refused with the most frequent tag."""
+        tags = Counter(refused.tag for refused in self.refused.values()).most_common(1)
+        return [member for member, refused in sorted(self.refused.items()) if refused.tag == tags[0][0]]
+
+
+class Rounds:
+    """The open questions to the members of one wallet."""
+
+    def __init__(self, group: Group, context: Context, members: Members, records: HostRecords) -> None:
+        self._group, self._context, self._members, self._records = group, context, members, records
+        self._outbox = Outbox(group, context, members)
+        self._caught_up_ms: dict[int, int] = {}
+
+    def send(self, members: Iterable[int], orders: Sequence[Order], session_id: bytes) -> None:
+        """Send orders in a message of their own to those of `members` that can be reached."""
+        self._outbox.send(members, orders, session_id)
+
+    def tell(self, members: Iterable[int], order: Order) -> None:
+        """Send an order whose reply does not matter."""
+        self._outbox.put(members, order, None)
+
+    def flush(self) -> None:
+        """Send the orders of this turn, in one message for each member."""
+        self._outbox.flush()
+
+    def catch_up(self, member: int) -> None:
+        """Send a member the newest certified state, unless it was sent a moment ago."""
+        records, now_ms = self._records, self._context.now_ms
+        last_ms = self._caught_up_ms.get(member, now_ms - _CATCH_UP_EVERY_MS)
+        if records.certificate is not None and now_ms - last_ms >= _CATCH_UP_EVERY_MS:
+            self._caught_up_ms[member] = now_ms
+            self.tell((member,), CatchUp(records.state, records.certificate))
+
+    def take_replies(self, member: int, session_id: bytes, replies: Sequence[Reply]) -> bool:
+        """Keep a member's replies for the rounds that wait for them. Return False if they can wait for others."""
+        tags = [reply.tag for reply in replies if isinstance(reply, Refused)]
+        if BEHIND in tags:
+            self.catch_up(member)
+        return self._outbox.take_replies(member, session_id, replies) or bool(tags)
+
+    def ask(
+        self,
+        order: Order,
+        kind: type[_R],
+        *,
+        need: int,
+        members: Iterable[int] | None = None,
+        is_valid: Callable[[int, _R], bool] = lambda member, reply: True,
+        is_enough: Callable[[Answers[_R]], bool] = lambda answers: True,
+    ) -> Job[Answers[_R]]:
+        """Ask `members`, or all, until `need` valid replies are enough, or no more can be expected."""
+        (answers,) = yield from self.ask_each(
+            (order,),
+            kind,
+            need=need,
+            members=members,
+            is_valid=lambda index, member, reply: is_valid(member, reply),
+            is_enough=lambda index, answers: is_enough(answers),
+        )
+        return answers
+
+    def ask_each(
+        self,
+        orders: Sequence[Order],
+        kind: type[_R],
+        *,
+        need: int,
+        members: Iterable[int] | None = None,
+        is_valid: Callable[[int, int, _R], bool] = lambda index, member, reply: True,
+        is_enough: Callable[[int, Answers[_R]], bool] = lambda index, answers: True,
+        on_end: Callable[[int, Answers[_R]], None] = lambda index, answers: None,
+    ) -> Job[list[Answers[_R]]]:
+        """Do `ask` for many orders at once. The functions get an order's index; `on_end` as soon as its round ends."""
+        asked = set(range(self._group.n) if members is None else members)
+        outcomes = [Answers[_R](set(asked)) for _ in orders]
+        open_ones, inbox = dict(enumerate(outcomes)), Inbox()
+        pause_ms, reachable = RESEND_MS, [-1]  # so that the first pass looks at every round
+        send_at_ms = started_ms = self._context.now_ms
+        while True:
+            now_ms, before, reachable = self._context.now_ms, reachable, self._members.reachable()
+            is_late = now_ms - started_ms >= ROUND_MS
+            touched = dict.fromkeys(open_ones if is_late or reachable != before else ())
+            while inbox.replies:
+                index, member, reply = inbox.replies.popleft()
+                if index in open_ones and member in outcomes[index].waiting:
+                    outcomes[index].add(member, reply, kind, partial(is_valid, index))
+                    touched[index] = None
+            for index in touched:
+                is_done = len(outcomes[index].good) >= need and is_enough(index, outcomes[index])
+                if is_done or is_late or self._is_hopeless(outcomes[index], need, reachable):
+                    on_end(index, open_ones.pop(index))
+            if not open_ones:
+                inbox.lacking = None
+                return outcomes
+            if now_ms >= send_at_ms:
+                send_at_ms = now_ms + pause_ms
+                # A repeat replaces the nonces, so a late reply to the order before must not count.
+                if isinstance(orders[0], AskNonces):
+                    inbox, pause_ms = Inbox(), 2 * pause_ms
+                for index, answers in open_ones.items():
+                    self._outbox.put(sorted(answers.waiting), orders[index], (inbox, index))
+            inbox.lacking = min(answers.lacking(need, reachable) for answers in open_ones.values())
+            yield
+
+    def ask_quorum(
+        self,
+        order: Order,
+        kind: type[_R],
+        need: int,
+        is_valid: Callable[[int, _R], bool] = lambda member, reply: True,
+    ) -> Job[dict[int, _R]]:
+        """Return valid replies of `need` members, or raise their refusal."""
+        answers = yield from self.ask(order, kind, need=need, is_valid=is_valid)
+        if len(answers.good) < need:
+            raise self.failure(answers, need)
+        return answers.good
+
+    def ask_signers(
+        self,
+        order: Order,
+        kind: type[_R],
+        signers: Sequence[int],
+        is_valid: Callable[[int, _R], bool],
+    ) -> Job[list[_R]]:
+        """Return a valid reply of each signer in order, or blame those who gave none and raise Refusal."""
+        answers = yield from self.ask(order, kind, need=len(signers), members=signers, is_valid=is_valid)
+        missing = [signer for signer in signers if signer not in answers.good]
+        if not missing:
+            return [answers.good[signer] for signer in signers]
+        self._members.blame(missing)
+        if answers.refused:
+            raise self.failure(answers, len(signers))
+        names = ", ".join(map(self._members.name, missing))
+        raise Refusal(
+            Trouble.MEMBER_FAULT, f"{names} did not answer; other signers are tried if there are any"
+        )
+
+    def failure(self, answers: Answers[_R], need: int) -> Refusal:
+        """Return the reason why a round has too few replies, with the names of those who give it."""
+        refusers = answers.commonest_refusal()
+        answered = answers.good.keys() | answers.refused.keys()
+        if not refusers or (len(answered) < need and len(refusers) <= self._group.f):
+            return self._members.too_few(need, answered)
+        refused = answers.refused[refusers[0]]
+        return Refusal(refused.tag, f"{refused.reason} ({', '.join(map(self._members.name, refusers))})")
+
+    def is_refused(self, answers: Answers[_R], need: int) -> bool:
+        """Return True if so many members have finally refused that asking again cannot find `need` others."""
+        return len(answers.refused.keys() - answers.waiting) > self._group.n - need
+
+    def _is_hopeless(self, answers: Answers[_R], need: int, reachable: Iterable[int]) -> bool:
+        expected = answers.waiting.intersection(reachable)
+        return not expected or (len(answers.good) + len(expected) < need and self._is_explained(answers))
+
+    def _is_explained(self, answers: Answers[_R]) -> bool:
+        """Return True if an honest member is among those who finally refused for one reason."""
+        return len(set(answers.commonest_refusal()) - answers.waiting) > self._group.f

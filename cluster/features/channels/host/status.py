@@ -1,0 +1,200 @@
+"""Tells clients where each channel stands, and why it does not proceed."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from cluster.features.channels.host.channel import ChannelWorkers
+from cluster.features.channels.host.closing import closes_by_itself, is_retried
+from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.opening import unreachable
+from cluster.features.channels.host.records import Note
+from cluster.features.channels.host.rollback import PROVEN, claim_warning
+from cluster.features.channels.host.troubles import MUST_CLOSE_REASON, WITH_FORCE, Trouble, bounded, shown
+from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.requests import MAX_BOOKS, MAX_SHOWN, HostedChannel, Phase, Status
+from lightning.log.capacity import is_small
+from lightning.log.closing_duty import Reason
+from lightning.log.queries import receivable_msat
+from lightning.log.state import Stage
+from lightning.log.tags import Tag
+from lightning.revocation import STATE_OLD
+from lightning.values import Refusal
+from lightning.views import Ending
+from lightning.wire.messages import keys_of
+
+_WRONG_COIN = Refusal(
+    Tag.FUNDED,
+    "the funding coin has another script or amount than agreed, or is a coinbase; the channel cannot open",
+)
+
+_NO_COINS = Refusal(
+    Trouble.NO_COINS,
+    "the wallet's confirmed coins could not pay for claiming a larger payment in this channel on chain; send the "
+    "channel wallet another coin to be paid more",
+)
+
+_RECENT_MS = 60_000
+"""How long the refusal of a request is shown in place of any other trouble, for the client that waits for it."""
+
+
+def status_of(wallet: WalletParts, channels: Mapping[bytes, ChannelWorkers]) -> Status:
+    """Return the certified state, and the host's own account of everything else."""
+    members, records, context = wallet.members, wallet.records, wallet.context
+    uncovered = _uncovered(wallet)
+    listed = [
+        _ended(note, note.ended) if note.ended else _live(channels[note.channel], uncovered)
+        for note in records.notes.values()
+        if note.ended or note.channel in channels
+    ]
+    reports = members.reports().items()
+    return Status(
+        node_id=context.node_id,
+        state=records.state,
+        certificate=records.certificate,
+        listens=context.listens,
+        tip=members.tip(),
+        feerate=members.feerate(),
+        awake=tuple(members.awake()),
+        troubles=tuple((member, bounded(report.trouble)) for member, report in reports if report.trouble),
+        books=tuple(wallet.unused_books()[:MAX_BOOKS]),
+        channels=tuple(listed[-MAX_SHOWN:]),
+    )
+
+
+def phase_of(hosted: Hosted) -> Phase:
+    """Return where a channel stands."""
+    note, channel, view = hosted.note, hosted.logged, hosted.note.view
+    if channel is None or not channel.ours:
+        if note.ended or note.trouble:
+            return note.ended or Phase.FAILED
+        return Phase.NEEDS_FUNDING if hosted.accepted and not hosted.fund else Phase.NEGOTIATING
+    if view is not None and view.ending is not None:
+        if view.closing_height and not view.waiting_sats:
+            return Phase.CLOSED
+        if view.ending is not Ending.MUTUAL:
+            return Phase.FORCE_CLOSING
+        return Phase.CLOSED if view.closing_height else Phase.CLOSING
+    if note.exit_tx:
+        return Phase.FORCE_CLOSING
+    if channel.stage is Stage.FUNDED:
+        return Phase.CLOSING if note.is_shut_down else Phase.OPEN
+    return {Stage.CLOSED: Phase.CLOSED, Stage.ABANDONED: Phase.FAILED}.get(channel.stage, Phase.PENDING)
+
+
+def _ended(note: Note, phase: Phase) -> HostedChannel:
+    return HostedChannel(
+        *(note.channel, note.peer),
+        sats=note.sats,
+        we_fund=note.we_fund,
+        phase=phase,
+        address=note.address,
+        funding=note.funding,
+        view=note.view,
+        trouble=_failure(note) if phase is Phase.FAILED else None,
+    )
+
+
+def _live(workers: ChannelWorkers, uncovered: Collection[bytes]) -> HostedChannel:
+    hosted = workers.hosted
+    note, phase = hosted.note, phase_of(hosted)
+    terms = None if hosted.logged is None else hosted.logged.terms
+    their_keys = terms.theirs.keys if terms else keys_of(hosted.accepted) if hosted.accepted else None
+    return HostedChannel(
+        *(note.channel, note.peer),
+        sats=note.sats,
+        we_fund=note.we_fund,
+        phase=phase,
+        address=note.address,
+        is_connected=hosted.connection is not None,
+        their_keys=their_keys,
+        funding=None if terms is None else (terms.txid, terms.vout),
+        view=note.view,
+        trouble=_trouble(workers, phase, uncovered),
+    )
+
+
+def _failure(note: Note) -> Refused:
+    if note.trouble is not None:
+        return note.trouble
+    if note.is_cancelled:
+        return shown(Refusal(Trouble.CANCELLED, "the channel was cancelled before it was funded"))
+    if note.view is not None and note.view.is_wrong_coin:
+        return shown(_WRONG_COIN)
+    return shown(Refusal(Trouble.EXPIRED, "the funding transaction never confirmed"))
+
+
+def _trouble(workers: ChannelWorkers, phase: Phase, uncovered: Collection[bytes]) -> Refused | None:
+    hosted = workers.hosted
+    if phase is Phase.FAILED:
+        return _failure(hosted.note)
+    if phase in {Phase.NEGOTIATING, Phase.NEEDS_FUNDING}:
+        is_stalled = hosted.wallet.context.is_settled and not hosted.wallet.log.is_working
+        return shown(hosted.wallet.log.obstacle()) if is_stalled and hosted.wallet.log.leads else None
+    if phase is Phase.CLOSED:
+        return None
+    if hosted.note.view is not None and hosted.note.view.is_wrong_coin:
+        return shown(_WRONG_COIN)
+    if hosted.is_outdated and hosted.needs_peer:
+        return shown(Refusal(STATE_OLD, PROVEN))
+    if hosted.is_exiting or phase is Phase.FORCE_CLOSING:
+        is_unpublished = hosted.note.exit_tx and not hosted.published
+        refusal = workers.publish.trouble if is_unpublished else None
+        refusal = refusal or (None if phase is Phase.FORCE_CLOSING else workers.exit.trouble)
+        return None if refusal is None else shown(refusal)
+    at_ms, now_ms = hosted.troubled_at_ms, hosted.wallet.context.now_ms
+    is_recent = hosted.note.trouble is not None and at_ms is not None and now_ms - at_ms < _RECENT_MS
+    if is_recent or not hosted.wallet.log.leads:
+        return hosted.note.trouble
+    refusal = claim_warning(hosted) or _obstacle(workers) or _advice(hosted, phase, uncovered)
+    return hosted.note.trouble if refusal is None else shown(refusal)
+
+
+def _obstacle(workers: ChannelWorkers) -> Refusal | None:
+    """Return what keeps the host from talking with the peer now."""
+    hosted = workers.hosted
+    wallet, talk = hosted.wallet, hosted.talk
+    if not wallet.log.is_working:
+        return wallet.log.obstacle() if wallet.context.is_settled else None
+    if hosted.note.mutual_tx and hosted.note.closing is None:
+        return None if hosted.published else workers.publish.trouble
+    if talk is None:
+        is_known = hosted.note.peer in wallet.peers.failures or not hosted.note.address
+        return unreachable(hosted) if is_known else None
+    if is_retried(hosted, talk) and hosted.close_errors <= 1:
+        return None
+    # One failure is usually mended by other signers within a second.
+    return talk.trouble or (workers.main.trouble if workers.main.failures > 1 else None) or talk.warning
+
+
+def _advice(hosted: Hosted, phase: Phase, uncovered: Collection[bytes]) -> Refusal | None:
+    channel, reason = hosted.channel, hosted.reason_to_close
+    if reason is not None:
+        tag = Tag.BOOK_USED_UP if reason is Reason.BOOK_LOW else Trouble.MUST_CLOSE
+        if closes_by_itself(hosted):
+            return Refusal(tag, f"the channel closes by itself because {reason}; open another")
+        return Refusal(tag, f"the channel must close because {reason}; close it, if need be {WITH_FORCE}")
+    if channel.must_close:
+        return Refusal(Trouble.MUST_CLOSE, MUST_CLOSE_REASON)
+    if phase is Phase.CLOSING:
+        return None
+    if not hosted.has_book:
+        return Refusal(
+            Trouble.NO_BOOK, "the host has lost the channel's book, so it takes no updates; close it"
+        )
+    if awaited := hosted.awaited:
+        names = ", ".join(map(hosted.wallet.members.name, awaited))
+        return Refusal(
+            Trouble.MEMBERS_ASLEEP, f"a restored member may not yet vouch here; start or unlock {names}"
+        )
+    return _NO_COINS if hosted.id in uncovered else None
+
+
+def _uncovered(wallet: WalletParts) -> Collection[bytes]:
+    """Return the channels that the wallet's coins do not cover, if they cover first those that can receive most."""
+    inbound_msat = {
+        each.id: msat for each in wallet.records.state.channels if (msat := receivable_msat(each))
+    }
+    if (covered := wallet.members.channels_covered()) is None or is_small(sum(inbound_msat.values())):
+        return ()
+    return sorted(inbound_msat, key=inbound_msat.__getitem__, reverse=True)[covered:]

@@ -1,0 +1,91 @@
+"""The host's own reasons why something does not proceed. Members' refusals keep their tags."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from enum import StrEnum
+
+from cluster.errors import one_line
+from cluster.features.channels.protocol.orders import Refused
+from cluster.features.channels.protocol.requests import UNLESS_RESTORED
+from lightning.values import Refusal
+
+WITH_FORCE = f"with --force, {UNLESS_RESTORED}"
+MUST_CLOSE_REASON = f"members have begun to close the channel, so it takes no updates; close it {WITH_FORCE}"
+
+_MAX_LINE_CHARS = 500
+_MAX_QUOTED_BYTES = 200
+
+
+class Trouble(StrEnum):
+    """The tag of a line in a channel's status, or of a refused request."""
+
+    MAINNET = "channel-mainnet"
+    NOT_HOST = "channel-not-host"
+    NODE_ID = "channel-node-id"
+    LOST = "channel-wallet-lost"
+    NOT_LOST = "channel-not-lost"
+    UNKNOWN = "channel-unknown"
+    WRONG_PHASE = "channel-phase"
+    BAD_REQUEST = "channel-request"
+    TOO_MANY = "channel-too-many"
+    NO_BOOK = "channel-no-book"
+    NO_POLICY = "channel-no-policy"
+    NO_OFFERS = "channel-no-offers"
+    CANCELLED = "channel-cancelled"
+    EXPIRED = "channel-expired"
+    INTERRUPTED = "channel-interrupted"
+    MUST_CLOSE = "channel-must-close"
+    FAULT = "channel-host-fault"
+    NO_CHANNEL = "channel-none"
+    NO_COINS = "channel-no-coins"
+    UNKNOWN_INVOICE = "invoice-unknown"
+    ENTRY_FULL = "channel-entry-full"
+    MEMBERS_ASLEEP = "members-asleep"
+    MEMBER_FAULT = "member-fault"
+    PEER_UNREACHABLE = "peer-unreachable"
+    PEER_FEATURES = "peer-features"
+    PEER_ERROR = "peer-error"
+    PEER_VIOLATION = "peer-violation"
+    PEER_STATE = "peer-state"
+
+
+class Violation(Refusal):
+    """A failure that trying again on this connection cannot mend, as when the peer breaks a rule."""
+
+    def __init__(self, reason: str, tag: str = Trouble.PEER_VIOLATION) -> None:
+        super().__init__(tag, reason)
+
+
+@contextmanager
+def blaming_peer() -> Iterator[None]:
+    """Turn the validator's refusal of what the peer sent into a `Violation`."""
+    try:
+        yield
+    except Refusal as refusal:
+        raise Violation(refusal.reason, refusal.tag) from None
+
+
+def unexpected(fault: Exception) -> Refusal:
+    """Return the refusal for an error of the host's own code. It leaves out the text, which may be a peer's."""
+    return Refusal(
+        Trouble.FAULT,
+        f"the channel host met an unexpected {type(fault).__name__}; please report it, and close a channel that "
+        f"does not proceed {WITH_FORCE}",
+    )
+
+
+def shown(refusal: Refusal) -> Refused:
+    """Return a refusal as one escaped line of bounded length."""
+    return Refused(str(refusal.tag), bounded(refusal.reason))
+
+
+def bounded(text: str) -> str:
+    """Escape text, and cut it to the length of a line of the status."""
+    return one_line(text)[:_MAX_LINE_CHARS]
+
+
+def quoted(text: bytes) -> str:
+    """Return the start of a peer's text, escaped and in quotes."""
+    return '"' + one_line(text[:_MAX_QUOTED_BYTES].decode(errors="backslashreplace")) + '"'

@@ -1,0 +1,256 @@
+"""The host's work for one channel wallet: its members, its log, its channels and their claims."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+
+from msgspec.structs import replace
+
+from cluster.features.channels.host import requests
+from cluster.features.channels.host.accepting import accept_channel
+from cluster.features.channels.host.addresses import AddressRelay
+from cluster.features.channels.host.channel import ChannelWorkers
+from cluster.features.channels.host.context import Context
+from cluster.features.channels.host.handover import HandoverLeader
+from cluster.features.channels.host.hosted import Hosted, WalletParts
+from cluster.features.channels.host.jobs import Worker
+from cluster.features.channels.host.log_leader import LogLeader
+from cluster.features.channels.host.members import Members
+from cluster.features.channels.host.money import Money
+from cluster.features.channels.host.news import blank_news, send_news
+from cluster.features.channels.host.notekeeping import Notekeeper
+from cluster.features.channels.host.onions import Onions
+from cluster.features.channels.host.paying.payer import Payer
+from cluster.features.channels.host.peers import Peers, Talk
+from cluster.features.channels.host.preimage_relay import PreimageRelay
+from cluster.features.channels.host.preimages import Opener, Preimages
+from cluster.features.channels.host.records import HostRecords, Note, PeerAhead
+from cluster.features.channels.host.recovering import Recovery
+from cluster.features.channels.host.reminding import Reminders
+from cluster.features.channels.host.returning import Returns
+from cluster.features.channels.host.rounds import Rounds
+from cluster.features.channels.host.shelves import Shelves
+from cluster.features.channels.host.status import status_of
+from cluster.features.channels.host.succession import Succession
+from cluster.features.channels.host.troubles import Trouble, shown
+from cluster.features.channels.protocol.claims import ClaimLeader
+from cluster.features.channels.protocol.host_requests import HostAnswer, HostAsks
+from cluster.features.channels.protocol.payments import PaymentAsks
+from cluster.features.channels.protocol.reports import Replies
+from cluster.features.channels.protocol.requests import (
+    BookPiece,
+    CancelChannel,
+    CloseChannel,
+    FundChannel,
+    OpenChannel,
+    Query,
+    Request,
+    Status,
+)
+from cluster.protocol.messages.codec import Message
+from frost.keys import ThresholdKey
+from lightning.bolt3 import wire_channel_id
+from lightning.group import Group
+from lightning.log.queries import has_uncounted_revocation
+from lightning.values import Refusal
+from lightning.wire import messages as wire
+
+_MAX_PASSES = 16
+
+
+class HostedWallet:
+    """One channel wallet at one coordinator. A coordinator that is not its host leads only exits and claims."""
+
+    def __init__(
+        self,
+        group: Group,
+        key: ThresholdKey,
+        context: Context,
+        peers: Peers,
+        leads: bool,
+        successor: Group | None = None,
+    ) -> None:
+        records, shelves = HostRecords(), Shelves(context, group.wallet_id)
+        members, preimages = Members(group, context, records), Preimages(context, records, shelves)
+        rounds = Rounds(group, context, members, records)
+        log = LogLeader(group, context, members, rounds, records, leads)
+        payments = shelves, Onions(shelves), preimages, Opener(group, context, records, rounds, preimages)
+        ahead = shelves.add("peers-ahead", PeerAhead)
+        self.parts = WalletParts(group, key, context, peers, records, members, rounds, log, *payments, ahead)
+        self._claims, self._relay = ClaimLeader(key), PreimageRelay(self.parts)
+        self._channels: dict[bytes, ChannelWorkers] = {}
+        self._awake: set[int] = set()
+        self._tidied_height = -1
+        self._returns, self._reminders = Returns(self.parts), Reminders(self.parts)
+        self.addresses = AddressRelay(group.wallet_id, context)
+        self.payer = Payer(self.parts)
+        self.money = Money(self.parts, self.payer)
+        self.succession = Succession(self.parts)
+        self._notes = Notekeeper(self.parts, self.succession)
+        self._recovery = Recovery(self.parts, self.succession, self._notes)
+        self.handover = HandoverLeader(self.parts, successor)
+
+    @property
+    def is_busy(self) -> bool:
+        """True while something waits for a reply or a short timer."""
+        is_waiting = any(worker.is_busy for worker in self._workers()) or self.money.is_busy
+        return is_waiting or (self.parts.log.leads and has_uncounted_revocation(self.parts.records.state))
+
+    @property
+    def takes_offers(self) -> bool:
+        """True if members let peers open channels, and no other opening is being judged."""
+        parts = self.parts
+        wishes = parts.members.wishes()
+        return parts.log.is_working and wishes is not None and wishes.peers_may_open and not parts.proposals
+
+    def peers(self) -> dict[bytes, str]:
+        """Return the peers with which there may be something to say, and the newest address of each, or ""."""
+        addresses: dict[bytes, str] = {}
+        for workers in self._channels.values() if self.parts.log.leads else ():
+            if workers.hosted.needs_peer:
+                note = workers.hosted.note
+                addresses[note.peer] = note.address or addresses.get(note.peer, "")
+        return addresses
+
+    @property
+    def lost_peers(self) -> dict[bytes, str]:
+        """The peers that are asked to close because the members have lost their records, with their addresses."""
+        return self._recovery.peers
+
+    def take_offer(self, talk: Talk, offer: wire.OpenChannel) -> None:
+        """Start to judge a peer's `open_channel`."""
+        note = Note(self.parts.context.turn.random(), talk.connection.peer, offer.sats, we_fund=False)
+        hosted = Hosted(self.parts, note)
+        workers = self._channels[hosted.id] = ChannelWorkers(
+            hosted, partial(accept_channel, hosted, talk, offer)
+        )
+        workers.main.run(self.parts.context.now_ms)
+
+    def take_greeting(self, peer: bytes, greeting: wire.ChannelReestablish) -> None:
+        """Give a peer's `channel_reestablish` to the channel that it names, if that is this wallet's."""
+        for hosted in self.parts.channels.values():
+            note = hosted.note
+            if note.peer == peer and note.funding and wire_channel_id(*note.funding) == greeting.channel_id:
+                hosted.greeting = greeting
+
+    def take_replies(self, member: int, session_id: bytes, replies: Replies) -> bool:
+        """Take a member's replies or its report. Return False if nothing can follow until others have answered."""
+        parts, report = self.parts, replies.report
+        if report is not None:
+            parts.members.take_report(member, report)
+            self._claims.report(member, report.claims, parts.context.now_ms)
+            if parts.log.leads:
+                self.money.take_report(member, report)
+            if report.height < parts.records.state.height and parts.log.is_at_rest:
+                parts.rounds.catch_up(member)
+        if replies.replies and not self._claims.receive(member, session_id, replies.replies):
+            return parts.rounds.take_replies(member, session_id, replies.replies) or report is not None
+        return True
+
+    def answer(self, request: Request, message: Message) -> Status | HostAnswer | None:
+        """Carry out a client's request, and return the status. Return None if the client should ask again."""
+        book_bytes, refused = 0, None
+        self._follow_records()
+        if isinstance(request.asks, HostAsks):
+            return self._recovery.answer(request.asks, message)
+        try:
+            if isinstance(request.asks, BookPiece):
+                book_bytes = requests.add_piece(self.parts, request.asks)
+            elif isinstance(request.asks, OpenChannel):
+                self._recovery.check_not_lost()
+                requests.open_channel(self.parts, request.asks, message)
+            elif not isinstance(request.asks, Query):
+                self._carry_out(request.asks, message)
+        except Refusal as refusal:
+            # Any other coordinator reads the log only now and then, and may not know yet that a channel has coins.
+            is_second_hand = (
+                isinstance(request.asks, CloseChannel) and request.asks.force and not self.parts.log.leads
+            )
+            if (refusal.tag == Trouble.UNKNOWN or is_second_hand) and self.parts.log.may_be_behind:
+                return None
+            refused = shown(refusal)
+        self.run()
+        status, addresses = status_of(self.parts, self._channels), self.addresses.shown()
+        return replace(status, book_bytes=book_bytes, refused=refused, addresses=addresses)
+
+    def answer_payments(self, asks: PaymentAsks, message: Message) -> None:
+        """Carry out a client's request about payments or invoices, and answer it."""
+        self._follow_records()
+        try:
+            requests.check_host(self.parts)
+            self.money.answer(asks, message)
+        except Refusal as refusal:
+            send_news(self.parts, message, replace(blank_news(self.parts), refused=shown(refusal)))
+
+    def run(self) -> int | None:
+        """Do all that is due. Return when the claims next need a turn, if they do."""
+        parts, now_ms = self.parts, self.parts.context.now_ms
+        awake = set(parts.members.awake())
+        for worker in self._workers() if awake - self._awake else ():
+            worker.hurry()
+        self._awake = awake
+        for _ in range(_MAX_PASSES):
+            self._follow_records()
+            has_paid = parts.log.leads and self.money.run(now_ms)
+            if not [worker for worker in self._workers() if worker.run(now_ms)] and not has_paid:
+                break
+        self._recovery.run()
+        self.money.end_turn()
+        parts.rounds.flush()
+        self.handover.flush()
+        self._delete_used_books()
+        for batch in self._claims.tick(now_ms, parts.context.turn.random):
+            parts.rounds.send((batch.member,), batch.orders, batch.session_id)
+        return self._claims.due_ms(now_ms)
+
+    def _workers(self) -> Iterator[Worker]:
+        # These come first, so that a host hears of its successor before it reads the log and calls the peers.
+        yield from (self.succession.reader, self.succession.taker, self._notes.worker)
+        for workers in self._channels.values():
+            yield from workers.all
+        yield self.handover.worker
+        yield from (self._returns.worker, self._reminders.worker, self._recovery.search.worker)
+        yield self.parts.log.worker
+        yield self._relay.worker
+
+    def _carry_out(self, asked: FundChannel | CancelChannel | CloseChannel, message: Message) -> None:
+        workers, note = self._channels.get(asked.channel), self.parts.records.notes.get(asked.channel)
+        if note is None:
+            raise Refusal(Trouble.UNKNOWN, f"the wallet has no channel {asked.channel.hex()[:16]}")
+        hosted = Hosted(self.parts, note) if workers is None else workers.hosted
+        if isinstance(asked, FundChannel):
+            requests.fund_channel(hosted, asked)
+        elif isinstance(asked, CancelChannel):
+            requests.cancel_channel(hosted)
+        else:
+            requests.close_channel(hosted, asked, message)
+        for worker in workers.all if workers is not None and hosted.note != note else ():
+            worker.hurry()
+
+    def _follow_records(self) -> None:
+        """Give workers to each channel of the log or the notes, and take them from those that have ended."""
+        records = self.parts.records
+        notes = [note for note in records.notes.values() if not note.ended]
+        for proposal in (each.proposal for each in records.state.channels if each.id not in self._channels):
+            notes.append(Note(proposal.channel, proposal.peer, proposal.sats, proposal.we_fund))
+        for note in notes:
+            if note.channel not in self._channels:
+                self._channels[note.channel] = ChannelWorkers(Hosted(self.parts, note))
+        for channel_id, workers in list(self._channels.items()):
+            self.parts.channels[channel_id] = workers.hosted
+            workers.keep_note()
+            workers.rollback.follow()
+            is_over = workers.hosted.logged is None and workers.hosted.note.opening is None
+            if is_over and not any(worker.is_busy for worker in workers.all):
+                del self._channels[channel_id], self.parts.channels[channel_id]
+
+    def _delete_used_books(self) -> None:
+        parts = self.parts
+        books, state = parts.context.books, parts.records.state
+        if books is not None and parts.log.is_current and state.height != self._tidied_height:
+            self._tidied_height = state.height
+            in_use = {channel.proposal.book.id for channel in state.channels}
+            for header in list(books.headers(parts.group)):
+                if header.id not in in_use and header.id in state.used_ids:
+                    books.delete(parts.group, header.id)

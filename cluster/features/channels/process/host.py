@@ -1,0 +1,155 @@
+"""Gives a coordinator's host its sockets, books and gossip, while a channel wallet names it.
+
+Every coordinator loads this module, so it imports channel code only then.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING
+
+from cluster.coordinator.coordinator import Coordinator
+from cluster.io.transport import Arrived
+from cluster.process.driver import Do
+from cluster.process.party import Party
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.machine.parts import Feature, Part
+from cluster.protocol.machine.step import Notice
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+
+if TYPE_CHECKING:
+    from cluster.features.channels.host.ports import PeerEvent, PeerSide
+    from cluster.features.channels.process.gossip_work import GossipWork
+    from cluster.features.channels.process.peer_links import PeerLinks
+    from lightning.node_key import NodeKey
+
+
+def _load_host(coordinator: Coordinator) -> Part:
+    from cluster.features.channels.coordinator import Hosting
+
+    return Hosting(coordinator)
+
+
+HOSTING = Feature[Coordinator](
+    "channels", _load_host, lambda it, wallet_id: is_channel_wallet(it.keygen.wallets[wallet_id].charter)
+)
+
+
+class ChannelHost:
+    """Joins the host to `PeerLinks`. It has the methods of `Links` only so that a peer's bytes wake the event loop."""
+
+    def __init__(
+        self,
+        coordinator: Coordinator,
+        party: Party,
+        keys: Keys,
+        wake: Callable[[], None],
+        on_notice: Callable[[Notice], None],
+    ) -> None:
+        self._coordinator, self._party, self._keys = coordinator, party, keys
+        self._wake, self._on_notice = wake, on_notice
+        self._links: PeerLinks | None = None
+        self._gossip: GossipWork | None = None
+        self._has_given_key = False
+        self._node_id = b""
+
+    def deliver(self, do: Do) -> None:
+        """Tell the host what has happened on its connections. Call this at every turn. `do` is `Driver.do`."""
+        host = self._host()
+        if host is None:
+            return
+        key = self._key_of(host)
+        # The new host has the same node id, and a peer would drop its connection for one to this machine.
+        if self._links is not None and (key is None or key.node_id != self._node_id):
+            self._detach(host)
+        if key is None:
+            return
+        links, gossip = (
+            (self._links, self._gossip) if self._links and self._gossip else self._attach(host, key, do)
+        )
+        if events := gossip.sift(links.events(), links.favour(host.partners())):
+            do(partial(self._coordinator.visited, partial(_tell, host, events)))
+        links.want(host.wanted())
+        links.carry_out(gossip.work())
+
+    def carry_out(self) -> None:
+        """Do what the host has queued. Call this only when the records of all steps so far are committed."""
+        host = self._host()
+        if host is not None and self._links is not None:
+            self._links.carry_out(host.take_actions())
+            self._links.want(host.wanted())
+
+    def pollables(self) -> list[int]:
+        """Return the descriptors that become readable when a peer sends or calls."""
+        return [] if self._links is None else self._links.pollables()
+
+    def receive(self) -> list[Arrived]:
+        """Return no messages: no member is connected here."""
+        return []
+
+    def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
+        """Return False: no member is connected here."""
+        return False
+
+    def close(self) -> None:
+        """Close all connections to peers, and save the gossip."""
+        for part in (self._links, self._gossip):
+            if part is not None:
+                part.close()
+
+    def _host(self) -> PeerSide | None:
+        if HOSTING.name not in self._coordinator.parts.loaded:
+            return None
+        from cluster.features.channels.coordinator import host_of
+
+        return host_of(self._coordinator)
+
+    def _key_of(self, host: PeerSide) -> NodeKey | None:
+        if not self._has_given_key:
+            from lightning.node_key import NodeKey
+
+            host.give_key(NodeKey(self._keys.lightning_key()))
+            self._has_given_key = True
+        return host.node_key
+
+    def _detach(self, host: PeerSide) -> None:
+        self.close()
+        self._links = self._gossip = None
+        host.detach()
+
+    def _attach(self, host: PeerSide, key: NodeKey, do: Do) -> tuple[PeerLinks, GossipWork]:
+        from cluster.features.channels.process.book_files import BookFiles
+        from cluster.features.channels.process.gossip_work import GossipWork
+        from cluster.features.channels.process.peer_links import PeerLinks
+
+        config, datadir, self._node_id = self._party.config, self._party.datadir, key.node_id
+        self._links = links = PeerLinks(config.network, key.secret, config.socks, self._wake)
+        self._gossip = gossip = GossipWork(datadir.gossip_file, config.network, key.node_id, self._wake)
+        listens = self._listen(links, config.lightning_listen)
+        host.attach(key, listens, BookFiles(datadir.books_dir), gossip.graph)
+        do(self._coordinator.tick)
+        return links, gossip
+
+    def _listen(self, links: PeerLinks, address: str) -> str:
+        """Return the address at which peers are accepted, or "". A failure must not stop the other wallets."""
+        try:
+            if address:
+                links.listen(address)
+        except OSError as error:
+            reason = os.strerror(error.errno or 0).lower()
+            text = (
+                f"cannot listen for Lightning peers at {address} ({reason}); "
+                "correct `lightning_listen` in config.yaml, and restart"
+            )
+            self._on_notice(Notice(NO_ID, "", text, "cannot-listen"))
+            return ""
+        return address
+
+
+def _tell(host: PeerSide, events: Sequence[PeerEvent], turn: Turn) -> None:
+    for event in events:
+        host.handle(event, turn)

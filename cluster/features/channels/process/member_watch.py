@@ -1,0 +1,97 @@
+"""Connects a node's event loop to the other members and to the channels' thread, if it has a channel wallet."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from contextlib import ExitStack
+from typing import TYPE_CHECKING
+
+from cluster.errors import StateError
+from cluster.io.transport import Arrived, Pollable
+from cluster.process.driver import Do
+from cluster.process.party import Party
+from cluster.protocol.machine.parts import RESTART_NEEDED
+
+if TYPE_CHECKING:
+    from cluster.features.channels.process.fellow_chain import FellowChain
+    from cluster.features.channels.process.member_sockets import MemberSockets
+    from cluster.features.channels.process.watch import ChannelWatch
+    from cluster.features.channels.signer.handler import ChannelHandler
+    from cluster.signer.node.node import Node
+
+__all__ = ["MemberWatch"]
+
+
+class MemberWatch:
+    """Starts the thread and opens the sockets once the node has a channel wallet. It is the `Links` to the members."""
+
+    def __init__(
+        self,
+        party: Party,
+        node: Node,
+        secret_key: bytes,
+        do: Do,
+        stack: ExitStack,
+    ) -> None:
+        self._party, self._node, self._do, self._stack = party, node, do, stack
+        self._secret_key = secret_key
+        self._unloaded = ""
+        self._channels: ChannelHandler | None = None
+        self._watch: ChannelWatch | None = None
+        self._shared: FellowChain | None = None
+        self._sockets: MemberSockets | None = None
+
+    @property
+    def trouble(self) -> str:
+        """Why the thread cannot see the chain or broadcast, or ""."""
+        return self._unloaded if self._watch is None else self._watch.trouble
+
+    def pollables(self) -> Iterable[Pollable]:
+        """Return the sockets to poll for reading."""
+        return () if self._sockets is None else self._sockets.links.pollables()
+
+    def receive(self) -> list[Arrived]:
+        """Return the messages received from other members."""
+        return [] if self._sockets is None else self._sockets.links.receive()
+
+    def send(self, addressee: bytes, letter: bytes, signature: bytes) -> bool:
+        """Send a message to another member. Return False if the addressee is none."""
+        return self._sockets is not None and self._sockets.links.send(addressee, letter, signature)
+
+    def look(self) -> None:
+        """Call this between steps, so that nothing is broadcast before it is stored."""
+        if self._node.channel_duties is None or self._unloaded:
+            return
+        if self._channels is None:
+            try:
+                with self._node.parts.guard():
+                    self._start()
+            except StateError as error:
+                if error.code != RESTART_NEEDED:
+                    raise
+                self._unloaded = "the code that watches channels did not load; restart this node"
+                return
+        if self._channels is None or self._sockets is None or self._shared is None:
+            return
+        self._sockets.look()
+        if self._shared.has_answers:
+            self._do(self._node.tick)
+        members = [(member.membership.wallet, member.claiming) for member in self._channels.members.values()]
+        if self._watch is not None and self._watch.exchange(members):
+            self._do(self._node.tick)
+
+    def _start(self) -> None:
+        from cluster.features.channels.process import fellow_chain, member_sockets
+        from cluster.features.channels.process import watch as channel_watch
+        from cluster.features.channels.signer.part import channels_of
+
+        node, party, stack = self._node, self._party, self._stack
+        self._channels = channels_of(node)
+        assert self._channels is not None
+        self._sockets = member_sockets.MemberSockets(node, party.config, self._secret_key, self._do)
+        stack.callback(self._sockets.links.close)
+        self._shared = fellow_chain.FellowChain.of(node, self._channels, party.datadir, party.config)
+        stack.callback(self._shared.close)
+        if party.config.chain:
+            self._watch = channel_watch.ChannelWatch(party.datadir, party.config)
+            stack.callback(self._watch.close)

@@ -1,0 +1,106 @@
+"""Opens TCP connections to the Lightning peers that the host wants, again and again with growing pauses."""
+
+from __future__ import annotations
+
+import socket
+from collections.abc import Callable, Container, Iterator, Mapping
+from dataclasses import dataclass
+from queue import SimpleQueue
+from threading import Lock, Thread
+
+from chain.connector import Connector
+from cluster.errors import ConfigError
+from cluster.features.channels.process.peer_socket import reason_of
+from cluster.io.transport import check_endpoint
+
+CONNECT_S = 10.0
+FIRST_PAUSE_S, LONGEST_PAUSE_S = 1.0, 60.0
+STEADY_S = 10.0
+"""After a connection that lasted this long, the pauses start again at the shortest."""
+
+MAX_ATTEMPTS = 4
+"""The most attempts at one time. Each has a thread, because resolving a name and asking a proxy block."""
+
+
+@dataclass(slots=True)
+class _Target:
+    address: str
+    due_s: float = 0.0
+    pause_s: float = FIRST_PAUSE_S
+    is_dialling: bool = False
+
+
+class Dialer:
+    """Decides when to call whom, and makes the calls. `wake` is called from another thread when one has finished."""
+
+    def __init__(self, connector: Connector, wake: Callable[[], None]) -> None:
+        self._connector, self._wake = connector, wake
+        self._targets: dict[bytes, _Target] = {}
+        self._finished = SimpleQueue[tuple[bytes, _Target, socket.socket | str]]()
+        self._attempts = 0
+        self._closing, self._is_closed = Lock(), False
+
+    def want(self, addresses: Mapping[bytes, str]) -> None:
+        """Set the peers to call. A new peer, or one with a new address, is due at once."""
+        self._targets = {
+            peer: old if (old := self._targets.get(peer)) and old.address == address else _Target(address)
+            for peer, address in addresses.items()
+        }
+
+    def start_due(self, connected: Container[bytes | None], now_s: float) -> None:
+        """Call the peers that are due and not connected, first those that have waited longest."""
+        for peer, target in sorted(self._targets.items(), key=lambda item: item[1].due_s):
+            if self._attempts == MAX_ATTEMPTS or target.due_s > now_s:
+                return
+            if peer not in connected and not target.is_dialling:
+                target.is_dialling = True
+                self._attempts += 1
+                try:
+                    Thread(target=self._dial, args=(peer, target), name="dialer", daemon=True).start()
+                except RuntimeError:
+                    self._finished.put((peer, target, "the host cannot start a thread; check its limits"))
+
+    def finished(self) -> Iterator[tuple[bytes, socket.socket | str]]:
+        """Yield each peer that is still wanted and whose call has finished, with its socket or the reason for none."""
+        while not self._finished.empty():
+            peer, target, outcome = self._finished.get()
+            target.is_dialling = False
+            self._attempts -= 1
+            if self._targets.get(peer) is target:
+                yield peer, outcome
+            elif isinstance(outcome, socket.socket):
+                outcome.close()
+
+    def pause(self, peer: bytes, now_s: float, lasted_s: float = 0.0) -> None:
+        """Put off the next call to a peer, after an attempt has failed or a connection has ended."""
+        if (target := self._targets.get(peer)) is not None:
+            pause_s = FIRST_PAUSE_S if lasted_s >= STEADY_S else target.pause_s
+            target.due_s, target.pause_s = now_s + pause_s, min(2 * pause_s, LONGEST_PAUSE_S)
+
+    def close(self) -> None:
+        """Close the sockets of all calls, including those that finish later."""
+        with self._closing:
+            self._is_closed, self._targets = True, {}
+            list(self.finished())
+
+    def _dial(self, peer: bytes, target: _Target) -> None:
+        outcome = self._connect(target.address)
+        with self._closing:
+            if not self._is_closed:
+                self._finished.put((peer, target, outcome))
+                self._wake()
+            elif isinstance(outcome, socket.socket):
+                outcome.close()
+
+    def _connect(self, address: str) -> socket.socket | str:
+        try:
+            check_endpoint(f"tcp://{address}")
+            host, _, port = address.rpartition(":")
+            host = host.strip("[]")
+            return self._connector.connect(host, int(port), self._connector.timeout_s(host, CONNECT_S))
+        except ConfigError:
+            return "the peer's address is not valid; write HOST:PORT, with an IPv6 address in brackets"
+        except OSError as error:
+            return f"cannot connect to {address} ({reason_of(error)})"
+        except Exception as error:  # if the thread died, this peer would never be called again
+            return f"cannot connect to {address} ({type(error).__name__})"

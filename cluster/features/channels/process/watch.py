@@ -1,0 +1,278 @@
+"""Watches the channels of a node in a background thread, and broadcasts the transactions that the node holds for them.
+
+The thread has its own connection to the node's chain backend. It takes the wallets' coins from the databases that
+`chain_watch` keeps up to date.
+"""
+
+from __future__ import annotations
+
+import threading
+import time
+from collections.abc import Mapping, Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
+
+from chain.source import ChainFault, Source, Tip
+from cluster.errors import ClusterError
+from cluster.features.channels.process.scan import ChannelScan
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.backends import connect_backends
+from cluster.io.walletdb.database import WalletDb
+from cluster.process.config import Config
+from cluster.process.driver import system_clock
+from cluster.protocol.machine.step import Now
+from lightning.bolt3.tx import Outpoint, Tx
+from lightning.claim_fees import fee_coins_of
+from lightning.sightings import Sight, WalletCoin
+from taproot import OutPoint, PublicWallet
+
+if TYPE_CHECKING:
+    from cluster.features.channels.signer.claiming import ChainWork, Claiming
+    from cluster.protocol.wallets.wallet import Wallet
+
+__all__ = ["ChannelWatch"]
+
+POLL_S, REGTEST_POLL_S = 5.0, 1.0
+"""The pause between two looks at the chain. On regtest, blocks come on demand and somebody is waiting."""
+
+RETRY_S = 30.0
+"""The pause before a transaction that no backend took is offered again without a new block."""
+
+_MAX_FEERATE = 2**32 - 1
+
+
+@dataclass(slots=True)
+class _Offer:
+    """The last broadcast of a channel's transactions. `failure` is why one of them was not taken."""
+
+    tip: bytes
+    txids: tuple[bytes, ...]
+    at_s: float
+    failure: str
+
+
+@dataclass(slots=True)
+class _Followed:
+    """What the thread keeps about one wallet."""
+
+    scan: ChannelScan
+    wallet_db: WalletDb
+    offers: dict[bytes, _Offer] = field(default_factory=dict)
+    refused: dict[Outpoint, int] = field(default_factory=dict)
+    coins_version: object = None
+    coins: tuple[tuple[WalletCoin, ...], dict[bytes, int]] = field(default_factory=lambda: ((), {}))
+    sight: Sight | None = None
+
+
+class ChannelWatch:
+    """Runs a thread until `close` is called. The node's event loop calls `exchange` in each iteration."""
+
+    def __init__(self, datadir: DataDir, config: Config) -> None:
+        """Start the thread, which connects to the chain backends that `config` names."""
+        self._datadir, self._config = datadir, config
+        self._poll_s = REGTEST_POLL_S if config.network == "regtest" else POLL_S
+        # Each of these mappings is written by one thread only, and replaced as a whole.
+        self._work: Mapping[bytes, tuple[PublicWallet, ChainWork]] = {}
+        self._sights: Mapping[bytes, tuple[Sight, Now]] = {}
+        self._given: dict[bytes, Sight] = {}
+        self._followed: dict[bytes, _Followed] = {}
+        self._closes: dict[bytes, dict[bytes, Tx]] = {}
+        """The scans' `closes` by wallet id. They outlast a connection."""
+        self._source: Source | None = None
+        self._rate: tuple[bytes, int] = (b"", 0)
+        self._rate_failure = ""
+        self.trouble = ""
+        """Why the last look at the chain failed or a transaction was not taken, or ""."""
+        self._wake, self._closing = threading.Event(), threading.Event()
+        self._thread = threading.Thread(target=self._run, name="channels", daemon=True)
+        self._thread.start()
+
+    def exchange(self, members: Sequence[tuple[Wallet, Claiming]]) -> bool:
+        """Hand the members' work to the thread, and its views to them. Return True if the node should tick.
+
+        Call it only when the records of all steps so far are committed.
+        """
+        work = {wallet.wallet_id: (wallet.public, claiming.chain_work()) for wallet, claiming in members}
+        if work != self._work:
+            self._work = work
+            self._wake.set()
+        has_news = False
+        for wallet, claiming in members:
+            if (seen := self._sights.get(wallet.wallet_id)) is not None:
+                claiming.see(*seen)
+                has_news |= seen[0] is not self._given.get(wallet.wallet_id)
+                self._given[wallet.wallet_id] = seen[0]
+        return has_news
+
+    def close(self) -> None:
+        """Stop the thread. Safe to call twice."""
+        self._closing.set()
+        self._wake.set()
+        self._thread.join(2)
+
+    def _run(self) -> None:
+        while not self._closing.is_set():
+            self._wake.clear()
+            has_more = False
+            try:
+                has_more = bool(self._work) and self._poll()
+            except Exception as fault:  # if the thread died, nobody would watch the channels
+                is_known = isinstance(fault, ChainFault | ClusterError)
+                unexpected = f"unexpected error while watching channels ({type(fault).__name__})"
+                self.trouble = str(fault) if is_known else unexpected
+                self._disconnect()
+            if not has_more:
+                self._wake.wait(self._poll_s)
+        self._disconnect()
+
+    def _connect(self) -> Source:
+        config = self._config
+        return connect_backends(self._datadir.headers_file, config.network, config.chain, config.socks)
+
+    def _disconnect(self) -> None:
+        for followed in self._followed.values():
+            followed.wallet_db.close()
+        self._followed = {}
+        if self._source is not None:
+            with closing(self._source):
+                self._source = None
+
+    def _poll(self) -> bool:
+        """Look at the chain once for each wallet. Return True if there is more to do at once."""
+        source = self._source = self._source or self._connect()
+        began, has_more = system_clock(), False
+        tip = source.follow()
+        for wallet_id, (public, work) in self._work.items():
+            followed = self._follow(wallet_id, public)
+            try:
+                has_more |= followed.scan.step(source, tip.height, work.watches, work.second_scripts)
+                self._sights = {
+                    **self._sights,
+                    wallet_id: (self._sight(source, tip, followed, work), began),
+                }
+            finally:  # an exit must go out even if the backend cannot serve the scan
+                has_more |= _broadcast(source, tip, followed, work)
+        offers = (offer for followed in self._followed.values() for offer in followed.offers.values())
+        self.trouble = next((offer.failure for offer in offers if offer.failure), self._rate_failure)
+        return has_more
+
+    def _follow(self, wallet_id: bytes, public: PublicWallet) -> _Followed:
+        if wallet_id not in self._followed:
+            coins_file = self._datadir.coins_file(wallet_id)
+            scan_file = coins_file.with_name(f"channels-{wallet_id.hex()[:16]}.scan")
+            scan = ChannelScan(scan_file, self._closes.setdefault(wallet_id, {}))
+            # Copy the public wallet, so that this thread and the node's loop do not share an address cache.
+            self._followed[wallet_id] = _Followed(scan, WalletDb(coins_file, replace(public)))
+        return self._followed[wallet_id]
+
+    def _sight(self, source: Source, tip: Tip, followed: _Followed, work: ChainWork) -> Sight:
+        """Return the wallet's view, which is the same object as long as nothing has changed."""
+        version = followed.wallet_db.version(), work.funding_inputs
+        if version != followed.coins_version:
+            followed.coins, followed.coins_version = _read_coins(followed.wallet_db, work), version
+        traces, refused = followed.scan.traces(tip.height), dict(followed.refused)
+        sight = Sight(tip.height, self._feerate(source, tip), traces, *followed.coins, refused)
+        if followed.sight is None or followed.sight != sight:
+            followed.sight = sight
+        return followed.sight
+
+    def _feerate(self, source: Source, tip: Tip) -> int:
+        """Return the recent blocks' rate in sat per 1,000 weight. It is asked for once for each tip."""
+        if self._rate[0] != tip.hash:
+            try:
+                self._rate, self._rate_failure = (tip.hash, int(min(source.rate() * 250, _MAX_FEERATE))), ""
+            except ChainFault as fault:  # a claim at the last known rate is better than none
+                self._rate, self._rate_failure = (
+                    (tip.hash, self._rate[1]),
+                    f"no fee rate for channels: {fault}",
+                )
+        return self._rate[1]
+
+
+def _read_coins(wallet_db: WalletDb, work: ChainWork) -> tuple[tuple[WalletCoin, ...], dict[bytes, int]]:
+    """Return the confirmed, mature coins, and the height of each transaction that replaced our funding."""
+    with wallet_db.reading():
+        coins = tuple(
+            WalletCoin(
+                coin.outpoint.txid, coin.outpoint.vout, coin.amount_sats, coin.path.branch, coin.path.index
+            )
+            for coin in (utxo.coin for utxo in wallet_db.coins() if utxo.height and utxo.ripe)
+        )
+        conflicts = {
+            watch.channel: min(heights)
+            for watch in work.watches
+            if (heights := _conflicts(wallet_db, watch.terms.txid, work.funding_inputs[watch.channel]))
+        }
+    return coins, conflicts
+
+
+def _conflicts(wallet_db: WalletDb, funding_txid: bytes, inputs: Sequence[Outpoint]) -> list[int]:
+    spenders = wallet_db.spenders(OutPoint(*outpoint) for outpoint in inputs)
+    mined = [txid for txid, is_confirmed in spenders.items() if is_confirmed and txid != funding_txid]
+    return [wallet_db.scalar("SELECT height FROM tx WHERE txid = ?", txid) for txid in mined]
+
+
+def _broadcast(source: Source, tip: Tip, followed: _Followed, work: ChainWork) -> bool:
+    """Offer the transactions of the channel that has waited longest. Return True if another channel is due too.
+
+    An offer may take seconds, so the chain is looked at again between two channels.
+    """
+    traces, now_s = followed.scan.traces(tip.height), time.monotonic()
+    closes = followed.scan.closes
+    wanted = {
+        key: txs
+        for key in {**work.held, **closes}
+        if (txs := work.to_broadcast(key, traces.get(key), closes.get(key)))
+    }
+    offers = followed.offers = {key: offer for key, offer in followed.offers.items() if key in wanted}
+    due = [key for key, txs in wanted.items() if _is_due(offers.get(key), tip, txs, now_s)]
+    if not wanted:
+        followed.refused.clear()
+    if due:
+        key = min(due, key=lambda key: offers[key].at_s if key in offers else 0.0)
+        last = offers.get(key)
+        # Each HTLC may bring a claim of its own, and the earlier ones need no second offer in one block.
+        taken = last.txids if last is not None and last.tip == tip.hash and not last.failure else ()
+        offered = [tx for tx in wanted[key] if tx.txid() not in taken]
+        failures = _offer_all(source, offered)
+        for tx in offered:
+            for coin in fee_coins_of(tx):
+                if tx.txid() in failures:
+                    followed.refused[coin] = tip.height
+                else:
+                    followed.refused.pop(coin, None)
+        failure = next(reversed(failures.values()), "")
+        offers[key] = _Offer(tip.hash, tuple(tx.txid() for tx in wanted[key]), now_s, failure)
+    return len(due) > 1
+
+
+def _offer_all(source: Source, txs: Sequence[Tx]) -> dict[bytes, str]:
+    """Broadcast transactions, parents first, and return by txid why any were not taken.
+
+    A commitment's fee is fixed, so a full mempool takes it only together with its anchor child.
+    """
+    by_txid = {tx.txid(): tx for tx in txs}
+    failures = {txid: failure for txid, tx in by_txid.items() if (failure := _offer(source, tx))}
+    for txid, child in by_txid.items():
+        if txid in failures and (parent_txid := child.inputs[0].txid) in failures:
+            failures[txid] = failures[parent_txid]  # its own would only say that the parent is missing
+            with suppress(ChainFault):
+                source.offer_package(by_txid[parent_txid].to_bytes(), child.to_bytes())
+                del failures[parent_txid], failures[txid]
+    return failures
+
+
+def _is_due(offer: _Offer | None, tip: Tip, txs: Sequence[Tx], now_s: float) -> bool:
+    if offer is None or (offer.tip, offer.txids) != (tip.hash, tuple(tx.txid() for tx in txs)):
+        return True
+    return bool(offer.failure) and now_s - offer.at_s >= RETRY_S
+
+
+def _offer(source: Source, tx: Tx) -> str:
+    """Broadcast a transaction, and return why it was not taken, or ""."""
+    try:
+        source.offer(tx.to_bytes())
+    except ChainFault as fault:
+        return f"transaction {tx.txid()[::-1].hex()} of a channel: {fault}"
+    return ""

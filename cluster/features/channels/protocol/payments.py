@@ -1,0 +1,163 @@
+"""What a client asks the host about payments and invoices, and the host's news. A repeat changes nothing."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+from msgspec import Meta
+
+from cluster.features.channels.protocol.orders import Refused
+from cluster.protocol.messages.types import SignedMessage
+from lightning.log.state import InvoiceLock
+from lightning.log.steps import CertifiedEntry, Verdicts
+from lightning.values import U32, U63, Bytes32, Msat, Value
+
+MAX_BATCH = 128
+"""The most payments or invoices in one message."""
+
+InvoiceText = Annotated[str, Meta(max_length=7_089)]
+
+
+class AskQuote(Value, frozen=True, tag="quote"):
+    """Asks whether channels can pay an invoice now, and for what fee. It stores nothing and asks no member."""
+
+    invoice: InvoiceText
+    max_fee_msat: Msat
+
+
+class PayInvoices(Value, frozen=True, tag="pay"):
+    """The client's signed `Request` messages, each with a payment order. A known one gets its news again.
+
+    If they `are_withdrawn`, none gets a further HTLC, and each ends with a proof even if the host never saw it.
+    """
+
+    requests: Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_BATCH)]
+    are_withdrawn: bool = False
+
+
+class NewInvoice(Value, frozen=True):
+    """An invoice for the host to sign. `made_s` is a Unix time, and `note` becomes its description."""
+
+    lock: InvoiceLock
+    made_s: U63
+    life_s: U32
+    note: Annotated[str, Meta(max_length=639)] = ""
+
+
+class AddInvoices(Value, frozen=True, tag="add-invoices"):
+    """Asks the host to sign and store invoices."""
+
+    invoices: Annotated[tuple[NewInvoice, ...], Meta(max_length=MAX_BATCH)]
+
+
+class AskInvoices(Value, frozen=True, tag="ask-invoices"):
+    """Asks for the news of the invoices with these hashes."""
+
+    hashes: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_BATCH)]
+
+
+class OldInvoice(Value, frozen=True):
+    """An invoice that a host with the same node id has signed."""
+
+    lock: InvoiceLock
+    invoice: InvoiceText
+
+
+class RestoreInvoices(Value, frozen=True, tag="restore-invoices"):
+    """Gives a host the unpaid invoices that it lacks."""
+
+    invoices: Annotated[tuple[OldInvoice, ...], Meta(max_length=MAX_BATCH)]
+
+
+PaymentAsks = AskQuote | PayInvoices | AddInvoices | AskInvoices | RestoreInvoices
+
+
+class Progress(StrEnum):
+    """How far a payment is, in the host's unverified account."""
+
+    JUDGING = "judging"
+    UNDECIDED = "undecided"
+    """It waits for people or a delay. The coordinator has it as an ordinary request, with each node's verdict."""
+    SENDING = "sending"
+    ENDED = "ended"
+    LAPSED = "lapsed"
+    """Its `last_height` passed before it entered the log. The client may make a new request."""
+
+
+class PayTrouble(StrEnum):
+    """The host's reasons why a payment waits or fails, or a quote is refused. Members' refusals keep their tags."""
+
+    NO_CHANNEL = "payment-no-channel"
+    NO_CAPACITY = "payment-no-capacity"
+    PEER_AWAY = "payment-peer-away"
+    NO_ROUTE = "payment-no-route"
+    FEE_CAP = "payment-fee-cap"
+    TOO_SLOW = "payment-too-slow"
+    """Every route would lock the money beyond the payment's `last_block`."""
+    REJECTED = "payment-rejected"
+    """The payee does not know the invoice, or no longer takes it."""
+    TIMEOUT = "payment-timeout"
+    INVOICE = "payment-invoice"
+    WITHDRAWN = "payment-withdrawn"
+    EXPIRED = "payment-expired"
+    REFUSED = "payment-refused"
+    BUSY = "payment-busy"
+    BAD_REQUEST = "payment-request"
+    UNPROVEN = "payment-unproven"
+    """Money has left on chain, and the preimage is unknown."""
+    FORGOTTEN = "payment-forgotten"
+    """The host has lost its records of the payment."""
+
+
+class PaymentNews(Value, frozen=True):
+    """The host's account of the payment with this request id. `trouble` says why it waits or has failed.
+
+    Only three things count: a preimage of its hash, an `End` in one of the news' proofs, and w verdicts in `lapsed`.
+    """
+
+    id: Bytes32
+    progress: Progress
+    preimage: Bytes32 | None = None
+    trouble: Refused | None = None
+    lapsed: Verdicts = ()
+
+
+class InvoiceNews(Value, frozen=True):
+    """One of our invoices. Only the preimage proves that it is paid; `received_msat` may exceed its amount."""
+
+    payment_hash: Bytes32
+    invoice: InvoiceText = ""
+    preimage: Bytes32 | None = None
+    received_msat: Msat = 0
+    paid_at_ms: U63 = 0
+    refused: Refused | None = None
+
+
+class Quote(Value, frozen=True):
+    """The fee of the routes that the host would try first, their number, and the most blocks that they lock."""
+
+    fee_msat: Msat
+    parts: U32
+    blocks: U32
+
+
+class News(Value, frozen=True):
+    """The payload of `Kind.CHANNEL_NEWS`: the answer to a request of this module, or a change sent unasked.
+
+    `height` is the log's, and `tip` the chain's. `refused` is set if the request as a whole was refused.
+    """
+
+    height: U63
+    tip: U32
+    payments: Annotated[tuple[PaymentNews, ...], Meta(max_length=MAX_BATCH)] = ()
+    proofs: Annotated[tuple[CertifiedEntry, ...], Meta(max_length=MAX_BATCH)] = ()
+    invoices: Annotated[tuple[InvoiceNews, ...], Meta(max_length=MAX_BATCH)] = ()
+    quote: Quote | None = None
+    refused: Refused | None = None
+
+
+class PaymentRequest(Value, frozen=True):
+    """The payload of `Kind.CHANNEL_PAYMENTS`."""
+
+    asks: PaymentAsks

@@ -1,0 +1,60 @@
+"""What a member of a channel wallet tells coordinators unasked, and the payload that carries that or its replies."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta
+
+from cluster.features.channels.protocol.orders import MAX_ORDERS, Reply
+from lightning.log.state import Bounds
+from lightning.log.steps import Back, Fact, Verdict
+from lightning.values import MAX_CHANNELS, U32, U63, Bytes32, Text, Value
+from lightning.views import ChannelView, Claim
+
+LOST_RECORDS = "this node may have lost records"
+"""How the `trouble` in the report of such a member begins."""
+
+
+class Wishes(Value, frozen=True):
+    """What a member's policy wants of a new channel, so that the host can propose terms that it will approve."""
+
+    min_peer_delay: U32
+    bounds: Bounds
+    peers_may_open: bool
+
+
+class Report(Value, frozen=True):
+    """What a member tells every coordinator when it changes, and every few seconds. `tip` is 0 without a view.
+
+    `exiting` names the channels whose exit it has approved and whose signed commitment it lacks. `feerate` is the
+    recent blocks' rate in sat per 1,000 weight. `trouble` says why it acknowledges nothing, if that is so.
+    """
+
+    height: U63
+    tip: U32 = 0
+    feerate: U32 = 0
+    change_index: U32 = 0
+    wishes: Wishes | None = None
+    views: Annotated[tuple[ChannelView, ...], Meta(max_length=MAX_CHANNELS)] = ()
+    facts: Annotated[tuple[tuple[Fact, Verdict], ...], Meta(max_length=2 * MAX_CHANNELS)] = ()
+    claims: Annotated[tuple[Claim, ...], Meta(max_length=3 * MAX_CHANNELS)] = ()
+    exiting: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_CHANNELS)] = ()
+    trouble: Text = ""
+    preimages: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_ORDERS)] = ()
+    """Preimages from the chain, and secrets of the peers' mined commitments, that the log lacks."""
+    unsettled: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_ORDERS)] = ()
+    """The ids of booked payments whose end it has missed."""
+    channels_covered: U32 | None = None
+    """In how many channels at once the wallet's coins can pay for claiming HTLCs, if it sees the coins."""
+    hosting: Annotated[bytes, Meta(max_length=8)] = b""
+    """The mark of its `Hosting`, for which a coordinator asks when this changes."""
+    back: Back | None = None
+    """The step that it waits for, after it may have lost records."""
+
+
+class Replies(Value, frozen=True):
+    """The payload of `Kind.CHANNEL_REPLIES`: the replies to the orders of the same session id, or a report."""
+
+    replies: Annotated[tuple[Reply, ...], Meta(max_length=MAX_ORDERS)] = ()
+    report: Report | None = None

@@ -1,0 +1,150 @@
+"""What a client asks of the host of a channel wallet, and the host's answer. Repeating a request changes nothing."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+from msgspec import Meta
+
+from cluster.features.channels.protocol.addresses import SignedAddresses
+from cluster.features.channels.protocol.host_requests import HostAsks
+from cluster.features.channels.protocol.orders import Refused
+from lightning.book import BookHeader
+from lightning.log.state import State
+from lightning.log.steps import Certificate
+from lightning.revocation import STATE_OLD
+from lightning.terms import Basepoints
+from lightning.values import (
+    MAX_CHANNELS,
+    MAX_MEMBERS,
+    U32,
+    U63,
+    Bytes32,
+    Bytes33,
+    Member,
+    RawTx,
+    Sats,
+    Text,
+    Value,
+)
+from lightning.views import ChannelView
+
+BOOK_PIECE_BYTES = 256 * 1024
+MAX_BOOKS = 64
+"""The most unused books that a host keeps for one wallet."""
+
+UNLESS_RESTORED = "unless the machines were restored from a copy"
+"""Ends each advice to close by force. Such machines may hold a revoked commitment, and cannot know it."""
+
+FORCE_RISK = "do not go on if the machines were restored from a copy: closing with an old state loses the whole balance"
+
+PEER_AHEAD = "peer-ahead"
+"""The tag of a channel's trouble if its peer claims a later state, and has not proved it."""
+
+AGAINST_FORCE = frozenset({PEER_AHEAD, STATE_OLD})
+"""The tags of the troubles that warn against a forced close."""
+
+MAX_SHOWN = 4 * MAX_CHANNELS
+
+
+class Query(Value, frozen=True, tag="query"):
+    """Asks only for the status."""
+
+
+class BookPiece(Value, frozen=True, tag="book-piece"):
+    """The bytes of a book's file from `offset` on."""
+
+    header: BookHeader
+    offset: U32
+    data: Annotated[bytes, Meta(max_length=BOOK_PIECE_BYTES)]
+
+
+class OpenChannel(Value, frozen=True, tag="open"):
+    """Asks to open a channel that we fund. The message's request id becomes the channel's id."""
+
+    peer: Bytes33
+    address: Annotated[str, Meta(max_length=262)]
+    sats: Sats
+    closing_index: Annotated[int, Meta(ge=0, lt=2**31)]
+
+
+class FundChannel(Value, frozen=True, tag="fund"):
+    """The unsigned funding transaction of a channel in the phase `NEEDS_FUNDING`."""
+
+    channel: Bytes32
+    unsigned_tx: RawTx
+
+
+class CancelChannel(Value, frozen=True, tag="cancel"):
+    """Gives up a channel whose funding transaction is not signed."""
+
+    channel: Bytes32
+
+
+class CloseChannel(Value, frozen=True, tag="close"):
+    """Asks to close a channel: by force, or together with the peer for `fee_sats`."""
+
+    channel: Bytes32
+    force: bool
+    fee_sats: Sats = 0
+
+
+class Request(Value, frozen=True):
+    """The payload of `Kind.CHANNEL_REQUEST`."""
+
+    asks: Query | BookPiece | OpenChannel | FundChannel | CancelChannel | CloseChannel | HostAsks
+
+
+class Phase(StrEnum):
+    """Where a channel stands, as the host sees it."""
+
+    NEGOTIATING = "negotiating"
+    NEEDS_FUNDING = "needs-funding"
+    """The peer has accepted, and the client must draft the funding transaction."""
+    PENDING = "pending"
+    """Both first commitments are signed, and the funding coin is not yet 6 blocks deep."""
+    OPEN = "open"
+    CLOSING = "closing"
+    FORCE_CLOSING = "force-closing"
+    """A commitment of either side is published, and our output is not yet in the wallet."""
+    CLOSED = "closed"
+    FAILED = "failed"
+    """It was never funded."""
+
+
+class HostedChannel(Value, frozen=True):
+    """The host's unverified account of a channel. `trouble` says why it failed, or why its close does not proceed."""
+
+    channel: Bytes32
+    peer: Bytes33
+    sats: Sats
+    we_fund: bool
+    phase: Phase
+    address: Annotated[str, Meta(max_length=262)] = ""
+    is_connected: bool = False
+    their_keys: Basepoints | None = None
+    funding: tuple[Bytes32, U32] | None = None
+    view: ChannelView | None = None
+    trouble: Refused | None = None
+
+
+class Status(Value, frozen=True):
+    """The payload of `Kind.CHANNEL_STATUS`. A client trusts only `state`, after verifying `certificate`.
+
+    `refused` is set if the request itself was refused. `book_bytes` answers a `BookPiece` with the next offset.
+    """
+
+    node_id: Bytes33
+    state: State
+    certificate: Certificate | None = None
+    listens: Text = ""
+    tip: U32 = 0
+    feerate: U32 = 0
+    awake: Annotated[tuple[Member, ...], Meta(max_length=MAX_MEMBERS)] = ()
+    troubles: Annotated[tuple[tuple[Member, Text], ...], Meta(max_length=MAX_MEMBERS)] = ()
+    books: Annotated[tuple[BookHeader, ...], Meta(max_length=MAX_BOOKS)] = ()
+    channels: Annotated[tuple[HostedChannel, ...], Meta(max_length=MAX_SHOWN)] = ()
+    book_bytes: U63 = 0
+    addresses: SignedAddresses = ()
+    refused: Refused | None = None

@@ -1,0 +1,195 @@
+"""Spreads the members' addresses, and tells the process whom to connect to and whom to admit.
+
+It does nothing until the process has said whether this node listens.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Mapping
+from enum import StrEnum
+from typing import NamedTuple
+
+from cluster.features.channels.protocol.addresses import Address, Addresses, Standing, addresses_in
+from cluster.features.channels.signer.directory import Directory
+from cluster.features.channels.signer.fellows import Fellow, Fellows
+from cluster.features.channels.signer.membership import Membership
+from cluster.protocol.machine.step import Notice
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.channels import ChannelPayload
+from cluster.protocol.messages.codec import Message
+from cluster.protocol.messages.kinds import NO_ID, Kind
+from cluster.protocol.records.channels import ChannelAddressRecord
+from lightning.values import encode
+
+NEEDS_HOST = "channel-needs-host"
+"""The code of the alarm for a wallet that cannot do without its host."""
+
+REPEAT_MS = 15_000
+"""How often linked members get the addresses again. That also shows a listener who is still connected."""
+
+WARN_AFTER_MS = 30_000
+"""How long a lack must last before the owner is told, since the addresses need a moment to spread."""
+
+
+class Listening(NamedTuple):
+    """This node's settings. `endpoint` is "" if it does not listen, and `trouble` says why its port is not open."""
+
+    endpoint: str = ""
+    broadcasts: bool = False
+    trouble: str = ""
+
+
+class LinkState(StrEnum):
+    """How this node stands with another member."""
+
+    CONNECTED = "connected"
+    CONNECTING = "connecting"
+    """The other listens, and does not answer."""
+    REFUSED = "refused"
+    """The other does not admit this node's key."""
+    AWAITED = "awaited"
+    """Only this node listens, and the other has not connected."""
+    NONE = "none"
+    """Neither listens."""
+
+
+class Link(NamedTuple):
+    """The link to the member with this identity key. `endpoint` is "" unless that member listens."""
+
+    member: bytes
+    endpoint: str
+    state: LinkState
+
+
+class AddressHandler:
+    """The addresses of all the node's channel wallets. `readers` has the coordinators that have greeted."""
+
+    def __init__(self, me: bytes, readers: Collection[bytes], fellows: Fellows) -> None:
+        self._me, self._readers, self._fellows = me, readers, fellows
+        self.own: Listening | None = None
+        self._directories: dict[bytes, Directory] = {}
+        self._states: Mapping[bytes, LinkState] = {}
+        self._reached: dict[bytes, str] = {}
+        self._owed: set[bytes] = set()
+        """The coordinators and members that get the addresses at the end of this turn."""
+        self._has_news, self._repeat_at_ms = False, 0
+        self._lacks: dict[bytes, tuple[str, int | None]] = {}
+        """By wallet, what it lacks, and when its owner is to be told."""
+        fellows.on(Addresses, self._hear, from_guests=True)
+        fellows.on_link.append(self.greeted)
+
+    def join(self, membership: Membership) -> None:
+        """Keep the addresses of a wallet."""
+        self._directories[membership.wallet_id] = Directory(membership, self._me, self._fellows)
+        self._has_news = True
+
+    def apply(self, record: ChannelAddressRecord, wallet_id: bytes) -> None:
+        """Take a new or replayed record."""
+        if wallet_id in self._directories:
+            self._directories[wallet_id].apply(record)
+
+    def needs(self, record: ChannelAddressRecord, wallet_id: bytes) -> bool:
+        """Return False for a record that a snapshot may archive."""
+        return wallet_id not in self._directories or self._directories[wallet_id].needs(record)
+
+    # For the owner.
+
+    def standing(self, wallet_id: bytes) -> Standing:
+        """Judge by the stored statements whether a wallet can do without its host."""
+        return self._directories[wallet_id].standing()
+
+    def maybe_older(self, wallet_id: bytes) -> tuple[bytes, ...]:
+        """Return the members that have stated no address, as every node of this release does once its process runs."""
+        return () if self.own is None else self.standing(wallet_id).silent
+
+    def links(self, wallet_id: bytes) -> tuple[Link, ...]:
+        """Return the link to each other member of a wallet."""
+        endpoints = self.endpoints()
+        idle = LinkState.AWAITED if self.own is not None and self.own.endpoint else LinkState.NONE
+        return tuple(
+            Link(key, endpoints[key], self._states.get(key, LinkState.CONNECTING if endpoints[key] else idle))
+            for key in self._directories[wallet_id].fellows
+        )
+
+    # For the process.
+
+    def listen(self, own: Listening, turn: Turn) -> None:
+        """Take this node's settings, and tell the owner if its port cannot be opened."""
+        if own.trouble and (self.own is None or own.trouble != self.own.trouble):
+            turn.notify(Notice(NO_ID, "", own.trouble, "cannot-listen"))
+        self.own, self._has_news = own, True
+
+    def endpoints(self) -> dict[bytes, str]:
+        """Return the newest endpoint, or "", of every node that shares a channel wallet with this one."""
+        stated = (each.address(key) for each in self._directories.values() for key in each.fellows)
+        return {each.member: each.endpoint for each in sorted(stated, key=lambda each: each.number)}
+
+    def see_links(
+        self, states: Mapping[bytes, LinkState], reached: Mapping[bytes, str], new: Iterable[bytes]
+    ) -> None:
+        """Take the states of the links, the endpoints that have answered, and the listeners with a new connection."""
+        before, now = _connected(self._states), _connected(states)
+        self._states, self._has_news = states, True
+        self._reached |= reached
+        for key in sorted(before - now):
+            self._fellows.unlink(key)
+        for key in sorted(now - before | now.intersection(new)):
+            self._fellows.link(key)
+
+    # For the node.
+
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Take the statements in a coordinator's message. Raise BadMessage if it is malformed."""
+        header = message.header
+        self._hear(Fellow(header.wallet_id, header.sender), Addresses(addresses_in(message)), turn)
+
+    def _hear(self, sender: Fellow, shown: Addresses, turn: Turn) -> None:
+        directory = self._directories.get(sender.wallet_id)
+        if directory is not None and directory.take(sender.identity, shown.signed, turn):
+            self._has_news = True
+            self._owed.update(self._states.keys() - {sender.identity})
+
+    def greeted(self, identity: bytes) -> None:
+        """Make the addresses due for a coordinator or a member, since it may have restarted."""
+        self._owed.add(identity)
+
+    def tick(self, turn: Turn) -> None:
+        """State what has changed, and send what is due."""
+        now_ms, own = turn.now.monotonic_ms, self.own
+        if own is None:
+            return
+        if now_ms >= self._repeat_at_ms:
+            self._repeat_at_ms, self._has_news = now_ms + REPEAT_MS, True
+            self._owed.update(self._states)
+        address = Address(self._me, 0, own.endpoint, bool(own.trouble), own.broadcasts)
+        for directory in self._directories.values() if self._has_news else ():
+            if directory.state(address, self._reached.items(), turn):
+                self._owed.update(self._readers, self._states)
+            self._warn(directory, turn)
+        owed, self._owed, self._has_news = sorted(self._owed), set(), False
+        for directory in self._directories.values() if owed else ():
+            self._send(directory, owed, turn)
+
+    def _send(self, directory: Directory, owed: Iterable[bytes], turn: Turn) -> None:
+        wallet_id, known = directory.membership.wallet_id, Addresses(directory.signed())
+        linked = _connected(self._states).intersection(directory.fellows)
+        for key in owed:
+            if key in linked:
+                self._fellows.send(Fellow(wallet_id, key), turn, known)
+            elif key in self._readers:
+                turn.send(Kind.CHANNEL_ADDRESSES, key, ChannelPayload(encode(known)), wallet_id=wallet_id)
+
+    def _warn(self, directory: Directory, turn: Turn) -> None:
+        membership, now_ms = directory.membership, turn.now.monotonic_ms
+        text = directory.standing().advice(membership.roster.name_of)
+        before, due_ms = self._lacks.get(membership.wallet_id, ("", None))
+        if text and text != before and due_ms is None:
+            due_ms = now_ms + WARN_AFTER_MS
+        if text and due_ms is not None and now_ms >= due_ms:
+            turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, NEEDS_HOST))
+            due_ms = None
+        self._lacks[membership.wallet_id] = text, due_ms if text else None
+
+
+def _connected(states: Mapping[bytes, LinkState]) -> set[bytes]:
+    return {key for key, state in states.items() if state is LinkState.CONNECTED}

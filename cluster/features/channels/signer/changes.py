@@ -1,0 +1,102 @@
+"""What a member of channel wallets adds to a change of nodes: it says where channels must close first."""
+
+from __future__ import annotations
+
+from cluster.features.channels.protocol.kept import keep_shares
+from cluster.features.channels.signer.handler import ChannelHandler
+from cluster.features.channels.signer.retirement_relay import RetirementRelay
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.attempt import Attempt
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.channel_changes import (
+    CLOSE_FIRST,
+    UNFINISHED,
+    change_obstacle,
+    holders_obstacle,
+    is_handed_over,
+    is_made,
+)
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import Edits
+from lightning.log.returning import sure_members
+from lightning.log.state import RECOVERY_RULES, Stage
+
+
+class ChannelChanges:
+    """Judges changes of nodes for a node's channel wallets, and keeps their shares in the epochs of their logs."""
+
+    def __init__(self, board: Board, channels: ChannelHandler) -> None:
+        self._board, self._members, self._addresses = board, channels.members, channels.addresses
+        self.has_channels = channels.has_channels
+        self._relay = RetirementRelay(channels.members, channels.fellows)
+
+    def follow(self, wallet_id: bytes) -> None:
+        """Change shares in the same commit as the certified state that demands it."""
+        self._members[wallet_id].follower.listeners.append(lambda before, entry, turn: self._keep(turn))
+
+    def tick(self, turn: Turn) -> None:
+        """Store the share epoch of each wallet's log where that matters, and pass on a change that is under way."""
+        self._keep(turn)
+        self._relay.tick(turn)
+
+    def _keep(self, turn: Turn) -> None:
+        for wallet_id, member in self._members.items():
+            keep_shares(self._board, wallet_id, member.membership.state, turn)
+
+    def obstacle(self, wallet_id: bytes) -> str:
+        """Return why a wallet's members cannot change now in any way, as far as only a member knows, or ""."""
+        if wallet_id not in self._members:
+            return ""
+        membership = self._members[wallet_id].membership
+        if not is_handed_over(self._board, membership.wallet.first_charter):
+            return UNFINISHED
+        group, state = membership.group, membership.state
+        if not state.height and membership.channels:
+            return "this member has lost its records, and may need `assent channel recover`"
+        if not state.height:
+            return "this member knows of no channel that it has ever had"
+        if state.rules < RECOVERY_RULES and (older := self._maybe_older(wallet_id)):
+            return f"{older} or the host may have an older release of Assent (upgrade and start them)"
+        usable = (each for each in state.channels if each.stage is Stage.FUNDED and not each.must_close)
+        if any(len(sure_members(group, state, channel)) < group.w for channel in usable):
+            return "a restored member cannot vouch for a channel before a payment has gone through it"
+        return ""
+
+    def _maybe_older(self, wallet_id: bytes) -> str:
+        """Name the members that may have an older release, unless they are lost or stolen."""
+        silent = self._addresses.maybe_older(wallet_id)
+        departed = self._board.history.current.nodes.departed
+        needed = (key for key in silent if key not in departed or departed[key].exit is Exit.RETIRED)
+        return ", ".join(map(self._board.roster.name_of, needed))
+
+    def is_unsafe(self, attempt: Attempt) -> bool:
+        """Return True if this node must not deal a channel wallet's key to these holders."""
+        board, target = self._board, attempt.target
+        if (wallet_id := target.origin.wallet_id) not in self._members:
+            return False
+        # Only the roster link shows how each holder has left.
+        if not attempt.is_linked or self.obstacle(wallet_id):
+            return True
+        first, nodes = board.charters[wallet_id], board.history.current.nodes
+        return bool(holders_obstacle(board, first, nodes, target.holders, target.t))
+
+    def check(self, edits: Edits) -> None:
+        """Raise ValueError if a change deals a channel wallet unsafely, or takes a working member from its channels."""
+        working = set(edits.removed).difference(edits.lost, edits.stolen)
+        for wallet_id, member in self._members.items():
+            charter = member.membership.wallet.charter
+            is_named = any(wallet.origin.wallet_id == wallet_id for wallet in edits.wallets)
+            if is_named and is_made(self._board, edits):
+                continue
+            # Nothing may delay the report of a loss or a theft, which other wallets need. The dealers hold back.
+            is_deserted = charter.participants(working) and self.has_channels(wallet_id)
+            if not is_deserted and (not is_named or edits.lost or edits.stolen):
+                continue
+            why = change_obstacle(self._board, self._board.charters[wallet_id], edits) or self.obstacle(
+                wallet_id
+            )
+            if why or not is_named:
+                why = why or "the change does not deal its key, as one that a member of it proposes would"
+                raise ValueError(
+                    f"the members of wallet {charter.name} cannot change, because {why}; {CLOSE_FIRST}"
+                )

@@ -1,0 +1,146 @@
+"""What a member has approved, signed and given up in one channel wallet. Only records change it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from cluster.features.channels.signer.membership import Membership
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.records.channels import ChannelVerdictRecord
+from cluster.protocol.records.log import Body
+from lightning.log import returning
+from lightning.log.state import Channel, Proposal
+from lightning.values import U32, U63, Bytes32, Sats, Value, decode, encode
+from taproot import OutPoint
+
+
+class Approved(Value, frozen=True, tag="approved"):
+    """This member's verdict on a proposal, at `at_ms` on the policy clock. `client` asked for it, if we fund."""
+
+    proposal: Proposal
+    at_ms: U63
+    client: bytes = b""
+
+
+class Abandoned(Value, frozen=True, tag="abandoned"):
+    """This member's promise never to sign a channel's funding transaction."""
+
+    channel: Bytes32
+
+
+class SignedSpend(Value, frozen=True, tag="signed"):
+    """A spend that this member signed or saw signed. `payees` has the scripts that it pays outside the wallet.
+
+    If it funds a channel, `channel` is its id, and `change` has the index and amount of its change.
+    """
+
+    txid: Bytes32
+    coins: tuple[tuple[Bytes32, U32], ...]
+    payees: tuple[bytes, ...]
+    channel: Bytes32 | None = None
+    change: tuple[U32, Sats] | None = None
+
+    @property
+    def inputs(self) -> frozenset[OutPoint]:
+        """The coins that it spends."""
+        return frozenset(OutPoint(txid, vout) for txid, vout in self.coins)
+
+
+class SpendEnded(Value, frozen=True, tag="ended"):
+    """A block up to `height` spent this `coin` of a signed spend, so that is mined or has lost to a rival."""
+
+    txid: Bytes32
+    coin: tuple[Bytes32, U32]
+    height: U32
+
+
+class Decision(Value, frozen=True):
+    """The payload of `channel-verdict`."""
+
+    made: Approved | Abandoned | SignedSpend | SpendEnded
+
+
+class Decisions:
+    """A member's stored decisions, and which of its verdicts can still open a channel."""
+
+    def __init__(self, membership: Membership) -> None:
+        self._membership = membership
+        self.approved: dict[Proposal, Approved] = {}
+        self.abandoned: set[bytes] = set()
+        self.signed: dict[bytes, SignedSpend] = {}
+        self.ended: dict[bytes, SpendEnded] = {}
+
+    def store(self, made: Approved | Abandoned | SignedSpend | SpendEnded, turn: Turn) -> None:
+        """Store a decision. It takes effect when the record is applied."""
+        record = ChannelVerdictRecord(turn.now.wall_ms, encode(Decision(made)))
+        turn.store(record, self._membership.wallet_id)
+
+    def apply(self, entry: Body) -> None:
+        """Note a new or replayed record of this wallet."""
+        if not isinstance(entry, ChannelVerdictRecord):
+            return
+        match made := decode(entry.payload, Decision).made:
+            case Approved():
+                self.approved[made.proposal] = made
+            case Abandoned():
+                self.abandoned.add(made.channel)
+            case SignedSpend():
+                self.signed[made.txid] = made
+            case SpendEnded():
+                self.ended[made.txid] = made
+
+    def needs(self, entry: Body) -> bool:
+        """Return False for a verdict that never entered the log and no longer can."""
+        made = decode(entry.payload, Decision).made if isinstance(entry, ChannelVerdictRecord) else None
+        return (
+            not isinstance(made, Approved) or self.has_entered(made.proposal) or self.may_enter(made.proposal)
+        )
+
+    def has_entered(self, proposal: Proposal) -> bool:
+        """Return True if the certified log has, or once had, a channel with this id."""
+        return proposal.channel in self._membership.state.used_ids
+
+    def may_enter(self, proposal: Proposal) -> bool:
+        """Return True if the proposal is not in the certified log, and nothing there excludes it."""
+        state = self._membership.state
+        is_used = proposal.index in state.used_indexes or proposal.book.id in state.used_ids
+        return not is_used and not self.has_entered(proposal) and state.height <= proposal.last_height
+
+    def pending_beside(self, new: Proposal) -> list[Approved]:
+        """Return the verdicts that could enter the log together with `new`. An id, a book and an index serve once."""
+        return [
+            approved
+            for old, approved in self.approved.items()
+            if self.may_enter(old)
+            and old.channel != new.channel
+            and old.book.id != new.book.id
+            and old.index != new.index
+        ]
+
+    def entered(self) -> Iterator[Approved]:
+        """Yield this member's newest verdict on each channel that has entered the log.
+
+        One that it may have forgotten counts from its return.
+        """
+        newest = {old.channel: approved for old, approved in self.approved.items() if self.has_entered(old)}
+        yield from newest.values()
+        if (back := self._membership.continuity.back) is not None:
+            forgotten = filter(self.may_have_forgotten, self._membership.state.channels)
+            yield from (Approved(each.proposal, back.at_ms) for each in forgotten if each.id not in newest)
+
+    def may_have_forgotten(self, channel: Channel) -> bool:
+        """Return True if a channel is older than this member's return, so that its decisions about it may be lost."""
+        membership = self._membership
+        return (
+            returning.last_in_doubt(membership.group, membership.state, membership.index, channel) is not None
+        )
+
+    def has_paid(self, script: bytes) -> bool:
+        """Return True if a signed spend pays this script."""
+        return any(script in spend.payees for spend in self.signed.values())
+
+
+def one_for_each_book(verdicts: Iterable[Approved]) -> list[Approved]:
+    """Return one verdict for each book of a dealer, since a book serves once. The largest channel counts."""
+    ordered = sorted(verdicts, key=lambda approved: (approved.proposal.sats, approved.at_ms))
+    return list({(each.proposal.book.dealer, each.proposal.book.id): each for each in ordered}.values())

@@ -1,0 +1,80 @@
+"""A node's own checks of a proposed channel wallet, and the policy with which it starts one."""
+
+from __future__ import annotations
+
+from cluster.features.channels.signer.policy import channel_policy_lines, first_channel_policy
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, stored_message
+from cluster.protocol.oracles.independence import blinding_fault
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_shape import AIR_GAPPED_ROLE, check_channel_shape
+from cluster.protocol.wallets.channel_wallet import ChannelSpec, Fitness, channel_spec
+from cluster.protocol.wallets.charter import Charter
+from cluster.signer.judge.profiles import Profiles
+from cluster.signer.node.wallet_proposals import WalletProposal
+
+
+def check_proposal(charter: Charter, spec: ChannelSpec, roster: Roster, fitness: Fitness) -> None:
+    """Raise BadMessage unless the wallet's shape is allowed, and this node can do a member's work."""
+    try:
+        check_channel_shape(charter, spec, roster)
+    except ValueError as error:
+        raise BadMessage("channel-shape", str(error)) from None
+    if not fitness.stays_on:
+        raise BadMessage(
+            "channel-device", "a phone or an air-gapped signer cannot be a member of a channel wallet"
+        )
+    if not fitness.has_anchor:
+        raise BadMessage(
+            "channel-no-anchor", "a member of a channel wallet needs an anchor; see `assent doctor`"
+        )
+
+
+def check_view(charter: Charter, roster: Roster, me: bytes, fitness: Fitness, profiles: Profiles) -> None:
+    """Raise BadMessage unless this node can make the wallet's policy and watch channels, by a backend or by oracles."""
+    spec, own = channel_spec(charter), profiles.profile_for(NO_WALLET)
+    assert spec is not None  # the caller has checked
+    try:
+        first_channel_policy(profiles, charter.network, (roster.name_of(me),), charter.wallet_id, 0)
+    except ValueError:  # with the copied rules, it can exceed the size of a policy file
+        raise BadMessage(
+            "channel-shape", "this node's rules cannot be copied; give its own policy a `channels` section"
+        ) from None
+    rule = own.oracles if own is not None and own.oracles and own.oracles.by_filters else None
+    if rule is not None and (fault := blinding_fault(rule, roster, charter, me, {})):
+        raise BadMessage("channel-oracles", fault)
+    if fitness.has_backend:
+        return
+    if rule is None:
+        raise BadMessage(
+            "channel-no-backend",
+            "a member of a channel wallet needs a chain backend, or oracles with `use: filters` in its policy",
+        )
+    if (count := sum(member.identity in fitness.others_with_backend for member in charter.members)) <= spec.f:
+        raise BadMessage(
+            "channel-few-backends",
+            f"{spec.f + 1} members need a chain backend to broadcast for this one, and {count} show one",
+        )
+
+
+def policy_lines(plan: WalletProposal, roster: Roster, profiles: Profiles) -> tuple[str, ...]:
+    """Tell the owner which policy this node will apply to a proposed channel wallet."""
+    return channel_policy_lines(profiles, plan.charter.network, _dealers(plan, roster))
+
+
+def store_first_policy(plan: WalletProposal, roster: Roster, profiles: Profiles, turn: Turn) -> None:
+    """Store the policy of a channel wallet whose key has just been made."""
+    charter = plan.charter
+    dealers = _dealers(plan, roster)
+    record = first_channel_policy(profiles, charter.network, dealers, charter.wallet_id, turn.now.wall_ms)
+    if record is not None:
+        turn.store(record, charter.wallet_id)
+
+
+def _dealers(plan: WalletProposal, roster: Roster) -> tuple[str, ...]:
+    proposers = (stored_message(request).header.sender for request in plan.request)
+    # From the first roster, so that no later change adds a dealer whom the owner's prompt did not name.
+    signers = (node.identity for node in roster.first.nodes if node.role == AIR_GAPPED_ROLE)
+    outside = (key for key in signers if plan.charter.participant(key) is None and not roster.has_left(key))
+    return tuple(map(roster.name_of, (*proposers, *outside)))

@@ -1,0 +1,71 @@
+"""The preimages that a member knows: from the log, from witnesses, and from coordinators."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from cluster.features.channels.signer.membership import Membership
+from lightning.htlc_deadlines import live_htlcs
+from lightning.log.state import Settle, State
+from lightning.log.steps import Take
+from lightning.preimages import hash_of
+
+
+class KnownPreimages:
+    """Holds, by hash, the preimages from outside the log, as long as a commitment or a payment has their hash."""
+
+    def __init__(self, membership: Membership) -> None:
+        self._membership = membership
+        self._stored: dict[bytes, bytes] = {}
+
+    def by_hash(self) -> dict[bytes, bytes]:
+        """Return all that the member knows."""
+        states = self._membership.state, self._membership.newest
+        logged = {key: preimage for state in states for key, preimage in _in_log(state) if preimage}
+        return {**self._stored, **logged}
+
+    def is_stored(self, payment_hash: bytes) -> bool:
+        """Return True if the member has stored this preimage from outside the log."""
+        return payment_hash in self._stored
+
+    def new_among(self, items: Iterable[bytes]) -> list[bytes]:
+        """Return the items that are worth storing: preimages of HTLCs that are neither stored nor certified."""
+        hashed = {key: item for item in items if (key := hash_of(item)) not in self._stored}
+        if not hashed:
+            return []
+        wanted = self._wanted() - {key for key, preimage in _in_log(self._membership.state) if preimage}
+        return [item for key, item in hashed.items() if key in wanted]
+
+    def in_opened(self) -> Iterator[bytes]:
+        """Yield the preimages that came with commitments whose lock the member opened. The log may never get them."""
+        for opened in self._membership.promises.opened:
+            for step in opened.entry.steps if opened.entry else ():
+                updates = step.offered.updates if isinstance(step, Take) else ()
+                yield from (each.preimage for each in updates if isinstance(each, Settle) and each.preimage)
+
+    def lacking_in_log(self) -> list[bytes]:
+        """Return the stored preimages of the certified state's payments and invoices that have none."""
+        logged = _in_log(self._membership.state) if self._stored else ()
+        return [self._stored[key] for key, preimage in logged if preimage is None and key in self._stored]
+
+    def add(self, preimage: bytes) -> None:
+        """Take a stored preimage."""
+        self._stored[hash_of(preimage)] = preimage
+
+    def needs(self, preimage: bytes) -> bool:
+        """Return False, and forget the preimage, if no HTLC has its hash any more."""
+        if (key := hash_of(preimage)) in self._wanted():
+            return True
+        self._stored.pop(key, None)
+        return False
+
+    def _wanted(self) -> set[bytes]:
+        membership = self._membership
+        hashes = {htlc.payment_hash for channel in membership.channels for htlc in live_htlcs(channel)}
+        return hashes.union(key for key, _ in _in_log(membership.state))
+
+
+def _in_log(state: State) -> Iterator[tuple[bytes, bytes | None]]:
+    approved = (paying for paying in state.payments if paying.is_approved)
+    yield from ((paying.payment.payment_hash, paying.preimage) for paying in approved)
+    yield from ((accepted.invoice.payment_hash, accepted.preimage) for accepted in state.accepted)

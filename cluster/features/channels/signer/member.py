@@ -1,0 +1,305 @@
+"""A node as the member of one channel wallet: who may order what, and which part carries it out."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterator
+from functools import partial
+from typing import TYPE_CHECKING
+
+from cluster.features.channels.protocol import hosts, orders
+from cluster.features.channels.protocol.addresses import Standing
+from cluster.features.channels.protocol.handover import HandoverOrder
+from cluster.features.channels.protocol.orders import Done, Order, Reply
+from cluster.features.channels.protocol.reports import Report
+from cluster.features.channels.signer.claiming import Claiming
+from cluster.features.channels.signer.coming_back import ComingBack
+from cluster.features.channels.signer.exits import Exits
+from cluster.features.channels.signer.following import Follower
+from cluster.features.channels.signer.hosts import Hosts
+from cluster.features.channels.signer.judging import Judging
+from cluster.features.channels.signer.mainnet import MainnetRules
+from cluster.features.channels.signer.membership import Membership
+from cluster.features.channels.signer.older import check_upgrade
+from cluster.features.channels.signer.outlook import AT_RISK
+from cluster.features.channels.signer.own_closes import OwnCloses
+from cluster.features.channels.signer.payment_failures import FailureCheck
+from cluster.features.channels.signer.payments import Payments
+from cluster.features.channels.signer.preimages import PreimageOpener
+from cluster.features.channels.signer.retiring import Retiring
+from cluster.features.channels.signer.revocations import OUTDATED, keep_proof, outdating
+from cluster.features.channels.signer.secrets import ChannelSecrets
+from cluster.features.channels.signer.signing import ChannelSigner
+from cluster.features.channels.signer.stakes import Stakes
+from cluster.protocol.machine.step import Notice, Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.types import SignedMessage
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.past import RecordLog
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.chain import ChainHandler
+from cluster.signer.node.signing import SigningHandler
+from lightning.bolt3.tx import Outpoint
+from lightning.log.certificates import sign_verdict
+from lightning.log.state import Stage
+from lightning.log.steps import Entry, Fact, FactKind, Verdict
+from lightning.values import MAX_CHANNELS, Refusal
+
+if TYPE_CHECKING:
+    from cluster.features.channels.signer.shared_chain import SharedChain
+
+NOT_THE_HOST = "channel-not-the-host"
+
+_MAX_REQUEST_BYTES = 1_024
+"""The largest request for a forced close that is passed on to fellows. Only padding makes one larger."""
+
+_SUSPENDED = "this node's owner has suspended the host, so channels can only be closed by force"
+
+_OfAnyCoordinator = (
+    orders.AskLog
+    | orders.CatchUp
+    | orders.AskExit
+    | orders.AskPreimage
+    | orders.AskClaimNonces
+    | orders.SignClaim
+    | orders.Publish
+    | orders.ShowPreimage
+    | orders.ShowRevocation
+)
+"""What gets the wallet's coins back when the host is gone. `CatchUp` only passes on what is certified."""
+
+_ForSigner = (
+    orders.AskExitNonce
+    | orders.Draft
+    | orders.AskSecret
+    | orders.AskNonces
+    | orders.SignCommitment
+    | orders.SignClose
+)
+
+
+class Member:
+    """Carries out the orders about one wallet's channels."""
+
+    def __init__(
+        self,
+        membership: Membership,
+        secrets: ChannelSecrets,
+        judge: Judge,
+        chain: ChainHandler,
+        records: RecordLog,
+        signing: SigningHandler,
+        maybe_older: Callable[[], Collection[bytes]],
+        standing: Callable[[], Standing],
+    ) -> None:
+        self.membership = membership
+        self._judge, self._maybe_older = judge, maybe_older
+        self.signer = ChannelSigner(membership, secrets)
+        self.claiming = Claiming(
+            membership, secrets, self._used_coins, lambda: bool(chain.fault), records.find
+        )
+        self.retiring = Retiring(membership, self.claiming.past)
+        self._failures = FailureCheck(membership, judge, self.claiming)
+        self.follower = Follower(membership, secrets, self._check_entry)
+        self.closes = OwnCloses(membership, judge, self.claiming)
+        self.exits = Exits(membership, secrets, self.claiming.is_overdue, self.closes)
+        self.coming_back = ComingBack(membership, secrets, judge)
+        self.follower.listeners.append(self.coming_back.certified)
+        self.judging = Judging(membership, judge, self.claiming.view)
+        self.stakes = Stakes(membership, self.claiming, self.judging.gate)
+        self.hosts = Hosts(membership, secrets, judge, self.judging)
+        self._mainnet = MainnetRules(membership, standing, lambda: self.chain.claimed() if self.chain else {})
+        self.preimages = PreimageOpener(
+            membership, secrets, self.claiming, self.judging.gate.channels_covered
+        )
+        self.payments = Payments(membership, judge, signing, self.claiming.has_preimage, self.judging.gate)
+        self.follower.listeners.append(self.payments.ends.certified)
+        self.chain: SharedChain | None = None
+        """The exchange with its fellows about the chain, once the node's process has started it."""
+        self.warnings: tuple[str, ...] = ()
+        self.exit_requests: dict[bytes, SignedMessage] = {}
+        """By channel, the client's request on which this member has approved an exit in this run."""
+
+    def _check_entry(self, entry: Entry, now: Now) -> None:
+        check_upgrade(self.membership.group, entry, self._maybe_older)
+        self.retiring.check(entry)
+        self._failures.check(entry, now)
+
+    def _used_coins(self) -> frozenset[Outpoint]:
+        return self.judging.gate.exit_coins().used
+
+    def apply(self, entry: Body) -> None:
+        """Pass a new or replayed record of this wallet to every part."""
+        self.membership.apply(entry)
+        self.hosts.apply(entry)
+        self.judging.apply(entry)
+        self.claiming.apply(entry)
+        self.closes.apply(entry)
+
+    def needs(self, entry: Body) -> bool:
+        """Return False for a record that a snapshot may archive."""
+        return (
+            self.membership.needs(entry)
+            and self.hosts.needs(entry)
+            and self.judging.needs(entry)
+            and self.claiming.needs(entry)
+        )
+
+    # Reports.
+
+    def report(self, turn: Turn) -> Report:
+        """Return what the coordinators must know of this member, and tell its owner of new warnings."""
+        self.hosts.follow(turn)
+        self.judging.gate.tick(turn)
+        self.claiming.remember(turn)
+        self.closes.tick(turn)
+        self.stakes.tick(turn)
+        membership, fault, on_chain = self.membership, self.membership.fault(), self.claiming.report(turn.now)
+        warnings = (*on_chain.warnings, *self._outdated_warnings())
+        for text in (text for text in warnings if text not in self.warnings):
+            turn.notify(Notice(membership.wallet_id, membership.wallet.charter.name, text, AT_RISK))
+        self.warnings = warnings
+        approved = (channel.id for channel in membership.state.channels if self.exits.is_wanted(channel.id))
+        return Report(
+            height=membership.state.height,
+            tip=on_chain.tip,
+            feerate=on_chain.feerate,
+            change_index=membership.wallet.next_change,
+            wishes=self.judging.wishes(),
+            views=on_chain.views,
+            facts=tuple(dict.fromkeys((*on_chain.facts, *self._given_up())))[: 2 * MAX_CHANNELS],
+            claims=on_chain.claims,
+            exiting=tuple(
+                channel_id for channel_id in approved if not self.claiming.has_commitment(channel_id)
+            ),
+            unsettled=self.payments.ends.unsettled(),
+            trouble=(_SUSPENDED if self._is_host_suspended() else "") if fault is None else fault.reason,
+            preimages=self.claiming.preimages_for_log(),
+            hosting=self.hosts.account()[1],
+            channels_covered=self.judging.gate.channels_covered(),
+            back=self.coming_back.request(),
+        )
+
+    def _outdated_warnings(self) -> Iterator[str]:
+        for proof in outdating(self.membership):
+            view = self.claiming.view(proof.channel)
+            if view is None or not view.closing_height:
+                yield f"channel {proof.channel.hex()[:16]}: {OUTDATED}"
+
+    def _given_up(self) -> Iterator[tuple[Fact, Verdict]]:
+        """Repeat the verdicts of `AskAbandon`, until the log has them or the funding coin is mined after all."""
+        membership, judging = self.membership, self.judging
+        for channel in membership.state.channels if membership.is_ready else ():
+            is_given_up = channel.stage is Stage.FUNDING and channel.id in judging.decisions.abandoned
+            if is_given_up and not judging.gate.is_mined(channel):
+                fact = Fact(channel.id, FactKind.ABANDONED)
+                yield fact, sign_verdict(membership.group, fact, membership.index, membership.sign)
+
+    # Orders.
+
+    def obey(self, coordinator: bytes, turn: Turn, order: Order) -> Reply:
+        """Carry out a coordinator's order, or raise Refusal or NoncesGone."""
+        if isinstance(order, _OfAnyCoordinator):
+            return self._obey_anybody(coordinator, order, turn)
+        if isinstance(order, hosts.ShowHost):
+            return self.hosts.show(order, coordinator, turn)
+        self._check_host(coordinator)
+        if isinstance(order, hosts.KeepNotes | hosts.AskIdentity):
+            return self.hosts.keep(order, turn) if isinstance(order, hosts.KeepNotes) else self.hosts.open()
+        if isinstance(order, orders.Certified):
+            return self.follower.certified(order, turn)
+        if isinstance(order, orders.Propose):
+            return self.follower.propose(order, turn)
+        if isinstance(order, HandoverOrder):
+            return self.retiring.obey(order, turn)
+        self.membership.check_ready()
+        return self._obey_host(coordinator, order, turn)
+
+    def _obey_host(self, host: bytes, order: Order, turn: Turn) -> Reply:
+        match order:
+            case orders.AskVerdict():
+                check = partial(self._mainnet.check, host=host, oracles=self.judging.oracle_rule)
+                return self.judging.ask_verdict(order, turn, check)
+            case orders.AskAbandon():
+                return self.judging.ask_abandon(order, turn)
+            case orders.AskPayment():
+                return self.payments.ask_payment(order, turn)
+            case orders.AskLapsed():
+                return self.payments.ask_lapsed(order)
+            case orders.ShowEnded():
+                return self.payments.ends.show(order, turn)
+            case orders.AskClose():
+                self.judging.check_close(order.channel, order.request, turn, force=False)
+                return Done()
+            case _ if isinstance(order, _ForSigner):
+                return self._sign(order, turn)
+            case _:
+                raise Refusal(NOT_THE_HOST, "this member makes no payments")
+
+    def _sign(self, order: _ForSigner, turn: Turn) -> Reply:
+        match order:
+            case orders.AskExitNonce():
+                return self.signer.exit_nonce(order)
+            case orders.Draft():
+                return self.signer.draft(order)
+            case orders.AskSecret():
+                return self.signer.secret(order)
+            case orders.AskNonces():
+                return self.signer.nonces(order, turn)
+            case orders.SignCommitment():
+                return self.signer.commitment(order)
+            case orders.SignClose():
+                return self._sign_close(order, turn)
+
+    def _obey_anybody(self, coordinator: bytes, order: _OfAnyCoordinator, turn: Turn) -> Reply:
+        match order:
+            case orders.AskLog():
+                return self.follower.log()
+            case orders.CatchUp():
+                return self.follower.catch_up(order, turn)
+            case orders.AskExit():
+                return self._exit(order, turn)
+            case orders.AskPreimage():
+                return self.preimages.open(order, turn)
+            case orders.AskClaimNonces():
+                return self.claiming.ask_nonces(order, coordinator, turn)
+            case orders.SignClaim():
+                return self.claiming.sign(order, coordinator)
+            case orders.Publish():
+                return self.claiming.publish(order, turn)
+            case orders.ShowPreimage():
+                return self.claiming.show_preimage(order, turn)
+            case orders.ShowRevocation():
+                keep_proof(self.membership, order.proof, turn)
+                return Done()
+
+    def _check_host(self, coordinator: bytes) -> None:
+        if not self.hosts.is_host(coordinator):
+            raise Refusal(
+                NOT_THE_HOST, "only the coordinator that the wallet names as its host may ask for this"
+            )
+        if self._is_host_suspended():
+            raise Refusal(NOT_THE_HOST, _SUSPENDED)
+
+    def _is_host_suspended(self) -> bool:
+        return any(map(self.hosts.is_host, self._judge.suspensions.keys))
+
+    def _sign_close(self, order: orders.SignClose, turn: Turn) -> Reply:
+        if order.peer_psig is None and order.request is None:
+            self.closes.check_offer(order.channel, order.fee_sats)
+        elif order.peer_psig is None:  # the offer is ours, and so is its fee
+            self.judging.check_close(order.channel, order.request, turn, force=False, fee_sats=order.fee_sats)
+        return self.signer.close(order, turn)
+
+    def _exit(self, order: orders.AskExit, turn: Turn) -> Reply:
+        if order.request is not None:
+            self.approve_exit(order.channel, order.request, turn)
+        return self.exits.open(order, turn)
+
+    def approve_exit(self, channel_id: bytes, request: SignedMessage, turn: Turn) -> None:
+        """Approve a client's request for a forced close, whoever has brought it, or raise Refusal."""
+        self.exits.check_possible(channel_id)
+        if not self.exits.is_wanted(channel_id):
+            self.judging.check_close(channel_id, request, turn, force=True)
+            self.exits.approve(channel_id, turn)
+            if len(request.letter) <= _MAX_REQUEST_BYTES:
+                self.exit_requests[channel_id] = request

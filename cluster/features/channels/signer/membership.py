@@ -1,0 +1,279 @@
+"""What one node knows and has promised as a member of one channel wallet. Only records change its promises."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from functools import lru_cache
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.orders import NOT_READY
+from cluster.features.channels.signer.continuity import Continuity
+from cluster.features.channels.signer.shown_entries import Shown
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import Identity
+from cluster.protocol.records.channel_payloads import (
+    ExitApproved,
+    PreimageOpened,
+    Stored,
+    event_in,
+    record_of,
+    refers_to_last,
+)
+from cluster.protocol.records.channels import ChannelEntryRecord, ChannelStateRecord
+from cluster.protocol.records.log import Body
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
+from lightning.log.certificates import sign_verdict
+from lightning.log.commitments import point_of_secret
+from lightning.log.events import Acknowledged, Certified
+from lightning.log.promises import Promises
+from lightning.log.state import Channel, State
+from lightning.log.steps import Certificate, Fact, Verdict
+from lightning.notes import ChannelNote, channel_of
+from lightning.revocation import RevocationProof
+from lightning.values import MAX_CHANNELS, Refusal
+
+_T = TypeVar("_T")
+
+
+class Membership:
+    """A member's identity, its part of the log, and its promises. `index` is its participant index."""
+
+    def __init__(
+        self,
+        roster: Roster,
+        identity: Identity,
+        wallets: Mapping[bytes, Wallet],
+        wallet_id: bytes,
+        continuity: Continuity,
+    ) -> None:
+        self.roster = roster
+        self.wallet_id = wallet_id
+        self.group = group_of(wallets[wallet_id], roster)
+        self.index = self.group.members.index(identity.public)
+        self.continuity = continuity
+        self._identity, self.me = identity, identity.public
+        self._wallets = wallets
+        self.promises = Promises()
+        self.named_host = b""
+        """The coordinator that the owners have named in place of the charter's host, if any."""
+        self.exits_approved: set[bytes] = set()
+        self.preimages_opened: set[PreimageOpened] = set()
+        """The openings for invoices that the certified state still holds."""
+        self.revocations: dict[bytes, RevocationProof] = {}
+        """By channel, the proof with the highest number that this member was shown."""
+        self.shown: tuple[Shown, ...] = ()
+        """The valid entries on top of the certified state that fellows have shown."""
+        self._last_record: Body | None = None
+        self._state_records: tuple[Body | None, ...] = ()
+        self._nonce_records: dict[bytes, Body] = {}
+        """By channel, the record that names the last exit lock for which this member made a nonce."""
+        self._secrets: dict[bytes, tuple[int, bytes]] = {}
+        """By channel, the number and secret of a commitment that the peer has revoked outside this member's log."""
+        self._storing: tuple[Body, Stored] | None = None
+        self._notes: tuple[ChannelNote, ...] = ()
+        self._channels: tuple[Channel, ...] | None = ()
+        self.verdict_on = lru_cache(2 * MAX_CHANNELS)(self._state_fact)
+        """Signs a fact. A report repeats its facts after every record."""
+
+    @property
+    def wallet(self) -> Wallet:
+        """The wallet, with its current address indexes."""
+        return self._wallets[self.wallet_id]
+
+    def sign(self, message: bytes) -> bytes:
+        """Sign an acknowledgement or a verdict with this node's identity key."""
+        return self._identity.sign(message)
+
+    def _state_fact(self, fact: Fact) -> Verdict:
+        return sign_verdict(self.group, fact, self.index, self.sign)
+
+    # Readiness.
+
+    def fault(self) -> Refusal | None:
+        """Return why this member gives no acknowledgement, verdict or opening now, or None. It still signs claims."""
+        if self.state.epoch != self.group.epoch:
+            # An old member opens nothing once it has the certificate of `members`, and a new one nothing before.
+            reason = "the wallet's channels are in the hands of other members than this one"
+            # A recovered member starts from the first state, whose members may long have been replaced.
+            if self.certificate is None and self.continuity.is_lost and (lost := self.continuity.fault()):
+                reason = lost.reason
+            return Refusal(NOT_READY, reason)
+        return self.continuity.fault()
+
+    @property
+    def is_ready(self) -> bool:
+        """True if this member may give acknowledgements, verdicts and openings."""
+        return self.fault() is None
+
+    def check_ready(self) -> None:
+        """Raise Refusal unless this member may give acknowledgements, verdicts and openings."""
+        if (fault := self.fault()) is not None:
+            raise fault
+
+    # Channels.
+
+    @property
+    def state(self) -> State:
+        """The newest certified state."""
+        return self.promises.state
+
+    @property
+    def certificate(self) -> Certificate | None:
+        """The certificate of `state`. Only the first state has none."""
+        return self.promises.certificate
+
+    @property
+    def pending(self) -> Acknowledged | None:
+        """The entry on top of `state` that this member has acknowledged."""
+        return self.promises.pending
+
+    @property
+    def newest(self) -> State:
+        """The state after the newest entry that this member has acknowledged or seen certified."""
+        return self.state if self.pending is None else self.pending.state
+
+    @property
+    def possible(self) -> list[State]:
+        """The states that may be the newest certified one.
+
+        Any t honest members include more than f that have acknowledged that. Fewer could have made an entry up.
+        """
+        own = [self.state] if self.pending is None else [self.state, self.pending.state]
+        return own + [each.state for each in self.shown if len(each.acks) > self.group.f]
+
+    def show(self, shown: tuple[Shown, ...]) -> None:
+        """Take the entries that fellows have shown, in place of those before."""
+        self.shown, self._channels = shown, None
+
+    def opened(self, channel_id: bytes) -> tuple[Channel, ...]:
+        """Return each version of a channel whose newest commitment's exit lock this member has opened."""
+        return tuple(opened.channel for opened in self.promises.opened if opened.channel.id == channel_id)
+
+    @property
+    def channels(self) -> tuple[Channel, ...]:
+        """The channels as duties must read them. It is the same object until a record changes it.
+
+        Each has every commitment that may be mined as far as this member knows: the certified ones, those of the
+        pending and shown entries, and those that it has opened. So `ours` and `theirs` may be longer than in a
+        state, and two of their commitments may have one number. The stage is the certified one, if there is one.
+        """
+        if self._channels is None:
+            versions: dict[bytes, list[Channel]] = {}
+            for channel in (*self.state.channels, *self.newest.channels):
+                versions.setdefault(channel.id, []).append(channel)
+            self._channels = tuple(
+                _merged(known, self._shown_of(key), self.opened(key), self._secrets.get(key))
+                for key, known in versions.items()
+            )
+            self._channels = self._with_noted(self._channels)
+        return self._channels
+
+    def take_notes(self, notes: tuple[ChannelNote, ...]) -> None:
+        """Take the channels' notes. One that the log lacks comes from a backup, and is watched for claims."""
+        self._notes, self._channels = notes, None
+
+    def _with_noted(self, logged: tuple[Channel, ...]) -> tuple[Channel, ...]:
+        channels = {channel.id: channel for channel in logged}
+        for note in self._notes:
+            known = channels.get(note.channel)
+            if note.channel not in self.state.used_ids if known is None else known.terms is None:
+                channels[note.channel] = channel_of(self.group, note)
+        return tuple(channels.values())
+
+    def _shown_of(self, channel_id: bytes) -> list[Channel]:
+        # Before our first commitment is certified, a rival may name another funding coin, and nothing is at stake.
+        certified = self.state.channel(channel_id)
+        versions = (each.state.channel(channel_id) for each in self.shown if certified and certified.ours)
+        return [version for version in versions if version is not None]
+
+    def channel(self, channel_id: bytes) -> Channel | None:
+        """Return the channel with this id as duties must read it, or None."""
+        return next((channel for channel in self.channels if channel.id == channel_id), None)
+
+    def learn_secret(self, secret: bytes) -> None:
+        """Note the secret of a commitment that the peer is due to revoke, and ignore anything else.
+
+        It is not stored: it proves itself, and whoever has shown it does so again.
+        """
+        point = point_of_secret(secret)
+        for channel in self.state.channels:
+            for theirs in channel.theirs[:-1]:
+                if theirs.point == point and self._secrets.get(channel.id) != (theirs.number, secret):
+                    self._secrets[channel.id], self._channels = (theirs.number, secret), None
+
+    # Records.
+
+    def store(self, event: Stored, turn: Turn) -> None:
+        """Queue the record of an event, which takes effect at once and is committed before any reply."""
+        record = record_of(event, turn.now.wall_ms, self.promises.last)
+        self._storing = record, event  # so that `apply` need not parse what was just encoded
+        turn.store(record, self.wallet_id)
+
+    def apply(self, entry: Body) -> None:
+        """Update the membership from a new or replayed record of this wallet."""
+        self.continuity.apply(entry)
+        is_new = self._storing is not None and self._storing[0] is entry
+        event = self._storing[1] if self._storing and is_new else event_in(entry, self.promises.last)
+        if isinstance(event, ExitApproved):
+            self.exits_approved.add(event.channel)
+        elif isinstance(event, PreimageOpened):
+            self.preimages_opened.add(event)
+        elif isinstance(event, RevocationProof):
+            self.revocations[event.channel], self._channels = event, None
+        elif event is not None:
+            self.promises, self._channels = self.promises.after(event), None
+            if isinstance(event, Acknowledged):
+                self._last_record = entry
+                self._nonce_records |= {channel_id: entry for channel_id, _ in event.nonces}
+            elif isinstance(event, Certified):
+                self._state_records = entry, self._last_record if refers_to_last(entry) else None
+                self._forget_ended()
+
+    def _forget_ended(self) -> None:
+        self.shown = tuple(each for each in self.shown if each.entry.height > self.state.height)
+        accepted = {each.invoice.payment_hash for each in self.state.accepted}
+        self.preimages_opened = {
+            opened for opened in self.preimages_opened if opened.payment_hash in accepted
+        }
+        self.revocations = {key: proof for key, proof in self.revocations.items() if self.state.channel(key)}
+        self._nonce_records = {key: self._nonce_records[key] for key, _ in self.promises.nonces}
+
+    def needs(self, entry: Body) -> bool:
+        """Return False for a record that a snapshot can archive, because it holds no current promise."""
+        if isinstance(entry, ChannelEntryRecord | ChannelStateRecord):
+            return entry in (self._last_record, *self._state_records, *self._nonce_records.values())
+        event = event_in(entry)
+        if isinstance(event, RevocationProof):
+            return event == self.revocations.get(event.channel)
+        return not isinstance(event, PreimageOpened) or event in self.preimages_opened
+
+
+def _merged(
+    known: Sequence[Channel],
+    shown: Sequence[Channel],
+    opened: Sequence[Channel],
+    secret: tuple[int, bytes] | None,
+) -> Channel:
+    """Join the certified and the pending version of a channel, and add the other commitments and secrets."""
+    versions = (*known, *shown, *opened)
+    funded = next(
+        (version for version in (*reversed(known), *opened) if version.terms is not None), known[-1]
+    )
+    ours = _distinct(commitment for version in versions for commitment in version.ours)
+    theirs = _distinct(commitment for version in (*known, *shown) for commitment in version.theirs)
+    secrets = _distinct(each for version in (funded, *shown) for each in version.their_secrets)
+    return replace(
+        funded,
+        stage=known[0].stage,
+        ours=tuple(sorted(ours, key=lambda commitment: commitment.signers.exit_lock.number)),
+        theirs=theirs,
+        their_secrets=(*secrets, secret) if secret else secrets,
+    )
+
+
+def _distinct(values: Iterable[_T]) -> tuple[_T, ...]:
+    return tuple(dict.fromkeys(values))

@@ -1,0 +1,234 @@
+"""What follows for a member from one view of the chain, its channels, and the transactions that it holds."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from cluster.features.channels.signer.membership import Membership
+from lightning.bolt3.commitment import is_marked
+from lightning.bolt3.tx import Outpoint, Tx
+from lightning.claim_fees import URGENT_BLOCKS, CoinDoubts, Held, Pricing
+from lightning.claims import Duty
+from lightning.duties import Standing, our_commitment
+from lightning.htlc_deadlines import htlc_facts, overdue
+from lightning.htlc_duties import HtlcOutputs, Knowledge
+from lightning.log.state import Channel, Stage
+from lightning.log.steps import Fact, Verdict
+from lightning.sightings import Sight, watch_of
+from lightning.values import MAX_CHANNELS
+from lightning.views import ChannelView, Claim
+
+AT_RISK = "channel-at-risk"
+"""The code of the alarm for what keeps this member from watching or closing a channel."""
+
+MAX_CLAIMS, MAX_CLUES = 3 * MAX_CHANNELS, 240
+"""The most claims in a report, and the most HTLC outputs in them. The others wait until these are signed."""
+
+
+@dataclass(frozen=True, slots=True)
+class OnChainReport:
+    """The fields of a member's `Report` that come from the chain. `warnings` are lines for the node's owner."""
+
+    tip: int = 0
+    feerate: int = 0
+    views: tuple[ChannelView, ...] = ()
+    facts: tuple[tuple[Fact, Verdict], ...] = ()
+    claims: tuple[Claim, ...] = ()
+    warnings: tuple[str, ...] = ()
+
+
+class Outlook:
+    """Computes each result once, since a member reports after every message. Replace it when an input changes."""
+
+    def __init__(
+        self,
+        membership: Membership,
+        sight: Sight,
+        held: Mapping[bytes, Sequence[Held]],
+        points: Mapping[bytes, bytes],
+        doubts: CoinDoubts,
+        knowledge_of: Callable[[bytes], Knowledge | None],
+    ) -> None:
+        self.sight = sight
+        self._membership, self._held = membership, held
+        # This member may have slept while the others signed a funding.
+        unmined = (channel for channel in membership.channels if channel.stage is Stage.FUNDING)
+        funding = {coin for it in unmined if it.id not in sight.conflicts for coin in it.funding_inputs}
+        self._doubts = CoinDoubts(doubts.used | funding, doubts.refused)
+        self._standings: dict[bytes, Standing] = {}
+        for channel in membership.channels:
+            trace = sight.traces.get(channel.id)
+            # A rival entry may have given the channel another funding coin since the scan.
+            if trace is not None and trace.watch == watch_of(membership.group, channel):
+                published = _published(membership, channel, held.get(channel.id, ()))
+                knowledge = knowledge_of(channel.id) if published or trace.closing else None
+                self._standings[channel.id] = Standing(
+                    membership.group, channel, sight, published, points.get(channel.id), knowledge
+                )
+        self._pricings = {key: list(map(self._pricing, it.duties())) for key, it in self._standings.items()}
+
+    def covers(self, channel_id: bytes) -> bool:
+        """Return True if the chain is scanned for this channel."""
+        return channel_id in self._standings
+
+    def view(self, channel_id: bytes) -> ChannelView | None:
+        """Return the summary of a channel, or None if the chain is not scanned for it."""
+        standing = self._standings.get(channel_id)
+        return None if standing is None else standing.view(is_lost=self._membership.continuity.is_lost)
+
+    def unplaced_sats(self, channel_id: bytes) -> int:
+        """Return what may be ours on a mined commitment that the member cannot place."""
+        return self._standings[channel_id].unplaced_sats() if self.covers(channel_id) else 0
+
+    def losses(self, channel_id: bytes) -> Mapping[Outpoint, int]:
+        """Return the amount of each output that the peer has taken after our deadline."""
+        return self._standings[channel_id].losses() if self.covers(channel_id) else {}
+
+    def pricings(self, channel_id: bytes) -> Sequence[Pricing]:
+        """Return the channel's duties with their fees."""
+        return self._pricings.get(channel_id, ())
+
+    def proposal(self, pricing: Pricing) -> Claim | None:
+        """Return the claim that the member wants signed now for one of its duties, or None."""
+        return next(claim for priced, claim in self._proposals if priced is pricing)
+
+    def coins_kept_from(self, duty: Duty) -> set[Outpoint]:
+        """Return the coins of more urgent claims. A leader could else spend them on another claim in each block."""
+        kept: set[Outpoint] = set()
+        for pricing, claim in self._proposals if duty.kind.needs_coins else ():
+            if self._urgency(pricing.duty) < self._urgency(duty):
+                kept.update(claim.fee_coins if claim else ())
+                kept.update(spend.outpoint for spend in (pricing.held.tx.inputs if pricing.held else ()))
+        return kept
+
+    @cached_property
+    def needs_coins(self) -> bool:
+        """True if a claim that is due takes wallet coins."""
+        return any(pricing.duty.kind.needs_coins for listed in self._pricings.values() for pricing in listed)
+
+    def fee_coins(self) -> set[Outpoint]:
+        """Return the coins of the claims that the member proposes, and the inputs of those that it holds."""
+        held = {spend.outpoint for it, _ in self._proposals if it.held for spend in it.held.tx.inputs}
+        return held.union(*(claim.fee_coins for _, claim in self._proposals if claim))
+
+    def htlcs(self, channel_id: bytes) -> HtlcOutputs | None:
+        """Return the HTLC outputs of the channel's mined commitment, or None if the member cannot place one."""
+        return self._standings[channel_id].htlcs if self.covers(channel_id) else None
+
+    @cached_property
+    def second_scripts(self) -> dict[bytes, bytes]:
+        """The script of the second level, by the txid of each mined commitment with HTLC outputs."""
+        mined = map(self.htlcs, self._standings)
+        return {htlcs.txid: htlcs.second_script for htlcs in mined if htlcs and htlcs.second_script}
+
+    @cached_property
+    def uncertified_secrets(self) -> list[bytes]:
+        """The secrets of the peers' mined commitments that are live in the certified state. Others may lack them."""
+        channels = self._membership.state.channels
+        mined = ((self.htlcs(channel.id), channel.theirs[:1]) for channel in channels)
+        return [it.secret for it, live in mined if it and it.secret and live and it.point == live[0].point]
+
+    @cached_property
+    def overdue(self) -> set[bytes]:
+        """The channels that an HTLC forces to exit. A view that is old has a lower tip, so it is safe to use."""
+        return {key for state in self._membership.possible for key in overdue(state, self.sight.tip)}
+
+    def report(self, *, is_fresh: bool, states_facts: bool) -> OnChainReport:
+        """Return what to report. A view that is not fresh has no tip and no fee rate."""
+        tip, feerate = (self.sight.tip, self.sight.feerate) if is_fresh else (0, 0)
+        facts = self._facts if states_facts else ()
+        return OnChainReport(tip, feerate, self._views, facts, self._claims, self._warnings)
+
+    def _pricing(self, duty: Duty) -> Pricing:
+        held = self._held.get(duty.channel, ())
+        claim = next((item for item in held if (item.kind, item.vout) == (duty.kind, duty.vout)), None)
+        published = (item for item in held if item.kind is None)
+        parents = [item.height for item in published if item.tx.txid() == duty.source.spend.txid]
+        return Pricing(duty, self.sight, claim, min(parents, default=0), self._doubts)
+
+    @cached_property
+    def _views(self) -> tuple[ChannelView, ...]:
+        return tuple(filter(None, map(self.view, self._standings)))[:MAX_CHANNELS]
+
+    @cached_property
+    def _facts(self) -> tuple[tuple[Fact, Verdict], ...]:
+        member = self._membership
+        # A verdict never expires, so it is only about a funding coin that no rival entry can replace.
+        certified = [channel.id for channel in member.state.channels if channel.terms is not None]
+        facts = [
+            Fact(key, kind) for key in certified if self.covers(key) for kind in self._standings[key].facts()
+        ]
+        for channel in member.state.channels:
+            if (htlcs := self.htlcs(channel.id)) is not None:
+                facts += htlc_facts(member.state, channel, htlcs, self.sight)
+        del facts[2 * MAX_CHANNELS :]
+        return tuple((fact, member.verdict_on(fact)) for fact in facts)
+
+    @cached_property
+    def _claims(self) -> tuple[Claim, ...]:
+        claims: list[Claim] = []
+        clues = 0
+        for claim in (claim for _, claim in self._proposals if claim is not None):
+            clues += len(claim.htlcs)
+            if len(claims) == MAX_CLAIMS or clues > MAX_CLUES:
+                break
+            claims.append(claim)
+        return tuple(claims)
+
+    @cached_property
+    def _proposals(self) -> list[tuple[Pricing, Claim | None]]:
+        """Each duty and its claim, the most urgent first. No two share a coin, or they would replace each other."""
+        pricings = [pricing for listed in self._pricings.values() for pricing in listed]
+        pricings.sort(key=lambda pricing: self._urgency(pricing.duty))
+        users = {spend.outpoint: p.duty for p in reversed(pricings) if p.held for spend in p.held.tx.inputs}
+        proposals = []
+        for pricing in pricings:
+            duty, urgency = pricing.duty, self._urgency(pricing.duty)
+            busy = {outpoint: user for outpoint, user in users.items() if user is not duty}
+            claim = pricing.propose(busy)
+            if claim is None and duty.kind.needs_coins:  # a less urgent claim does not keep the last coin
+                claim = pricing.propose({c for c, user in busy.items() if self._urgency(user) <= urgency})
+            users.update(dict.fromkeys(claim.fee_coins if claim else (), duty))
+            proposals.append((pricing, claim))
+        return proposals
+
+    def _urgency(self, duty: Duty) -> tuple[int, int]:
+        """Return a key that sorts the main outputs first, so that HTLCs never crowd them out of a report.
+
+        Then come near deadlines, then the rest, each by amount: a small claim may be unable to pay its fee, and must
+        not hold up a large one.
+        """
+        if not duty.kind.is_about_htlcs and not duty.kind.needs_coins:
+            return 0, 0
+        if 0 < duty.deadline - self.sight.tip <= URGENT_BLOCKS:
+            return 1, -(duty.urgent_sats or duty.secured_sats)
+        return 2, -duty.secured_sats
+
+    @cached_property
+    def _warnings(self) -> tuple[str, ...]:
+        warnings = []
+        for key in self._standings:
+            name = f"channel {key.hex()[:16]}"
+            if self.sight.traces[key].has_gap:
+                warnings.append(
+                    f"{name}: the chain backend lacks blocks that may close it; use an unpruned node"
+                )
+            if any(pricing.lacks_coins() for pricing in self._pricings[key]):
+                warnings.append(
+                    f"{name}: no confirmed, unused coin can pay for its forced close; fund the channel wallet"
+                )
+        return tuple(warnings)
+
+
+def _published(membership: Membership, channel: Channel, held: Sequence[Held]) -> list[Tx]:
+    """Return the held spends of the funding coin. The commitment to pay for is the last, whichever came first.
+
+    All members must choose the same, so it is a certified one if possible: the others may know no other.
+    """
+    spends, certified = [item.tx for item in held if item.kind is None], membership.state.channel(channel.id)
+    commitments = sorted(filter(is_marked, spends), key=Tx.txid)
+    if certified is not None and len(commitments) > 1:
+        commitments.sort(key=lambda tx: our_commitment(certified, tx.txid()) is not None)
+    return [tx for tx in spends if not is_marked(tx)] + commitments

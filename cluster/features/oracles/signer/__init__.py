@@ -1,0 +1,1 @@
+"""A node as a UTXO oracle, and as the user of oracles. It loads this package only if it is either."""

@@ -1,0 +1,1 @@
+"""Starts a cluster by pairing its devices, and admits newcomers to it."""

@@ -1,0 +1,1 @@
+"""Runs newcomers until they are members, and relays their invitations."""

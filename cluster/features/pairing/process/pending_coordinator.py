@@ -1,0 +1,130 @@
+"""Runs a new coordinator until its link counts. It passes on changes of the roster, and nothing else.
+
+It stores nothing until then: after a restart the nodes send their proposals and votes again.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Mapping
+from contextlib import ExitStack, closing
+
+from msgspec import to_builtins
+
+from cluster.admin.member_files import board_copy, read_members_file
+from cluster.admin.member_requests import ExportMembers, ImportMembers
+from cluster.admin.member_views import members_shown
+from cluster.features.pairing.process.pending import enter_roster, load_pending, still_pending
+from cluster.features.pairing.protocol.admission.plan import Pending
+from cluster.io.transport import CoordinatorEndpoint, CoordinatorLinks, listening_at
+from cluster.process.control_socket import ControlServer, Reply
+from cluster.process.driver import Driver, system_clock
+from cluster.process.party import Party
+from cluster.process.serving import LAST_MESSAGES_S, Ready, Serving
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.carrying import members_for
+from cluster.protocol.members.exchange import Offer, accept, assembled
+from cluster.protocol.messages.codec import BadMessage, MessageSigner, encode, open_message
+from cluster.protocol.messages.kinds import Kind
+from cluster.protocol.messages.members import Members
+from cluster.protocol.messages.unsigned import UNSIGNED, Carried, read_unsigned
+from cluster.protocol.records.log import Head
+from cluster.protocol.records.members import LinkRecord
+
+__all__ = ["carry_until_admitted"]
+
+PAUSE_MS = 200
+"""The least time between two answers to one peer."""
+
+
+class _PendingCoordinator:
+    """A state machine that exchanges links and statements, and completes links from the nodes' votes."""
+
+    def __init__(self, pending: Pending, keys: Keys, links: CoordinatorLinks) -> None:
+        self.board = pending.plan.board(keys.identity().public)
+        self._links = links
+        self._signer = MessageSigner(keys.identity(), self.board.roster.cluster_id, os.urandom(16))
+        self._answered_at_ms: dict[bytes, int] = {}
+        self.take(Offer((), () if pending.proposal is None else (pending.proposal,)), system_clock())
+
+    @property
+    def is_admitted(self) -> bool:
+        return self.board.me in self.board.history.current.members
+
+    def take(self, offer: Offer, now: Now) -> None:
+        accept(self.board, offer, now.wall_ms, self.board.apply)
+        for link in assembled(self.board, tuple):
+            self.board.apply(LinkRecord(now.wall_ms, link))
+
+    def start(self, now: Now, entropy: bytes) -> Step:
+        return self.tick(now, entropy)
+
+    def tick(self, now: Now, entropy: bytes) -> Step:
+        return self._turn(now, entropy).step(None)
+
+    def receive(self, sender: bytes, message: bytes, signature: bytes, now: Now, entropy: bytes) -> Step:
+        turn, request = self._turn(now, entropy), read_unsigned(message, signature)
+        # A device that already has the link sends signed messages, as to any coordinator.
+        heard = request.members if isinstance(request, Carried) else _members_in(message, signature, sender)
+        is_due = now.monotonic_ms >= self._answered_at_ms.get(sender, -PAUSE_MS) + PAUSE_MS
+        if heard is not None and (is_due or heard.links):
+            self.take(Offer(heard.links, heard.statements), now)
+        if is_due and self.board.roster.role_of(sender):
+            self._answered_at_ms[sender] = now.monotonic_ms
+            theirs = None if heard is None else heard.inventory
+            reply = members_for(self.board, theirs, with_statements=self.board.may_vote(sender))
+            if request is None:
+                turn.send(Kind.MEMBERS, sender, reply)
+            else:
+                self._links.send(sender, encode(Carried(reply)), UNSIGNED)
+        return turn.step(None)
+
+    def _turn(self, now: Now, entropy: bytes) -> Turn:
+        return Turn(now, entropy, Head(), self._signer, apply=lambda entry, wallet_id: None)
+
+
+def _members_in(message: bytes, signature: bytes, sender: bytes) -> Members | None:
+    try:
+        body = open_message(message, signature, sender).body
+    except BadMessage:
+        return None
+    return body if isinstance(body, Members) else None
+
+
+def carry_until_admitted(party: Party, keys: Keys, on_ready: Serving) -> int:
+    """Listen until this coordinator's link counts, store the roster and return 0. If stopped, return the signal."""
+    pending = load_pending(party.datadir)
+    if pending is None:
+        raise still_pending(party.datadir)
+    roster = pending.plan.board(party.part.identity).roster
+    peers = (*roster.nodes, *roster.people)
+    with ExitStack() as stack:
+        bind = party.config.bind or listening_at(party.part.endpoint)
+        allowed = {peer.transport: peer.name for peer in peers}
+        endpoint = CoordinatorEndpoint(bind, keys.transport().secret, allowed, endpoint=party.part.endpoint)
+        links = stack.enter_context(
+            closing(CoordinatorLinks(endpoint, {p.identity: p.transport for p in peers}))
+        )
+        machine = _PendingCoordinator(pending, keys, links)
+
+        def handle(request: Mapping[str, object]) -> Reply:
+            if request.get("do") == ExportMembers.verb():
+                return dict(to_builtins(board_copy(machine.board)))
+            if request.get("do") == ImportMembers.verb():
+                machine.take(
+                    read_members_file(ImportMembers.from_json(request).file, machine.board), system_clock()
+                )
+                return dict(to_builtins(members_shown(machine.board, None)))
+            raise still_pending(party.datadir)
+
+        control = stack.enter_context(closing(ControlServer(party.datadir.control_socket, handle)))
+        on_ready(Ready("coordinator", party.config.name, roster.network, (endpoint.address,)))
+        if number := Driver(machine, party.store, links).run(control, lambda: machine.is_admitted):
+            return number
+        if not enter_roster(party, pending, machine.board):
+            raise still_pending(party.datadir)
+        time.sleep(LAST_MESSAGES_S)
+    return 0

@@ -1,0 +1,1 @@
+"""Phones: the app's logic, and the coordinator's gateway for them."""

@@ -1,0 +1,130 @@
+"""A phone's side of `Drafts`: the way to the first device, and the phone's own policy and records."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+
+from cluster.admin.draft_facts import known_payees, needs_of
+from cluster.admin.draft_verbs import DraftWeighed
+from cluster.admin.facts import called
+from cluster.errors import ClusterError
+from cluster.features.phone.device.drafts import Drafts, Shown, bump_unverified
+from cluster.features.phone.device.first_device import Facts, FirstDevice
+from cluster.features.phone.device.host import Journal, PhoneHost
+from cluster.features.phone.device.node import PhoneNode
+from cluster.features.phone.device.own_payments import OwnPayments
+from cluster.features.phone.device.person import PhonePerson
+from cluster.features.phone.device.typed import Typed
+from cluster.features.phone.device.wallet_acts import AboutDrafts, GetFees
+from cluster.protocol.requests.draft_checks import check_bump, check_cancel
+from cluster.protocol.requests.phone_requests import Wanted, Wish
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.requests.wallet_payloads import Drafted, DraftTransfer
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.judgement import NO_REPLIES
+from taproot import Spend, SpendOutput
+
+__all__ = ["Drafting"]
+
+
+class Drafting(Drafts):
+    """A phone's actions up to the review of a draft. None of them needs the passkey or changes the wallet."""
+
+    def __init__(
+        self,
+        running: PhoneNode | PhonePerson,
+        journal: Journal,
+        world: PhoneHost,
+        carry: Callable[[bytes], Awaitable[bytes]],
+    ) -> None:
+        """Create the actions. `carry` sends a request to the first device and returns its answer."""
+        super().__init__(journal, is_relayed=True)
+        self.running, self.world = running, world
+        self._first = FirstDevice(running, journal, world, carry)
+        self._offered: dict[str, Shown] = {}
+        self.is_barred = False
+        """True if the first device refused the last draft because this phone may not pay."""
+
+    async def answer(self, act: AboutDrafts) -> Facts:
+        """Answer an act. Asking for a draft voids the one before it, even if that fails."""
+        if not isinstance(act, GetFees):
+            self._offered = {}
+        return await super().answer(act)
+
+    async def read_payee(self, name: str, to: str) -> Facts:
+        """Return what an address, link or invoice says. Its name and note are the payee's own words."""
+        wallet = self._wallet(name)
+        typed = Typed.payee(to, wallet.public.network)
+        return typed.payee_facts(has_paid=self._has_paid(wallet, typed.script))
+
+    async def payees(self, name: str) -> Facts:
+        """Return the addresses that the owner paid from this phone, and those in its own policy."""
+        node, wallet_id = self.running, called(name, self.running.wallets).wallet_id
+        profile = node.judge.profiles.profile_for(wallet_id) if isinstance(node, PhoneNode) else None
+        return {"payees": known_payees(OwnPayments(self.journal, wallet_id).stored.payees, profile)}
+
+    def _wallet(self, name: str) -> Wallet:
+        return called(name, self.running.wallets)
+
+    async def _ask(self, wallet: Wallet, wish: Wish, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+        return await self._first.ask(wallet, wish, kind)
+
+    def _ask_node(
+        self, shown: Shown, subject: Subject, payee: SpendOutput | None, bumps: str
+    ) -> DraftWeighed | None:
+        """Answer as `WeighDraft` does, but from all of the phone's records. They also show an invoice that was paid."""
+        node, wallet, spend, now = self.running, shown.wallet, subject.spend, self.world.now()
+        if not isinstance(node, PhoneNode):
+            return None
+        earlier_fee_sats = 0
+        if bumps:
+            earlier = self._signed_spend(subject, bumps)
+            check_bump(spend, earlier, everything=shown.is_sweep)
+            earlier_fee_sats = earlier.fee_sats
+        return DraftWeighed(
+            needs_of(node.judge, subject, node.roster, node.identity.public, now),
+            [output.payee.hex() for output in spend.outputs if self._has_paid(wallet, output.payee)],
+            "policy-frozen" in node.judge.judge(subject, NO_REPLIES, now).codes,
+            0
+            if payee is None
+            else OwnPayments(self.journal, wallet.wallet_id).duplicate_signed_s(payee, spend),
+            earlier_fee_sats,
+        )
+
+    def _check_cancel(self, subject: Subject, drafted: Drafted) -> None:
+        txid = None if drafted.payment is None else drafted.payment.txid
+        check_cancel(subject.spend, txid, partial(self.running.answered.sharing_coins, subject.wallet))
+
+    def _offer(self, shown: Shown) -> str:
+        draft_id = (shown.drafted.token if shown.subject is None else shown.subject.psbt_id).hex()
+        self._offered = {draft_id: shown}
+        return draft_id
+
+    def _has_paid(self, wallet: Wallet, payee: bytes) -> bool:
+        node = self.running
+        return isinstance(node, PhoneNode) and node.judge.book_of(wallet.wallet_id).paid_before(payee, b"")
+
+    def _signed_spend(self, bump: Subject, txid: str) -> Spend:
+        """Return the transaction `txid` from this phone's own records, if it is signed and `bump` may replace it.
+
+        An approval alone is not enough: a draft that was withdrawn and paid from other coins would be paid twice.
+        """
+        parents = {coin.outpoint.txid for coin in bump.spend.inputs}
+        for _, spend in self.running.answered.signed_spends(bump.wallet, parents):
+            if spend.txid_hex == txid:
+                return spend
+        raise bump_unverified()
+
+    async def _fetch_payment(self, wallet: Wallet, wish: DraftTransfer) -> Shown:
+        try:
+            shown = await self._fetch(wallet, wish)
+        except ClusterError as error:
+            self.is_barred = self.is_barred or error.code == "not-a-payer"
+            if error.code == "insufficient-funds" and "available_sats" in (
+                held := self._first.cached(wallet)
+            ):
+                error.facts["limit_sats"] = held["available_sats"]
+            raise
+        self.is_barred = False
+        return shown

@@ -1,0 +1,239 @@
+"""Drafts of payments, fee bumps and cancellations, on a phone or in the dashboard.
+
+The wallet service builds each PSBT. This device parses it, and checks it against what the owner entered.
+"""
+
+from __future__ import annotations
+
+from abc import ABC, abstractmethod
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from cluster.admin.draft_facts import spend_facts
+from cluster.admin.draft_verbs import DraftWeighed
+from cluster.errors import AlreadyPaid, ClusterError, PeerError, Refused
+from cluster.features.phone.device import wallet_acts
+from cluster.features.phone.device.first_device import Facts, payment_facts
+from cluster.features.phone.device.host import Journal
+from cluster.features.phone.device.own_payments import OwnPayments
+from cluster.features.phone.device.typed import Typed
+from cluster.protocol.inputs.forms import form_text
+from cluster.protocol.messages.tails import named_fields
+from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.records.payments import MAX_NAME_CHARS
+from cluster.protocol.requests import wallet_payloads as payloads
+from cluster.protocol.requests.draft_checks import check_payees, read_draft
+from cluster.protocol.requests.phone_requests import Wanted, Wish
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.wallets.wallet import Wallet
+from taproot import CHANGE, SpendOutput
+
+__all__ = ["Drafts", "Shown", "bump_unverified"]
+
+SPEEDS = (2, 6, 144)
+"""The confirmation targets, in blocks, that the owner can choose from."""
+
+
+@dataclass(frozen=True, slots=True)
+class Shown:
+    """The draft on the owner's screen. `subject` is None for a cancellation that needs no transaction.
+
+    `to` and `name` are the address and name to remember. `is_sweep` is True if the owner chose to send all funds.
+    """
+
+    wallet: Wallet
+    subject: Subject | None
+    drafted: payloads.Drafted
+    to: str = ""
+    name: str = ""
+    is_sweep: bool = False
+
+
+class Drafts(ABC):
+    """The page's acts up to the review of a draft. None of them needs the owner's proof or changes the wallet.
+
+    A subclass reaches the wallet service and this device's node, and confirms a draft.
+    """
+
+    def __init__(self, journal: Journal, *, is_relayed: bool) -> None:
+        """Create the acts. `is_relayed` is True if another device makes the drafts, so that it may lie."""
+        self.journal, self._is_relayed = journal, is_relayed
+
+    async def answer(self, act: wallet_acts.AboutDrafts) -> Facts:
+        """Return a checked draft for the owner's review, or the fees of a payment."""
+        match act:
+            case wallet_acts.GetFees():
+                return await self._fees(act)
+            case wallet_acts.Draft():
+                return await self._draft(act)
+            case wallet_acts.DraftBump():
+                return await self._draft_bump(act)
+            case wallet_acts.DraftCancel():
+                return await self._draft_cancel(act)
+
+    @abstractmethod
+    def _wallet(self, name: str) -> Wallet:
+        """Return a wallet as this device itself knows it."""
+
+    @abstractmethod
+    async def _ask(self, wallet: Wallet, wish: Wish, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+        """Ask the wallet service, and return the answering client's identity key and its answer."""
+
+    @abstractmethod
+    def _ask_node(
+        self, shown: Shown, subject: Subject, payee: SpendOutput | None, bumps: str
+    ) -> DraftWeighed | None:
+        """Return what this device's node says about a draft, or None if there is no node to ask.
+
+        `payee` is the output of a new payment. Unless `bumps` is empty, the draft must pass `check_bump` against
+        the signed transaction with that txid in the node's records.
+        """
+
+    @abstractmethod
+    def _check_cancel(self, subject: Subject, drafted: payloads.Drafted) -> None:
+        """Act as `check_cancel`, with this device's own records."""
+
+    @abstractmethod
+    def _offer(self, shown: Shown) -> str:
+        """Keep a checked draft, and return the name by which the page confirms it."""
+
+    async def _fees(self, form: wallet_acts.GetFees) -> Facts:
+        """Return the fee of each speed. They are unverified; a draft shows the fee that is signed."""
+        wallet, typed = self._typed(form)
+        if typed.is_invoice:
+            return {"speeds": []}
+        wish = payloads.QuoteFees((payloads.Payee(typed.to, typed.sats),), form.everything, SPEEDS)
+        _, answer = await self._ask(wallet, wish, payloads.FeeQuotes)
+        quotes = {quote.within: quote for quote in answer.quotes}
+        return {"speeds": [named_fields(quotes[within]) for within in SPEEDS if within in quotes]}
+
+    async def _draft(self, form: wallet_acts.Draft) -> Facts:
+        """Draft a payment by the repeat rules of `assent pay`, and check that it pays exactly what was typed."""
+        wallet, typed = self._typed(form)
+        note = form_text(form.note, "note", MAX_NOTE_CHARS)
+        name = form_text(form.name, "name", MAX_NAME_CHARS)
+        payee = payloads.Payee(typed.bill, typed.sats, name or typed.name)
+        wish = payloads.DraftTransfer(
+            (payee,), note, within=form.within, everything=form.everything, again=form.again
+        )
+        try:
+            shown = await self._fetch_payment(wallet, wish)
+        except AlreadyPaid as error:
+            return _repeat_facts(error, again=form.again)
+        except ClusterError as error:
+            if error.code in ("insufficient-funds", "dust-output"):
+                error.facts["field"] = "amount"
+            raise
+        if shown.subject is None:  # an equal payment is on the network
+            return {**_outline(shown), "spend": ""}
+        paid = typed.check(shown.subject.spend)
+        shown = replace(shown, to="" if typed.is_invoice else typed.to, name=name, is_sweep=form.everything)
+        weighed = self._weigh(shown, paid)
+        paid_s = max(shown.drafted.paid_s, weighed.signed_s if weighed and self._is_relayed else 0)
+        return {**self._show(shown, [paid], weighed), "note": note, "name": payee.name, "paid_s": paid_s}
+
+    async def _draft_bump(self, act: wallet_acts.DraftBump) -> Facts:
+        """Draft a higher fee. The node checks another device's draft against the transaction that it saw signed."""
+        shown = await self._fetch(self._wallet(act.wallet), payloads.DraftBump(act.payment))
+        payment, subject = _about(shown.drafted, act.payment), shown.subject
+        if subject is None:
+            raise _empty_draft()
+        if not payment.txid:
+            raise bump_unverified()
+        sweeps = OwnPayments(self.journal, shown.wallet.wallet_id).stored.sweeps
+        shown = replace(shown, is_sweep=any(txid[::-1].hex() == payment.txid for txid in sweeps))
+        weighed = self._weigh(shown, bumps=payment.txid if self._is_relayed else "")
+        if not self._is_relayed:
+            old_sats = payment_facts(payment)["fee_sats"]
+        elif weighed is not None:
+            old_sats = weighed.earlier_fee_sats
+        else:
+            raise bump_unverified()
+        paid = [out for out in subject.spend.outputs if out.path is None or out.path.branch != CHANGE]
+        facts = self._show(shown, paid, weighed)
+        return {**facts, "note": payment.note, "paid_s": 0, "earlier_fee_sats": old_sats}
+
+    async def _draft_cancel(self, act: wallet_acts.DraftCancel) -> Facts:
+        """Draft a withdrawal, or a transaction that pays only the wallet's change."""
+        shown = await self._fetch(self._wallet(act.wallet), payloads.DraftCancel(act.payment))
+        _about(shown.drafted, act.payment)
+        if shown.subject is not None:
+            check_payees(shown.subject.spend, ())
+            if self._is_relayed:
+                self._check_cancel(shown.subject, shown.drafted)
+        return {**self._show(shown, (), self._weigh(shown)), "on_chain": shown.subject is not None}
+
+    async def _prepare_confirmation(self, shown: Shown, at_ms: int) -> None:
+        """Remember a draft's payee, and whether it sends all funds. Raise Refused if the wallet was frozen since."""
+        self._weigh(shown)
+        sweep_txid = shown.subject.spend.txid if shown.subject and shown.is_sweep else b""
+        await OwnPayments(self.journal, shown.wallet.wallet_id).add(shown.to, shown.name, sweep_txid, at_ms)
+
+    def _typed(self, form: wallet_acts.Form) -> tuple[Wallet, Typed]:
+        wallet = self._wallet(form.wallet)
+        typed = Typed.read(form.to, form.amount, wallet.public.network, everything=form.everything)
+        typed.check_dust()
+        return wallet, typed
+
+    async def _fetch_payment(self, wallet: Wallet, wish: payloads.DraftTransfer) -> Shown:
+        return await self._fetch(wallet, wish)
+
+    async def _fetch(self, wallet: Wallet, wish: Wish) -> Shown:
+        client, drafted = await self._ask(wallet, wish, payloads.Drafted)
+        if not drafted.psbt and drafted.payment is None:
+            raise _empty_draft()
+        return Shown(wallet, read_draft(wallet, drafted.psbt, client) if drafted.psbt else None, drafted)
+
+    def _weigh(self, shown: Shown, payee: SpendOutput | None = None, bumps: str = "") -> DraftWeighed | None:
+        """Ask the node about a draft. Raise Refused in a freeze, when confirming it would only reserve coins."""
+        weighed = None if shown.subject is None else self._ask_node(shown, shown.subject, payee, bumps)
+        if weighed is not None and weighed.is_frozen:
+            raise Refused("this wallet is frozen, so nothing was started", code="wallet-frozen")
+        return weighed
+
+    def _show(self, shown: Shown, paid: Sequence[SpendOutput], weighed: DraftWeighed | None) -> Facts:
+        """Return what the page shows of a checked draft, which can be confirmed from now on."""
+        facts = _outline(shown)
+        if shown.subject is not None:
+            known = [] if weighed is None else weighed.paid_before
+            facts |= spend_facts(shown.subject.spend, paid, lambda payee: payee.hex() in known)
+        if weighed is not None:
+            facts["needs"] = weighed.needs
+        return {**facts, "spend": self._offer(shown)}
+
+
+def bump_unverified() -> Refused:
+    """Return the error for a fee bump that this device's own records cannot vouch for."""
+    return Refused(
+        "this device has not seen that transaction signed, so it cannot check a replacement; "
+        "raise the fee on the first device",
+        code="bump-unverified",
+    )
+
+
+def _empty_draft() -> PeerError:
+    return PeerError("the first device sent an empty draft", code="invalid-draft")
+
+
+def _outline(shown: Shown) -> Facts:
+    earlier = shown.drafted.payment
+    return {
+        "wallet": shown.wallet.charter.name,
+        "notices": list(shown.drafted.notices),
+        "earlier": None if earlier is None else payment_facts(earlier),
+    }
+
+
+def _about(drafted: payloads.Drafted, payment_id: str) -> payloads.PaymentShown:
+    """Return the payment that a draft would change. Raise PeerError if it is not the one that was asked for."""
+    if drafted.payment is None or drafted.payment.id != payment_id:
+        raise PeerError("the first device answered about another payment", code="malformed-reply")
+    return drafted.payment
+
+
+def _repeat_facts(error: AlreadyPaid, *, again: bool) -> Facts:
+    """Return the payment that a draft would repeat, so that the owner can ask for a second one."""
+    earlier = error.facts.get("payment")
+    if again or not isinstance(earlier, payloads.PaymentShown):
+        raise AlreadyPaid("This was paid again only lately. Wait until that payment has six confirmations.")
+    return {"earlier": payment_facts(earlier)}

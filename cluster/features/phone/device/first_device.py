@@ -1,0 +1,176 @@
+"""A phone's requests to the wallet service on the first device, and its cache of the answers."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+from typing import TYPE_CHECKING
+
+from msgspec import Struct
+
+from cluster.errors import PeerError
+from cluster.features.phone.device.host import Journal, PhoneHost
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.hello import too_old_text
+from cluster.protocol.messages.tails import named_fields
+from cluster.protocol.requests.phone_requests import (
+    MAX_HISTORY,
+    Holdings,
+    PhoneRequest,
+    Wanted,
+    Wish,
+    read_result,
+    write_phone_request,
+)
+from cluster.protocol.requests.wallet_payloads import (
+    GetOverview,
+    GetPrice,
+    GetToken,
+    Overview,
+    PaymentShown,
+    PriceShown,
+    TransactionShown,
+)
+from cluster.protocol.wallets.wallet import Wallet
+
+if TYPE_CHECKING:  # the dashboard imports this module, and runs neither
+    from cluster.features.phone.device.node import PhoneNode
+    from cluster.features.phone.device.person import PhonePerson
+
+__all__ = [
+    "Facts",
+    "FirstDevice",
+    "OverviewRecord",
+    "fields_of",
+    "overview_facts",
+    "payment_facts",
+]
+
+HOLDINGS, OVERVIEW = "holdings/", "overview/"
+"""The storage key prefixes for what a first device of release 3, or a later one, last said. The wallet id follows."""
+
+PRICE = "price"
+"""The storage key of the first device's last `PriceShown`."""
+
+_UNREADABLE = "a device of this cluster"
+"""Part of the text with which every release rejects a request that it cannot decode. Gateways send no codes."""
+
+Facts = dict[str, object]
+
+
+class HoldingsRecord(Struct, array_like=True, frozen=True):
+    """A wallet's cached balance and history (`said`), with the phone's time (`at_ms`) when they were fetched."""
+
+    at_ms: int
+    said: Holdings
+
+
+class OverviewRecord(Struct, array_like=True, frozen=True):
+    """A wallet's cached overview (`said`), with the phone's time (`at_ms`) when it was fetched."""
+
+    at_ms: int
+    said: Overview
+
+
+@dataclass(slots=True)
+class FirstDevice:
+    """The wallet service as a phone sees it. `carry` delivers a signed request and returns the signed answer."""
+
+    running: PhoneNode | PhonePerson
+    journal: Journal
+    world: PhoneHost
+    carry: Callable[[bytes], Awaitable[bytes]]
+
+    async def ask(self, wallet: Wallet, wish: Wish, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+        """Send a request, and return the answering client's identity key and its verified answer.
+
+        A first device cannot say that it does not know a request, but it then answers an older one.
+        """
+        question = self._question(wallet, wish)
+        try:
+            answer = await self.carry(question)
+        except PeerError as error:
+            if _UNREADABLE not in str(error):
+                raise
+            await self.carry(self._question(wallet, GetToken()))
+            raise PeerError(too_old_text("the first device"), code="upgrade-needed") from None
+        return read_result(answer, question, self.running.roster, kind)
+
+    async def refresh(self, wallet: Wallet) -> Overview:
+        """Fetch and store the wallet's balance and history."""
+        _, overview = await self.ask(wallet, GetOverview(MAX_HISTORY), Overview)
+        wallet_id, record = wallet.wallet_id.hex(), OverviewRecord(self.world.now().wall_ms, overview)
+        await self.journal.commit(things={HOLDINGS + wallet_id: b"", OVERVIEW + wallet_id: encode(record)})
+        return overview
+
+    def cached(self, wallet: Wallet) -> Facts:
+        """Return the stored balance and history for the page, or {} if there are none."""
+        if raw := self.journal.things.get(OVERVIEW + wallet.wallet_id.hex()):
+            return overview_facts(decode(raw, OverviewRecord))
+        if raw := self.journal.things.get(HOLDINGS + wallet.wallet_id.hex()):
+            return _holdings_facts(decode(raw, HoldingsRecord))
+        return {}
+
+    def history(self, wallet: Wallet) -> tuple[TransactionShown, ...]:
+        """Return the stored transactions that are signed, newest first."""
+        if raw := self.journal.things.get(OVERVIEW + wallet.wallet_id.hex()):
+            return decode(raw, OverviewRecord).said.history
+        raw = self.journal.things.get(HOLDINGS + wallet.wallet_id.hex())
+        return tuple(
+            TransactionShown(entry.txid, entry.sats, None, 0, entry.at_s, entry.state, entry.words, "")
+            for entry in (decode(raw, HoldingsRecord).said.history if raw else ())
+            if entry.state in ("signed", "waiting", "confirmed")
+        )
+
+    async def refresh_price(self, wallet: Wallet) -> None:
+        """Fetch and store the price."""
+        raw = encode((await self.ask(wallet, GetPrice(), PriceShown))[1])
+        if raw != self.journal.things.get(PRICE, b""):
+            await self.journal.commit(things={PRICE: raw})
+
+    def cached_price(self) -> Facts:
+        """Return the stored price for the page, or {} if there is none."""
+        raw = self.journal.things.get(PRICE)
+        price = decode(raw, PriceShown).price if raw else None
+        if price is None:
+            return {}
+        return {"currency": price.currency, "per_btc": price.per_btc, "at_ms": price.at_s * 1000}
+
+    def _question(self, wallet: Wallet, wish: Wish) -> bytes:
+        request = PhoneRequest(wallet.wallet_id, self.world.random(16), wish)
+        return write_phone_request(request, self.running.identity, self.running.roster)
+
+
+def payment_facts(payment: PaymentShown) -> Facts:
+    """Return a payment for the page, with the sum of its outputs and the fee of its current transaction."""
+    fee_sats = next((attempt.fee_sats for attempt in payment.attempts if attempt.txid == payment.txid), 0)
+    return {
+        **fields_of(payment.with_json_stage()),
+        "sent_sats": sum(output.sats for output in payment.outputs),
+        "fee_sats": fee_sats,
+    }
+
+
+def overview_facts(cached: OverviewRecord) -> Facts:
+    """Return a wallet's balance and history for the page."""
+    said = cached.said
+    payments = [payment_facts(payment) for payment in said.payments]
+    return {**fields_of(said), **fields_of(said.funds), "payments": payments, "at_ms": cached.at_ms}
+
+
+def _holdings_facts(cached: HoldingsRecord) -> Facts:
+    said = cached.said
+    history = [{**fields_of(entry), "label": entry.words, "payment_id": ""} for entry in said.history]
+    funds = {"available_sats": said.ready_sats, "unconfirmed_sats": said.waiting_sats}
+    return {**fields_of(said), **funds, "payments": [], "history": history, "at_ms": cached.at_ms}
+
+
+def fields_of(payload: Struct) -> Facts:
+    """Return a payload as nested dicts. `to_builtins` would give lists, because payloads encode as arrays."""
+
+    def plain(value: object) -> object:
+        if isinstance(value, tuple):
+            return [plain(item) for item in value]
+        return fields_of(value) if isinstance(value, Struct) else value
+
+    return {name: plain(value) for name, value in named_fields(payload).items()}

@@ -1,0 +1,176 @@
+"""Paying and being paid through channels, on a phone or in the dashboard.
+
+The first device may lie. So every amount and payee that is shown comes from this device's own reading of the invoice,
+and a payment counts as paid only with the preimage of that invoice's hash.
+"""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Callable
+from hashlib import sha256
+from typing import Protocol
+
+from cluster.errors import Misbehaviour, PeerError, StateError, UsageError
+from cluster.features.phone.device import wallet_acts
+from cluster.features.phone.device.first_device import Facts, fields_of
+from cluster.features.phone.device.typed import Typed
+from cluster.protocol.inputs.destinations import parse_invoice, payee_name
+from cluster.protocol.inputs.forms import amount_error, form_sats, form_text
+from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.requests import invoice_payloads as payloads
+from cluster.protocol.requests.phone_requests import Wanted, Wish
+from taproot import Invoice, Network
+
+__all__ = ["Ask", "InvoiceActs"]
+
+_MAX_DESCRIPTION_CHARS = 150
+"""An invoice holds 639 bytes, and a character may take four."""
+
+
+class Ask(Protocol):
+    """A way to the wallet service."""
+
+    async def __call__(self, name: str, wish: Wish, kind: type[Wanted]) -> Wanted:
+        """Send a request by the wallet `name`, and return the answer. Raise the error that it reports."""
+
+
+class InvoiceActs:
+    """The page's acts about invoices. `name` is any wallet that the device knows, and `holder` a channel wallet."""
+
+    def __init__(self, network_of: Callable[[str], Network], ask: Ask) -> None:
+        self._network_of, self._ask = network_of, ask
+        self.wallets: list[Facts] = []
+        self._quoted: dict[str, tuple[str, payloads.PayQuoted]] = {}
+
+    async def answer(self, act: wallet_acts.AboutInvoices) -> Facts:
+        """Answer an act that needs no proof of the owner."""
+        match act:
+            case wallet_acts.GetLightning():
+                return await self.overview(act.wallet, fresh=act.fresh)
+            case wallet_acts.QuoteInvoice():
+                return await self.quote(act.wallet, act.to, act.note)
+            case wallet_acts.GetChannelPayment():
+                return await self.payment(act.wallet, act.holder, act.payment)
+            case wallet_acts.MakeInvoice():
+                return await self.make(act.wallet, act.holder, act.amount, act.note)
+            case wallet_acts.GetInvoice():
+                return await self.invoice(act.wallet, act.holder, act.hash)
+
+    async def overview(self, name: str, *, fresh: bool) -> Facts:
+        """Return the channel wallets that were last fetched. With `fresh`, fetch them first."""
+        if fresh:
+            shown = await self._ask(name, payloads.GetLightning(), payloads.LightningShown)
+            self.wallets = [self._wallet_facts(name, wallet) for wallet in shown.wallets]
+        return {"wallets": self.wallets}
+
+    async def quote(self, name: str, to: str, note: str) -> Facts:
+        """Return what the owner reviews before `pay`, which only the newest quote allows."""
+        self._quoted = {}
+        network, note = self._network_of(name), form_text(note, "note", MAX_NOTE_CHARS)
+        invoice = parse_invoice(Typed.read(to, "", network).to, network)
+        quoted = await self._ask(name, payloads.QuoteInvoice(invoice.text), payloads.InvoiceQuoted)
+        wish = payloads.PayQuoted(quoted.holder, quoted.token, invoice.text, quoted.max_fee_msat, note)
+        quote_id = secrets.token_hex(16)
+        self._quoted = {quote_id: (name, wish)}
+        fees = {"fee_msat": min(quoted.fee_msat, quoted.max_fee_msat), "max_fee_msat": quoted.max_fee_msat}
+        return {**_invoice_facts(invoice), **fees, "spend": quote_id, "holder": quoted.holder, "note": note}
+
+    def has_quote(self, quote_id: str) -> bool:
+        """Return True if `pay` can confirm this quote."""
+        return quote_id in self._quoted
+
+    async def pay(self, quote_id: str, ask_as_owner: Ask) -> Facts:
+        """Have the first device pay a quoted invoice. The caller has checked that the owner asks."""
+        if (quoted := self._quoted.pop(quote_id, None)) is None:
+            raise StateError("this draft is out of date; enter the payment again", code="stale-draft")
+        name, wish = quoted
+        try:
+            payment = await ask_as_owner(name, wish, payloads.ChannelPaymentShown)
+        except PeerError as error:
+            raise PeerError(f"{error}; it may have started anyway", code="outcome-unknown") from None
+        if payment.invoice != wish.invoice:
+            raise _about_another("payment")
+        return {"holder": wish.holder, "payment": payment.id}
+
+    async def payment(self, name: str, holder: str, payment_id: str) -> Facts:
+        """Fetch one payment."""
+        wish = payloads.GetChannelPayment(holder, payment_id)
+        payment = await self._ask(name, wish, payloads.ChannelPaymentShown)
+        if payment.id != payment_id:
+            raise _about_another("payment")
+        return self._payment_facts(name, payment)
+
+    async def make(self, name: str, holder: str, amount: str, note: str) -> Facts:
+        """Have an invoice created for an amount as typed, and return it with its QR code."""
+        if not (sats := form_sats(amount)):
+            raise amount_error("empty")
+        note = form_text(note, "note", _MAX_DESCRIPTION_CHARS)
+        wish = payloads.MakeInvoice(holder, secrets.token_bytes(16), sats * 1000, note)
+        shown = await self._ask(name, wish, payloads.OwnInvoiceShown)
+        facts = self._own_facts(name, shown)
+        if facts["amount_msat"] != wish.amount_msat:
+            raise Misbehaviour(
+                "the first device made an invoice for another amount than you entered; it may be compromised",
+                code="draft-mismatch",
+            )
+        return {**facts, "qr": _qr_rows(shown.invoice)}
+
+    async def invoice(self, name: str, holder: str, payment_hash: str) -> Facts:
+        """Fetch one of the wallet's own invoices, with its QR code."""
+        shown = await self._ask(name, payloads.GetInvoice(holder, payment_hash), payloads.OwnInvoiceShown)
+        facts = self._own_facts(name, shown)
+        if facts["hash"] != payment_hash:
+            raise _about_another("invoice")
+        return {**facts, "qr": _qr_rows(shown.invoice)}
+
+    def _wallet_facts(self, name: str, wallet: payloads.LightningWalletShown) -> Facts:
+        return {
+            **fields_of(wallet),
+            "payments": [self._payment_facts(name, payment) for payment in wallet.payments],
+            "invoices": [self._own_facts(name, invoice) for invoice in wallet.invoices],
+        }
+
+    def _payment_facts(self, name: str, payment: payloads.ChannelPaymentShown) -> Facts:
+        invoice, preimage = self._read(name, payment.invoice), (payment.preimage or "").zfill(64)
+        is_paid = sha256(bytes.fromhex(preimage)).digest() == invoice.payment_hash
+        receipt = {"preimage": preimage if is_paid else None}
+        return {**fields_of(payment), **_invoice_facts(invoice), **receipt}
+
+    def _own_facts(self, name: str, shown: payloads.OwnInvoiceShown) -> Facts:
+        return {**fields_of(shown), **_invoice_facts(self._read(name, shown.invoice))}
+
+    def _read(self, name: str, text: str) -> Invoice:
+        try:
+            invoice = parse_invoice(text, self._network_of(name))
+        except UsageError:
+            invoice = None
+        if invoice is None or invoice.text != text:  # a link could also name an address
+            raise PeerError("the first device sent an invalid invoice", code="malformed-reply")
+        return invoice
+
+
+def _invoice_facts(invoice: Invoice) -> Facts:
+    return {
+        "to": f"node:{invoice.payee.hex()}",
+        "amount_msat": invoice.amount_msat,
+        "words": payee_name(invoice.words),
+        "hash": invoice.payment_hash.hex(),
+        "made_ms": invoice.made_s * 1000,
+        "expires_ms": invoice.expires_s * 1000,
+    }
+
+
+def _qr_rows(invoice: str) -> list[str]:
+    """Return the QR code of an invoice, or no rows if it is too long for one."""
+    import segno
+
+    try:
+        code = segno.make(f"lightning:{invoice}".upper(), error="l", micro=False)
+    except segno.DataOverflowError:
+        return []
+    return ["".join("1" if cell else "0" for cell in row) for row in code.matrix]
+
+
+def _about_another(what: str) -> PeerError:
+    return PeerError(f"the first device answered about another {what}", code="malformed-reply")

@@ -1,0 +1,178 @@
+"""Changes of members on a phone: what its owner is shown, and how it learns of a new coordinator."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from contextlib import suppress
+
+from msgspec import to_builtins
+from msgspec.structs import replace
+
+from cluster.admin.member_effects import KnownPolicies
+from cluster.admin.member_files import board_copy, read_members_file
+from cluster.admin.member_requests import AnswerMembers, ExportMembers, ImportMembers, ListMembers
+from cluster.admin.member_reviews import ChangeReview, own_policies, review_of
+from cluster.admin.member_views import members_shown
+from cluster.admin.node_changes import check_acknowledged
+from cluster.admin.request_fields import text_of
+from cluster.admin.requests import by_verb
+from cluster.errors import AuthenticationError, PeerError, Refused, StateError, UsageError
+from cluster.features.pairing.protocol.gateway_links import (
+    LINKS_PATH,
+    GatewayLinks,
+    membership_proof,
+    read_links,
+)
+from cluster.features.phone.device.host import PhoneHost, called
+from cluster.features.phone.device.node import PhoneNode
+from cluster.features.phone.device.person import PhonePerson
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.machine.step import Now, Step
+from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.exchange import Offer
+from cluster.protocol.messages.codec import encode
+from cluster.signer.node.owner_commands import MembersImported
+
+__all__ = ["ask_about_members", "fetch_links", "follow", "gateway_coordinator", "still_held", "suspended_by"]
+
+_APPROVER_VERBS = by_verb(ListMembers, AnswerMembers, ExportMembers, ImportMembers)
+
+
+async def ask_about_members(
+    running: PhoneNode | PhonePerson, request: Mapping[str, object], seed: Seed | None, now: Now
+) -> dict[str, object]:
+    """Answer a request about members, and wipe `seed`. Raise Refused for an approval that would lock a wallet."""
+    verb = request.get("do")
+    try:
+        if verb == "review-members":
+            suspends = suspended_by(_change(running.board, request), running.board)
+            return {**to_builtins(_reviewed(running, request, now)), "suspends": suspends}
+        if (
+            verb == "answer-members"
+            and request.get("yes")
+            and (harm := _reviewed(running, request, now).harm)
+        ):
+            raise Refused(harm, code="no-way-to-pay")
+        if isinstance(running, PhonePerson) and verb in _APPROVER_VERBS:
+            reply = await _ask_approver(running, request, is_proven=seed is not None)
+        else:
+            lent, seed = seed, None  # `ask` wipes it
+            reply = await running.ask(request, lent)
+    finally:
+        if seed is not None:
+            seed.wipe()
+    if verb != "members":
+        return reply
+    has_forgotten = isinstance(running, PhoneNode) and running.node.dealing.book.has_forgotten
+    return {
+        **reply,
+        "cut_off": not running.running.coordinator,
+        "needs_new_words": has_forgotten,
+        "still_holds": still_held(running.board),
+    }
+
+
+def still_held(board: Board) -> list[str]:
+    """Return the wallets that use this phone's share although it has been removed."""
+    charters = board.current_charters() if board.me in board.history.removed else []
+    return sorted(charter.name for charter in charters if charter.participant(board.me) is not None)
+
+
+def suspended_by(change: Change, board: Board) -> list[str]:
+    """Return the names of those whom an approval suspends at once. A party that still works is not one of them."""
+    edits, roster = change.body.edits, board.roster
+    gone = (key for key in edits.removed if not board.history.current.still_works(key, edits))
+    return sorted(roster.name_of(key) for key in gone if roster.role_of(key) and key != board.me)
+
+
+def _change(board: Board, request: Mapping[str, object]) -> Change:
+    wanted = text_of(request, "id")
+    change = next((change for key, change in board.open.items() if key.hex() == wanted), None)
+    if change is None:
+        raise StateError("this change of members is no longer open", code="unknown-id")
+    return change
+
+
+def _reviewed(running: PhoneNode | PhonePerson, request: Mapping[str, object], now: Now) -> ChangeReview:
+    """Return the details of the open change with the request's `id`. Raise StateError if there is none."""
+    board, change = running.board, _change(running.board, request)
+    known: KnownPolicies = {}
+    if isinstance(running, PhoneNode):
+        known, ages_ms = own_policies(board, running.judge), running.node.members.reported_ages_ms(change)
+    else:
+        ages_ms = {
+            key: vote.body.age_ms for key, vote in board.votes(change.id).items() if board.roster.node(key)
+        }
+    return review_of(change, board, known, ages_ms, now_ms=now.wall_ms)
+
+
+async def _ask_approver(
+    running: PhonePerson, request: Mapping[str, object], *, is_proven: bool
+) -> dict[str, object]:
+    reply: object = None
+    match _APPROVER_VERBS[text_of(request, "do")].from_json(request):
+        case ExportMembers():
+            reply = board_copy(running.board)
+        case ImportMembers(file):
+            await _store(running, read_members_file(file, running.board))
+        case AnswerMembers(proposal_id, yes, is_accepted):
+            if yes and not is_proven:
+                raise AuthenticationError("approving requires this phone's passkey", code="passkey-required")
+            if yes:
+                edits = _change(running.board, request).body.edits
+                check_acknowledged(running.board, edits, is_accepted=is_accepted)
+
+            def vote(now: Now, entropy: bytes) -> Step:
+                try:
+                    return running.person.answer_members(proposal_id, yes, now, entropy)
+                except ValueError as error:
+                    raise StateError(str(error), code="command-not-applicable") from None
+
+            await running.running.do(vote)
+    facts: dict[str, object] = to_builtins(reply or members_shown(running.board, running.person.members))
+    return facts
+
+
+async def fetch_links(world: PhoneHost, where: str, proof: bytes) -> GatewayLinks:
+    """Ask the gateway at `where` for the links. Raise PeerError if it is silent, or does not know this phone."""
+    return read_links(await called(world, where, LINKS_PATH, proof, greets=False))
+
+
+async def follow(running: PhoneNode | PhonePerson, world: PhoneHost, where: str) -> bytes:
+    """Store the links that the gateway at `where` has, and return the key that it claims. Raises like `fetch_links`."""
+    shown = await fetch_links(world, where, membership_proof(encode(running.roster.first), running.identity))
+    # Acknowledgements come last. A final epoch would shut out a rival that lost, whose removals still count.
+    await _store(
+        running, Offer((*(replace(link, acknowledgements=()) for link in shown.links), *shown.links))
+    )
+    return shown.coordinator
+
+
+async def gateway_coordinator(running: PhoneNode | PhonePerson, world: PhoneHost, where: str) -> bytes:
+    """Return the identity key of the coordinator at a new address. Raise ClusterError if it is not in the roster."""
+    claimed = None
+    with suppress(PeerError):  # a gateway of an older release, or one that is not running yet
+        claimed = await follow(running, world, where)
+    key = claimed or running.running.coordinator
+    if running.roster.coordinator(key) is not None:
+        return key
+    names = " or ".join(entry.name for entry in running.roster.coordinators)
+    if claimed is None:
+        raise PeerError(
+            f"the new first device does not answer at {where}; check that {names} runs there, with `door:` in "
+            "its config.yaml",
+            code="first-device-unreachable",
+        )
+    raise UsageError(
+        f"this link leads to a device that is not a member; run `assent phone link` on {names}",
+        code="invalid-link",
+    )
+
+
+async def _store(running: PhoneNode | PhonePerson, offer: Offer) -> None:
+    def act(now: Now, entropy: bytes) -> Step:
+        if isinstance(running, PhoneNode):
+            return running.node.answer(MembersImported(offer), now, entropy)
+        return running.person.import_members(offer, now, entropy)
+
+    await running.running.do(act)

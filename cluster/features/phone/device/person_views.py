@@ -1,0 +1,139 @@
+"""What the page reads from an approver's device, on a phone or in the dashboard."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+
+from msgspec import to_builtins
+
+from cluster.admin.answered import Answered
+from cluster.admin.app_views import channel_payment_of, invoices_of
+from cluster.admin.request_details import (
+    approvals_at_approver,
+    named_payments,
+    payment_progress,
+    requester_says,
+)
+from cluster.admin.request_fields import text_of
+from cluster.admin.wallet_facts import wallet_facts
+from cluster.devices.person import Person
+from cluster.devices.person_requests import RequestView
+from cluster.devices.replaced import approved_before
+from cluster.features.phone.device.own_freezes import OwnFreezes
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.records.log import Record
+from cluster.protocol.requests.match_words import request_words
+from cluster.protocol.wallets.wallet import Wallet
+from policy.profile.spend_words import Unusual, describe
+
+__all__ = ["ApproverViews"]
+
+_ENDED = frozenset({"final", "expired", "closed", "rejected", "refused"})
+
+
+@dataclass(frozen=True, slots=True)
+class ApproverViews:
+    """An approver's requests and wallets at the time `now_ms`, in the form of a node's control replies."""
+
+    person: Person
+    records: Sequence[Record]
+    answered: Answered
+    freezes: OwnFreezes
+    now_ms: int
+
+    def read(self, request: Mapping[str, object]) -> dict[str, object] | None:
+        """Answer a request that only reads, or return None if it is another."""
+        match request.get("do"):
+            case "status":
+                return self._status()
+            case "wallets":
+                return {"wallets": self._status()["wallets"]}
+            case "pending":
+                return {"pending": [self.describe(view) for view in self.unanswered()]}
+            case "open":
+                return {
+                    "open": [
+                        self.describe(view) for view in self.person.views.values() if view.state not in _ENDED
+                    ]
+                }
+            case "others":
+                view = self.person.views.get(bytes.fromhex(text_of(request, "id")))
+                return {"others": {} if view is None else self._others(view)}
+            case "find":
+                prefix = text_of(request, "prefix")
+                matches = [view for one, view in self.person.views.items() if one.hex().startswith(prefix)]
+                return {"found": [self.describe(view) for view in matches]}
+        return None
+
+    def _others(self, view: RequestView) -> dict[str, str]:
+        verdicts = {node: reply.verdict for node, reply in view.nodes.items() if reply.verdict is not None}
+        return {
+            self.person.roster.name_of(node): Decision(reply.decision).name.lower()
+            for node, reply in verdicts.items()
+        }
+
+    def freeze_facts(self, wallet: Wallet) -> dict[str, object]:
+        """Return the state of this approver's own freeze of a wallet."""
+        return self.freezes.facts(self.person, wallet.wallet_id, self.now_ms)
+
+    def unanswered(self) -> list[RequestView]:
+        """Return the open requests that this approver has not answered."""
+        return [view for view in self.person.views.values() if view.state not in _ENDED and view.said is None]
+
+    def _status(self) -> dict[str, object]:
+        return {
+            "role": "person",
+            "name": self.person.name,
+            "network": self.person.roster.network,
+            "records": len(self.records),
+            "wallets": [
+                to_builtins(wallet_facts(wallet, "complete")) | self.freeze_facts(wallet)
+                for wallet in self.person.wallets.values()
+            ],
+            "pending": len(self.unanswered()),
+            "unread": {one.hex(): code for one, code in self.person.unread.items()},
+            "trouble": self.person.trouble,
+        }
+
+    def describe(self, view: RequestView) -> dict[str, object]:
+        """Return a signing request's details for the page, including which nodes have stored this approver's reply."""
+        subject, spend = view.subject, view.subject.spend
+        unusual = Unusual.of(spend, approved_before(self.records, self.person.wallets, spend))
+        return {
+            "kind": "request",
+            "id": subject.request_id.hex(),
+            "wallet": subject.wallet.charter.name,
+            "state": view.state if view.state in _ENDED else "open",
+            "match_words": request_words(subject.request_id),
+            "expires_at_ms": view.expires_at_ms,
+            "lines": list(describe(spend, unusual.replaces)),
+            "warnings": list(unusual.lines()),
+            "why": [],
+            "reasons": [],
+            "decision": "ask",
+            "codes": list(view.codes),
+            "number": False,
+            "client": self.person.roster.name_of(subject.client),
+            "note": subject.note,
+            "requester_says": to_builtins(requester_says(subject)),
+            "approvals": to_builtins(approvals_at_approver(self.person, view)),
+            "sent_sats": spend.sent_sats,
+            "fee_sats": spend.fee_sats,
+            "change_sats": spend.change_sats,
+            "payments": to_builtins(
+                named_payments(
+                    subject, lambda payee: self.answered.has_paid(subject, payee, self.person.wallets)
+                )
+            ),
+            "txid": spend.txid_hex or None,
+            "channel_payment": to_builtins(channel_payment_of(spend)),
+            "payment_progress": payment_progress(
+                view.codes, is_sending=subject.is_channel_payment and view.state == "signing"
+            ),
+            "asked_because": [{"why": "people"}],
+            "invoices": to_builtins(invoices_of(spend)),
+            "said": None if view.body is None else view.body.yes,
+            "kept_by": sorted(self.person.roster.name_of(node) for node in view.acknowledged_nodes()),
+            **unusual.facts(),
+        }

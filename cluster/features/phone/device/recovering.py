@@ -1,0 +1,89 @@
+"""Restore a lost phone: find its roster entry and rebuild its records."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from cluster.errors import ConfigError
+from cluster.features.phone.device.backup import Papers
+from cluster.features.phone.device.device import DEVICE_VERSION, DeviceRecord, sealed
+from cluster.features.phone.device.host import PhoneHost
+from cluster.io.settings.files import profile_of_texts
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.members.copies import (
+    history_of,
+    open_backup,
+    removed_error,
+    roster_records,
+    verified_history,
+)
+from cluster.protocol.members.effective import effective_roster
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.records.clocks import RecoveredRecord
+from cluster.protocol.records.journal import UsedRecord
+from cluster.protocol.records.log import Record
+from cluster.protocol.records.table import note
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.backup import BackupError
+from cluster.signer.judge.profiles import Profiles, Texts
+from cluster.signer.node.recovering import recovery_records
+
+__all__ = ["GATEWAY_PORT", "again", "papers_of"]
+
+GATEWAY_PORT = 7712
+"""The gateway's port if no link names one."""
+
+
+def papers_of(file: str) -> Papers:
+    """Convert a wallet's backup file into the data that restores a phone. Raise ConfigError if the file is invalid."""
+    try:
+        backup, _ = open_backup(file.encode())
+        return Papers(backup.roster, (file,)).in_epoch(history_of(backup))
+    except BackupError as error:
+        raise ConfigError(f"this backup cannot be used: {error}", code="invalid-backup") from None
+
+
+def again(
+    seed: Seed, papers: Papers, passkey: bytes, secret: bytes, gateway: str, world: PhoneHost
+) -> tuple[DeviceRecord, list[Record]]:
+    """Rebuild a lost phone's identity and records from a backup. Raise ConfigError if `seed` is not in its roster."""
+    history, at_ms = verified_history(decode(papers.roster, Roster), papers.links), world.now().wall_ms
+    backups = [open_backup(file.encode(), history) for file in papers.backups]
+    roster = effective_roster(history, [wallet.first_charter for _, wallet in backups], NO_ID)
+    keys = seed.keys(roster.network)
+    identity = keys.identity().public
+    node = roster.node(identity)
+    if roster.has_left(identity):
+        raise removed_error(roster.name_of(identity))
+    if node is None and roster.role_of(identity) != "person":
+        raise ConfigError(
+            "this seed phrase belongs to no device of that wallet; check the phrase and the backup file",
+            code="wrong-seed",
+        )
+    records = roster_records(history, at_ms)
+    if node is not None and papers.backups:
+        records = recovery_records(backups, keys, node, at_ms=at_ms, random=world.random)
+        records += [
+            note(UsedRecord(at_ms, receive, change), wallet_id) for wallet_id, receive, change in papers.used
+        ]
+    elif node is not None:  # it may have certified a share of a wallet that it had not stored yet
+        records.append(note(RecoveredRecord(at_ms, confirmed=False), NO_ID))
+    profiles = Profiles(profile_of_texts, roster.network)
+    # restore all policies or none; without one, the node refuses until it gets one
+    with suppress(ValueError):
+        records += [
+            note(profiles.adopt(Texts(text, base), wallet_id, at_ms=at_ms, policy_ms=at_ms), wallet_id)
+            for wallet_id, text, base in papers.policies
+        ]
+    host = roster.coordinators[0].endpoint.removeprefix("tcp://").rpartition(":")[0]
+    device = DeviceRecord(
+        DEVICE_VERSION,
+        "person" if node is None else "node",
+        roster.name_of(identity),
+        sealed(seed, secret, world),
+        passkey,
+        roster.network,
+        gateway or f"{host}:{GATEWAY_PORT}",
+    )
+    return device, records

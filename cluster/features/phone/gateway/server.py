@@ -1,0 +1,265 @@
+"""The gateway's server: a thread that serves HTTP and WebSocket to untrusted phones.
+
+Unauthenticated connections are limited in number, message size and time. Compression is off, and no WebSocket
+message may be larger than one signed protocol message.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import logging
+import ssl
+import threading
+from collections.abc import Awaitable, Callable, Mapping, Sequence
+from contextlib import suppress
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from pathlib import Path
+from types import TracebackType
+from typing import Self
+
+from websockets.asyncio.server import ServerConnection, serve
+from websockets.datastructures import Headers
+from websockets.exceptions import ConnectionClosed
+from websockets.http11 import Request, Response
+from websockets.protocol import State
+from websockets.typing import Origin
+
+from cluster.errors import ConfigError
+from cluster.features.phone.gateway.listener import Listener
+from cluster.io.transport import MAX_LETTER_BYTES, SIGNATURE_BYTES
+
+__all__ = ["MAX_MESSAGE_BYTES", "Answer", "Connection", "GatewayServer", "Handler", "Tls"]
+
+MAX_MESSAGE_BYTES = MAX_LETTER_BYTES + SIGNATURE_BYTES
+MAX_UNAUTHENTICATED_BYTES = 64 * 1024
+"""Maximum message size on an unauthenticated connection."""
+
+OPEN_S = 10.0
+"""Seconds allowed for the TLS and HTTP handshakes. `PAGE_S` applies instead if the gateway serves the app."""
+
+PAGE_S = 120.0
+
+PING_S = 20.0
+"""Seconds between pings, and the time after which a phone that does not answer one is disconnected."""
+
+MAX_BYTES_IN_FLIGHT = 64 * 1024 * 1024
+"""Maximum total bytes of HTTP responses in flight. Each stays in memory until the browser has received it."""
+
+CLOSE_S = 2.0
+CERTIFICATE_CHECK_S = 60.0
+"""Seconds between checks for a renewed certificate."""
+
+
+@dataclass(frozen=True, slots=True)
+class Answer:
+    """The response to an HTTP GET request."""
+
+    body: bytes
+    headers: Mapping[str, str]
+
+
+@dataclass(slots=True)
+class Connection:
+    """One WebSocket connection, as an endpoint handler sees it."""
+
+    _socket: ServerConnection
+    _listener: Listener
+
+    async def receive(self, timeout_s: float | None) -> bytes | str:
+        """Return the next message. Raise TimeoutError after `timeout_s` seconds, or ConnectionClosed."""
+        async with asyncio.timeout(timeout_s):
+            return await self._socket.recv()
+
+    async def send(self, data: bytes, timeout_s: float) -> None:
+        """Send a message. Raise TimeoutError if the peer has not read it after `timeout_s` seconds."""
+        async with asyncio.timeout(timeout_s):
+            await self._socket.send(data)
+
+    def mark_authenticated(self) -> None:
+        """Exempt this connection from the limits on unauthenticated callers, as its caller has authenticated."""
+        self._listener.mark_authenticated(self._socket.transport.get_extra_info("socket").fileno())
+        self._socket.protocol.max_message_size = MAX_MESSAGE_BYTES
+
+    async def end(self, code: int, why: str) -> None:
+        """Close the connection with a WebSocket close code and a reason."""
+        await self._socket.close(code, why)
+
+    def cut(self) -> None:
+        """Abort the connection without a closing handshake, for a peer that has stopped reading."""
+        self._socket.transport.abort()
+
+
+Handler = Callable[[Connection], Awaitable[None]]
+"""An endpoint handler, which serves one connection until it closes."""
+
+
+@dataclass(slots=True)
+class Tls:
+    """The TLS certificate and key files. A renewed certificate is loaded without a restart."""
+
+    certificate: Path
+    key: Path
+    context: ssl.SSLContext = field(init=False)
+    _read_at: tuple[int, int] = (0, 0)
+
+    def __post_init__(self) -> None:
+        self.context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        self.context.minimum_version = ssl.TLSVersion.TLSv1_2
+        try:
+            self._read_at = self._changed_at()
+            self._load(self.context)
+        except (OSError, ssl.SSLError) as error:
+            reason = getattr(error, "strerror", None) or getattr(error, "reason", None) or "unreadable"
+            raise ConfigError(
+                f"cannot load the TLS certificate {self.certificate} with the key {self.key} ({reason})",
+                code="invalid-certificate",
+            ) from None
+
+    def renew(self) -> None:
+        """Reload the TLS certificate and key if the files changed. If they fail to load, keep the old pair."""
+        with suppress(OSError, ssl.SSLError):
+            changed_at = self._changed_at()
+            if changed_at != self._read_at:
+                self._load(
+                    ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+                )  # a mismatched pair must not break the context in use
+                self._load(self.context)
+                self._read_at = changed_at
+
+    def _load(self, context: ssl.SSLContext) -> None:
+        context.load_cert_chain(self.certificate, self.key, password=_no_passphrase)
+
+    def _changed_at(self) -> tuple[int, int]:
+        return self.certificate.stat().st_mtime_ns, self.key.stat().st_mtime_ns
+
+
+def _no_passphrase() -> str:
+    """Reject an encrypted key. Otherwise OpenSSL would prompt on the terminal."""
+    raise OSError(0, "the key has a passphrase")
+
+
+class GatewayServer:
+    """A running gateway server. Call `close`, or use it as a context manager."""
+
+    def __init__(
+        self,
+        host: str,
+        port: int,
+        *,
+        handlers: Mapping[str, Handler],
+        get: Callable[[str, Mapping[str, str]], Answer | None] = lambda path, headers: None,
+        origins: Sequence[str] = (),
+        tls: Tls | None = None,
+        timeout_s: float = OPEN_S,
+    ) -> None:
+        """Start listening and serving.
+
+        Args:
+            host: an IP address, not a host name.
+            port: the TCP port; 0 lets the system choose.
+            handlers: the WebSocket handler for each path.
+            get: returns the response to a GET request from its path and headers, or None for 404.
+            origins: the web origins that may connect; () allows any.
+            tls: the certificate. Without one, listen only on loopback, behind a TLS proxy.
+            timeout_s: seconds allowed for the TLS and HTTP handshakes.
+
+        Raises:
+            ConfigError: the address cannot be bound.
+        """
+        self._handlers, self._get, self._tls, self._timeout_s = dict(handlers), get, tls, timeout_s
+        self._origins: list[Origin | None] | None = [*map(Origin, origins), None] if origins else None
+        self.listener = Listener(host, port)
+        self.port = int(self.listener.getsockname()[1])
+        self._loop = asyncio.new_event_loop()
+        self._end = asyncio.Event()
+        self._up = threading.Event()
+        self._fault: Exception | None = None
+        self._in_flight: dict[ServerConnection, int] = {}
+        self.faults = 0
+        """The number of unexpected exceptions in handlers. Each one is a bug."""
+        self._thread = threading.Thread(target=self._run, name="phones", daemon=True)
+        self._thread.start()
+        self._up.wait()
+        if self._fault is not None:
+            raise self._fault
+
+    def close(self) -> None:
+        """Close all connections and stop the thread. Calling this twice is safe."""
+        with suppress(RuntimeError):  # the loop has already ended
+            self._loop.call_soon_threadsafe(self._end.set)
+        self._thread.join(2 * CLOSE_S + 1)
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.close()
+
+    def _run(self) -> None:
+        self._loop.set_exception_handler(lambda loop, context: None)  # it could log untrusted input
+        try:
+            self._loop.run_until_complete(self._serve())
+        except Exception as error:
+            self._fault = error
+        finally:
+            self._up.set()
+            self._loop.close()
+
+    async def _serve(self) -> None:
+        quiet = logging.getLogger("cluster.gateway")
+        quiet.disabled = True  # its messages can contain untrusted input
+        async with serve(
+            self._handle,
+            sock=self.listener,
+            ssl=None if self._tls is None else self._tls.context,
+            origins=self._origins,
+            compression=None,
+            process_request=self._process_request,
+            server_header=None,
+            open_timeout=self._timeout_s,
+            ping_interval=PING_S,
+            ping_timeout=PING_S,
+            close_timeout=CLOSE_S,
+            max_size=MAX_UNAUTHENTICATED_BYTES,
+            max_queue=2,
+            logger=quiet,
+        ):
+            self._up.set()
+            while not self._end.is_set():
+                with suppress(TimeoutError):
+                    async with asyncio.timeout(CERTIFICATE_CHECK_S):
+                        await self._end.wait()
+                if self._tls is not None:
+                    self._tls.renew()
+
+    async def _handle(self, socket: ServerConnection) -> None:
+        assert socket.request is not None  # the handshake is complete
+        connection = Connection(socket, self.listener)
+        try:
+            await self._handlers[socket.request.path](connection)
+        except TimeoutError:
+            connection.cut()
+        except ConnectionClosed:
+            pass
+        except Exception:
+            self.faults += 1
+            connection.cut()
+
+    def _process_request(self, socket: ServerConnection, request: Request) -> Response | None:
+        """Answer a plain HTTP request. For a WebSocket upgrade on a known path, return None to let it proceed."""
+        if request.path in self._handlers and "Upgrade" in request.headers:
+            return None
+        answer = self._get(request.path.partition("?")[0], request.headers)
+        if answer is None:
+            return socket.respond(HTTPStatus.NOT_FOUND, "not found\n")
+        self._in_flight = {
+            peer: size for peer, size in self._in_flight.items() if peer.state is not State.CLOSED
+        }
+        if sum(self._in_flight.values()) + len(answer.body) > MAX_BYTES_IN_FLIGHT:
+            return socket.respond(HTTPStatus.SERVICE_UNAVAILABLE, "later\n")
+        self._in_flight[socket] = len(answer.body)
+        headers = Headers({**answer.headers, "Content-Length": str(len(answer.body)), "Connection": "close"})
+        return Response(HTTPStatus.OK, "OK", headers, answer.body)

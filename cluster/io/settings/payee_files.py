@@ -1,0 +1,126 @@
+"""Reads payee lists that are kept in separate files, which a profile references as `file:employees.csv`.
+
+A file has one address per line, or is a CSV file with an `address` column. CLI commands append the list's
+digest to each reference (`file:employees.csv#DIGEST`) and send the lists to the node with the profile, so the
+profile's text identifies its payees exactly.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from cluster.errors import ConfigError, UsageError, one_line
+from cluster.io.settings.strict_yaml import parse_settings
+from cluster.io.settings.user_files import read_user_file
+from cluster.protocol.inputs.destinations import read_policy_payee
+from cluster.protocol.inputs.tables import TableError, read_table
+from policy.profile.payee_lists import MOST_PAYEES, PayeeLists, packed, payees_digest
+from policy.profile.read_values import PAYEE_FILE
+from policy.profile.tree import Mapping, Node, Scalar, Sequence
+from policy.profile.wording import shown
+from taproot import Network
+
+__all__ = ["read_payees", "with_payee_lists"]
+
+_MAX_BYTES = 64 * 1024 * 1024
+_MAX_REPORTED = 5
+"""The maximum number of invalid lines that one error reports."""
+
+
+def with_payee_lists(text: str, folder: Path, network: Network) -> tuple[str, PayeeLists]:
+    """Read the payee files that a profile references, and pin each reference to its file's digest.
+
+    Return the updated profile text and the lists read from `folder`. A reference that is already pinned needs
+    no file, because a node that uses the profile has stored that list.
+
+    Raises ConfigError if a list is unreadable or does not match its digest.
+    """
+    if "file:" not in text:
+        return text, ()
+    lines, lists = text.splitlines(keepends=True), dict[str, bytes]()
+    for node in _file_references(parse_settings(text, "profile")):
+        reference = PAYEE_FILE.fullmatch(str(node.value))
+        assert reference is not None
+        name, digest = reference[1], reference[2]
+        if digest is not None and not (folder / name).exists():
+            continue
+        if name not in lists:
+            lists[name] = packed(read_payees(folder / name, network))
+        actual_digest = payees_digest(lists[name]).hex()
+        if digest is not None and digest != actual_digest:
+            raise ConfigError(
+                f"{folder / name}: does not match the digest on line {node.line} of the profile; remove the # and the "
+                "digest there to use the file as it is now",
+                code="payee-list-changed",
+            )
+        if digest is None:
+            index = node.line - 1
+            lines[index] = re.sub(
+                rf"file:{re.escape(name)}(?![\w.#-])", f"file:{name}#{actual_digest}", lines[index]
+            )
+    if sum(map(_count, lists.values())) > MOST_PAYEES:
+        raise ConfigError(
+            f"the files of one profile list more than {MOST_PAYEES:_} payees in total; shorten them",
+            code="too-many-payees",
+        )
+    return "".join(lines), tuple(sorted((payees_digest(payees), payees) for payees in set(lists.values())))
+
+
+def _file_references(node: Node) -> Iterator[Scalar]:
+    """Yield every value in a profile that references a payee file."""
+    match node:
+        case Mapping(entries=entries):
+            for entry in entries:
+                yield from _file_references(entry.node)
+        case Sequence(items=items):
+            for item in items:
+                yield from _file_references(item)
+        case Scalar(value=str() as text) if PAYEE_FILE.fullmatch(text):
+            yield node
+        case _:
+            pass
+
+
+def _count(data: bytes) -> int:
+    count = offset = 0
+    while offset < len(data):
+        count, offset = count + 1, offset + 1 + data[offset]
+    return count
+
+
+def read_payees(path: Path, network: Network) -> set[bytes]:
+    """Return the output scripts in a payee file. Raise ConfigError listing any invalid lines."""
+    seen, problems = dict[bytes, int](), list[str]()
+    for number, address in _addresses(path):
+        try:
+            script = read_policy_payee(address, network, f"line {number}").script
+        except UsageError as error:
+            problems.append(str(error).partition("; ")[0])
+            continue
+        if script in seen:
+            problems.append(f"line {number}: {shown(address, 100)} is a duplicate of line {seen[script]}")
+        seen.setdefault(script, number)
+    if problems:
+        more = f"; and {len(problems) - _MAX_REPORTED} more" if len(problems) > _MAX_REPORTED else ""
+        raise ConfigError(f"{one_line(str(path))}: {'; '.join(problems[:_MAX_REPORTED])}{more}")
+    if not seen:
+        raise ConfigError(
+            f"{one_line(str(path))}: has no payees; write one address per line", code="payee-list-empty"
+        )
+    if len(seen) > MOST_PAYEES:
+        raise ConfigError(
+            f"{one_line(str(path))}: has {len(seen):_} payees; the limit is {MOST_PAYEES:_}",
+            code="too-many-payees",
+        )
+    return set(seen)
+
+
+def _addresses(path: Path) -> list[tuple[int, str]]:
+    """Return the line number and address of each row that is not a comment or a total."""
+    try:
+        table = read_table(read_user_file(path, max_bytes=_MAX_BYTES))
+        return [(row.line, table.address(row)) for row in table.rows if not (row.is_comment or row.is_total)]
+    except TableError as error:
+        raise ConfigError(f"{one_line(str(path))}: {error}") from None

@@ -1,0 +1,34 @@
+"""Reads a settings file into a tree with line numbers.
+
+`cluster.io.settings.strict_yaml` describes the supported subset of YAML.
+"""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from cluster.errors import StateError, one_line
+from cluster.io.settings.strict_yaml import MAX_FILE_BYTES, SettingsError, parse_settings
+from cluster.io.settings.user_files import read_user_file
+from policy.profile.tree import Node
+
+__all__ = ["load_settings", "read_settings_text"]
+
+
+def load_settings(path: Path) -> Node:
+    """Read and parse a settings file. Raise SettingsError if it is missing or invalid."""
+    return parse_settings(read_settings_text(path), str(path))
+
+
+def read_settings_text(path: Path) -> str:
+    """Return a settings file's text. Raise SettingsError if it is unreadable, too large or not UTF-8."""
+    name = str(path)
+    try:
+        raw = read_user_file(path, max_bytes=MAX_FILE_BYTES)
+    except StateError as fault:
+        raise SettingsError(name, 0, "", str(fault).removeprefix(one_line(f"{name}: "))) from None
+    try:
+        return raw.decode("utf-8")
+    except UnicodeDecodeError as fault:
+        line = raw.count(b"\n", 0, fault.start) + 1
+        raise SettingsError(name, line, "", "is not UTF-8 text; save the file as UTF-8") from None

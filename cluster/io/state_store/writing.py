@@ -1,0 +1,62 @@
+"""Turns a node's records into encrypted uploads for its remote backup (state store). Each upload is atomic."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from cluster.io.state_store.batches import Position, StoreHead
+from cluster.io.state_store.protocol import KeyValue
+from cluster.io.state_store.sealing import HEAD_ROLE, Sealer, batch_role
+from cluster.protocol.keys.sealed import NONCE_BYTES
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.records.log import Record
+
+__all__ = ["Attempt", "Entropy", "Writer"]
+
+Entropy = Callable[[int], bytes]
+"""Returns the given number of fresh random bytes."""
+
+
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """One prepared upload to the remote backup, reused on retries. `position` is where the backup will then end."""
+
+    items: tuple[KeyValue, ...]
+    position: Position
+
+
+@dataclass(frozen=True, slots=True)
+class Writer:
+    """Turns one node's records into encrypted uploads for its remote backup (state store)."""
+
+    sealer: Sealer
+    cluster_id: bytes
+    epoch: int
+    entropy: Entropy
+
+    def attempt(self, position: Position, records: Sequence[Record], at_ms: int) -> Attempt:
+        """Prepare the upload that appends `records` (not empty) to a remote backup that now ends at `position`."""
+        batches, after = position.after(records)
+        items = [self._seal(batch_role(batch.index), replaces, encode(batch)) for batch, replaces in batches]
+        return Attempt((*items, self._head(after, position.head_version, at_ms)), after)
+
+    def reset(self, position: Position, at_ms: int) -> Attempt:
+        """Prepare the upload that declares the remote backup empty, as the first step of rewriting the backup."""
+        after = Position(position.head_version + 1)
+        return Attempt((self._head(after, position.head_version, at_ms),), after)
+
+    def _head(self, after: Position, replaces: int, at_ms: int) -> KeyValue:
+        head = StoreHead(
+            cluster_id=self.cluster_id,
+            epoch=self.epoch,
+            batches=after.batches,
+            last_version=after.last_version,
+            height=after.end.height,
+            hash=after.end.hash,
+            at_ms=at_ms,
+        )
+        return self._seal(HEAD_ROLE, replaces, encode(head))
+
+    def _seal(self, role: bytes, replaces: int, data: bytes) -> KeyValue:
+        return self.sealer.seal(role, replaces, data, self.entropy(NONCE_BYTES))

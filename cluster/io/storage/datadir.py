@@ -1,0 +1,220 @@
+"""The data directory of one party on one network: its file names, its permissions and its process lock."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import time
+from collections.abc import Mapping
+from pathlib import Path
+from types import TracebackType
+
+from cluster.errors import StateError
+from cluster.io.storage.files import check_private_directory, environment_path, fsync_directory
+
+__all__ = ["DataDir", "DataDirLock"]
+
+_RETRY_S = 0.05
+"""The interval between attempts to take a lock that another process holds."""
+
+
+class DataDirLock:
+    """An exclusive lock on a data directory. The system releases it when the process exits, even by a crash."""
+
+    __slots__ = ("_descriptor",)
+
+    def __init__(self, descriptor: int) -> None:
+        self._descriptor = descriptor
+
+    def release(self) -> None:
+        """Release the lock. Safe to call twice."""
+        if self._descriptor >= 0:
+            os.close(self._descriptor)
+            self._descriptor = -1
+
+    def __enter__(self) -> DataDirLock:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.release()
+
+
+class DataDir:
+    """One party's data directory for one network, and the paths of the files in it.
+
+    Only `assent init` calls `create`. Other commands call `open`, which requires an existing, private
+    directory.
+    """
+
+    __slots__ = ("network", "path", "root")
+
+    def __init__(self, root: Path, network: str) -> None:
+        self.root = root
+        self.network = network
+        self.path = root / network
+
+    @classmethod
+    def locate(cls, datadir: Path | None, network: str, environ: Mapping[str, str] | None = None) -> DataDir:
+        """Choose the data directory: `datadir` if given, else `$XDG_DATA_HOME/assent`, else
+        `~/.local/share/assent`.
+
+        No file is accessed. Raise ConfigError if the environment variable holds a relative path.
+        """
+        environ = os.environ if environ is None else environ
+        if datadir is not None:
+            return cls(Path(os.path.abspath(datadir.expanduser())), network)
+        data_home = environ.get("XDG_DATA_HOME", "")
+        if data_home:
+            return cls(environment_path("XDG_DATA_HOME", data_home) / "assent", network)
+        home = environ.get("HOME", "")
+        base = environment_path("HOME", home) if home else Path.home()
+        return cls(base / ".local" / "share" / "assent", network)
+
+    def beside(self, role: str) -> DataDir:
+        """Return the subdirectory for a `coordinator` or `client` that runs on the same device as this node."""
+        return DataDir(self.root / role, self.network)
+
+    @property
+    def seed_file(self) -> Path:
+        """The file with the passphrase-encrypted seed."""
+        return self.path / "seed.sealed"
+
+    @property
+    def database(self) -> Path:
+        """The SQLite file of the record log."""
+        return self.path / "records.sqlite3"
+
+    @property
+    def roster_file(self) -> Path:
+        """The file that contains the current roster, in the exact encoding that is hashed."""
+        return self.path / "roster"
+
+    @property
+    def config_file(self) -> Path:
+        """The owner's configuration file."""
+        return self.path / "config.yaml"
+
+    @property
+    def headers_file(self) -> Path:
+        """The cache of Bitcoin block headers, which can be downloaded again."""
+        return self.path / "headers.sqlite3"
+
+    @property
+    def oracle_file(self) -> Path:
+        """An oracle's database of filter hashes, which can be computed again from the blocks."""
+        return self.path / "oracle.sqlite3"
+
+    @property
+    def oracle_settings_file(self) -> Path:
+        """The settings of a standalone oracle, whose directory has no config.yaml."""
+        return self.path / "oracle.yaml"
+
+    @property
+    def books_dir(self) -> Path:
+        """The directory in which the host of channel wallets keeps their books, which are public."""
+        return self.path / "books"
+
+    @property
+    def gossip_file(self) -> Path:
+        """The file in which the host of channel wallets keeps the public Lightning channels. It is a cache."""
+        return self.path / "gossip.sqlite3"
+
+    def coins_file(self, wallet_id: bytes) -> Path:
+        """Return the path of a wallet's database of UTXOs, labels and pending payments."""
+        return self.path / f"coins-{wallet_id.hex()[:16]}.sqlite3"
+
+    def proven_files(self, wallet_id: bytes) -> tuple[Path, Path]:
+        """Return the paths of a wallet's coins as block proofs show them, and of the headers fetched for those."""
+        name = f"proven-{wallet_id.hex()[:16]}"
+        return self.path / f"{name}.coins", self.path / f"{name}-headers.sqlite3"
+
+    @property
+    def shown_file(self) -> Path:
+        """The file of request ids that an approver's device has displayed."""
+        return self.path / "shown-ids"
+
+    @property
+    def pending_file(self) -> Path:
+        """The file that exists while this party has been invited to a cluster, but is not a member yet."""
+        return self.path / "pending"
+
+    @property
+    def carrier_file(self) -> Path:
+        """The file with the address of a coordinator that is used for changes of the roster until its link counts."""
+        return self.path / "new-coordinator"
+
+    @property
+    def backup_dir(self) -> Path:
+        """The directory of recovery data and descriptors, which the owner should copy elsewhere."""
+        return self.path / "backup"
+
+    def backup_file(self, wallet_name: str) -> Path:
+        """Return the file in which set-up or recovery stores a wallet's backup."""
+        return self.backup_dir / f"{wallet_name}.json"
+
+    @property
+    def control_socket(self) -> Path:
+        """The Unix socket on which the running process accepts the owner's commands."""
+        return self.path / "control.sock"
+
+    @property
+    def lock_file(self) -> Path:
+        """The lock file that keeps two processes from using this directory at once."""
+        return self.path / "lock"
+
+    def create(self) -> None:
+        """Create the private directory and its parents. Raise StateError if it already holds a seed or a database."""
+        try:
+            for directory in (self.root, self.path, self.backup_dir):
+                directory.mkdir(mode=0o700, parents=True, exist_ok=True)
+            for file in (self.seed_file, self.database):
+                if file.exists():
+                    raise StateError(f"{file}: already exists; nothing was changed", code="datadir-exists")
+            check_private_directory(self.path)
+            fsync_directory(self.path)
+            fsync_directory(self.root)
+        except OSError as error:
+            raise StateError(
+                f"{self.path}: cannot create the directory ({(error.strerror or '').lower()})",
+                code="not-writable",
+            ) from None
+
+    def open(self) -> None:
+        """Raise StateError unless the directory exists and only its owner can access it."""
+        if not self.path.is_dir():
+            raise StateError(
+                f"{self.path}: no data directory here; create one with `assent init`", code="no-datadir"
+            )
+        check_private_directory(self.path)
+
+    def contention_stamp(self) -> int:
+        """Return a number that changes whenever another process waits for the lock."""
+        return self.lock_file.stat().st_mtime_ns
+
+    def lock(self, patience_s: float = 0) -> DataDirLock:
+        """Lock the directory. Raise StateError if another process still has the lock after `patience_s` seconds."""
+        try:
+            descriptor = os.open(self.lock_file, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+        except OSError as error:
+            raise StateError(f"{self.lock_file}: {(error.strerror or '').lower()}") from None
+        deadline = time.monotonic() + patience_s
+        while True:
+            try:
+                fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except OSError:
+                if time.monotonic() < deadline:
+                    os.utime(descriptor)
+                    time.sleep(_RETRY_S)
+                    continue
+                os.close(descriptor)
+                advice = (
+                    "wait until it has finished"
+                    if patience_s
+                    else "stop it, or query it with `assent status`"
+                )
+                raise StateError(
+                    f"{self.path}: is in use by another Assent process; {advice}", code="datadir-in-use"
+                ) from None
+            return DataDirLock(descriptor)

@@ -1,0 +1,438 @@
+"""The record log: a member's append-only, hash-chained SQLite database. A record counts only once committed.
+
+It uses a write-ahead log and full syncs. `DataDir.lock` and an exclusive database lock each keep other
+processes out. A restored older copy has valid hashes, so it is detected by the count and hash of the newest
+record instead. A local file (`cluster.io.storage.witness`) stores these to catch accidents, and peers store them
+to catch attacks.
+"""
+
+from __future__ import annotations
+
+import os
+import sqlite3
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
+from pathlib import Path
+from types import TracebackType
+
+from cluster.errors import StateError, StorageFault
+from cluster.io.storage.copying import keep_copy, remove_with_logs
+from cluster.io.storage.files import check_private_file, move
+from cluster.io.storage.verifying import (
+    PendingVerification,
+    Row,
+    Snapshot,
+    Verified,
+    hash_at,
+    row_at,
+    row_hash_matches,
+    stream,
+    verified,
+)
+from cluster.io.storage.witness import Witness
+from cluster.protocol.records.log import Head, Record, record_hash
+
+__all__ = ["APPLICATION_ID", "MAX_BODY_BYTES", "SCHEMA_VERSION", "Migration", "Store"]
+
+APPLICATION_ID = 0x41535354
+"""The SQLite application id of a record log (`ASST`)."""
+
+SCHEMA_VERSION = 1
+"""The schema version that this program reads and writes."""
+
+MAX_BODY_BYTES = 4 * 1024 * 1024
+"""The maximum size of a record's body."""
+
+MAX_KIND_BYTES = 64
+"""The maximum length of a record's kind."""
+
+LOG_PAGES = 64
+"""The number of pages after which the write-ahead log is checkpointed and reused.
+
+Syncing a growing file costs about 50% more, because the file system must also commit its length.
+"""
+
+Migration = Callable[[sqlite3.Connection], None]
+"""Upgrades a database by one schema version, inside an open transaction."""
+
+MIGRATIONS: Mapping[int, Migration] = {}
+"""The migration from each older schema version to the next. The first version is 1."""
+
+_LAYOUT = (
+    f"""CREATE TABLE record (
+    height INTEGER PRIMARY KEY CHECK (height >= 0),
+    wallet_id BLOB NOT NULL CHECK (typeof(wallet_id) = 'blob' AND length(wallet_id) = 32),
+    kind TEXT NOT NULL CHECK (typeof(kind) = 'text' AND length(kind) BETWEEN 1 AND {MAX_KIND_BYTES}),
+    body BLOB NOT NULL CHECK (typeof(body) = 'blob' AND length(body) <= {MAX_BODY_BYTES}),
+    prev BLOB NOT NULL CHECK (typeof(prev) = 'blob' AND length(prev) = 32),
+    hash BLOB NOT NULL CHECK (typeof(hash) = 'blob' AND length(hash) = 32)
+)""",
+    """CREATE TRIGGER record_is_never_changed BEFORE UPDATE ON record
+BEGIN SELECT RAISE(ABORT, 'records are never changed'); END""",
+    """CREATE TRIGGER record_is_never_removed BEFORE DELETE ON record
+BEGIN SELECT RAISE(ABORT, 'records are never removed'); END""",
+    """CREATE TRIGGER record_follows_the_last BEFORE INSERT ON record
+WHEN NEW.height IS NOT (SELECT coalesce(max(height) + 1, 0) FROM record)
+BEGIN SELECT RAISE(ABORT, 'records are only added at the end'); END""",
+)
+
+
+class Store:
+    """An open record log.
+
+    Any read or write error makes this object unusable, because it is then unknown whether the last records were
+    committed. Every later call raises StorageFault, and the process must exit and reload the log.
+    """
+
+    __slots__ = (
+        "_connection",
+        "_fault",
+        "_head",
+        "_known",
+        "_witness",
+        "path",
+        "last_appended_kind",
+        "rest",
+        "snapshot",
+    )
+
+    def __init__(self, path: Path, connection: sqlite3.Connection, witness: Witness, found: Verified) -> None:
+        """Wrap an open, verified database. Do not call this directly; use `create` or `open`."""
+        self.snapshot = found.snapshot
+        self.last_appended_kind = ""
+        self.rest = found.rest
+        self._known = found.known
+        self._witness = witness
+        self.path = path
+        self._connection = connection
+        self._head = found.head
+        self._fault = ""
+
+    @classmethod
+    def create(cls, path: Path) -> Store:
+        """Create an empty log, for `assent init` or `assent recover`. Raise StateError if the file exists."""
+        temporary = path.with_name(f".{path.name}.{os.getpid()}.new")
+        try:
+            remove_with_logs(temporary)
+            os.close(os.open(temporary, os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_CLOEXEC, 0o600))
+            with closing(connect(temporary)) as connection:
+                connection.execute("BEGIN EXCLUSIVE")
+                for statement in _LAYOUT:
+                    connection.execute(statement)
+                connection.execute(f"PRAGMA application_id = {APPLICATION_ID}")
+                connection.execute(f"PRAGMA user_version = {SCHEMA_VERSION}")
+                connection.execute("COMMIT")
+            if not path.exists():
+                Witness.beside(path).unlink(missing_ok=True)
+            # Move by hard link, which fails rather than overwrite an existing log.
+            move(temporary, path, replace=False)
+        except FileExistsError:
+            raise StateError(f"{path}: already exists; nothing was changed", code="file-exists") from None
+        except (OSError, sqlite3.Error) as error:
+            raise StateError(f"{path}: cannot create the database ({error})", code="not-writable") from None
+        finally:
+            remove_with_logs(temporary)
+        return cls.open(path)
+
+    @classmethod
+    def open(
+        cls, path: Path, *, known: Head | None = None, migrations: Mapping[int, Migration] = MIGRATIONS
+    ) -> Store:
+        """Open a database of records, and verify the hashes of the records that start-up will load.
+
+        `known` is the record count and hash from when this process last closed the database. Those records are
+        not verified again until the first read, so that reopening just to append stays fast.
+
+        Raise StateError if the file is missing (never treated as empty), accessible to other users, in use,
+        damaged, altered, or has a newer schema.
+        """
+        if not path.exists():
+            raise StateError(
+                f"{path}: the database is missing; restore it, or run `assent recover`",
+                code="database-missing",
+            )
+        check_private_file(path)
+        connection = connect(path)
+        try:
+            prepare(connection)
+            version = _checked_version(path, connection, migrations)
+            _claim(path, connection)
+            if version < SCHEMA_VERSION:
+                _migrate(path, connection, version, migrations)
+            _check_layout(path, connection)
+            witness = Witness(path)
+        except (sqlite3.Error, UnicodeError) as error:
+            # Corrupt bytes can end up in SQLite's error messages, which Python then fails to decode.
+            connection.close()
+            raise _unreadable(path, error) from None
+        except BaseException:
+            connection.close()
+            raise
+        try:
+            witnessed = witness.read() if version == SCHEMA_VERSION else Head()
+            verification = verified(path, connection, witnessed, known or Head())
+            witness.write(verification.head)
+        except BaseException as error:
+            witness.close()
+            connection.close()
+            if isinstance(error, (sqlite3.Error, UnicodeError, OSError)):
+                raise _unreadable(path, error) from None
+            raise
+        return cls(path, connection, witness, verification)
+
+    @property
+    def head(self) -> Head:
+        """The log head: the number of records and the hash of the last one."""
+        return self._head
+
+    @property
+    def height(self) -> int:
+        """The number of records."""
+        return self._head.height
+
+    def append(self, records: Sequence[Record]) -> Head:
+        """Append records atomically and durably, and return the new log head.
+
+        Raises:
+            ValueError: a record is malformed. Nothing was written.
+            StorageFault: the outcome is unknown. The process must exit.
+        """
+        self._check_usable()
+        if not records:
+            return self._head
+        head, rows = self._rows(records)
+        try:
+            self._connection.execute("BEGIN IMMEDIATE")
+            self._connection.executemany("INSERT INTO record VALUES (?, ?, ?, ?, ?, ?)", rows)
+            self._connection.execute("COMMIT")
+            self._witness.write(head)
+        except BaseException as error:
+            self._poison(error)
+            if isinstance(error, Exception):
+                raise StorageFault(
+                    f"{self.path}: writing failed ({error}); check the disk and restart"
+                ) from None
+            raise
+        first, self._head, self.last_appended_kind = self._head.height, head, records[-1].kind
+        for height, record in enumerate(records, first):
+            if record.kind == "snapshot":
+                self.snapshot = Snapshot.of(height, record)
+        return head
+
+    def read(self, first: int = 0) -> Iterator[Record]:
+        """Return the records from number `first` onward. Raise StorageFault if the disk fails."""
+        return (record for record, _ in self.placed(first))
+
+    def placed(self, first: int = 0, end: int | None = None) -> Iterator[tuple[Record, Head]]:
+        """Yield records number `first` to `end - 1`, each with the log's length and hash just after that record."""
+        self._check_readable()
+        with self._reading():
+            for height, wallet_id, kind, body, _, stored_hash in stream(self._connection, first, end):
+                yield Record(kind, wallet_id, body), Head(height + 1, stored_hash)
+
+    def at(self, height: int) -> tuple[Record, Head]:
+        """Return record number `height`, with the log's length and hash after it. Raise LookupError if absent."""
+        self._check_readable()
+        with self._reading():
+            row = row_at(self._connection, height)
+            if not row_hash_matches(row):
+                raise sqlite3.DatabaseError(f"record {height} was altered")
+        return Record(row[2], row[1], row[3]), Head(height + 1, row[5])
+
+    def backwards(self, kind: str, wallet_id: bytes) -> Iterator[Record]:
+        """Yield a wallet's records of one kind, newest first."""
+        self._check_readable()
+        query = "SELECT height FROM record WHERE kind = ? AND wallet_id = ? ORDER BY height DESC"
+        with self._reading():
+            for (height,) in self._connection.execute(query, (kind, wallet_id)):
+                yield self.at(height)[0]
+
+    def hash_at(self, height: int) -> bytes:
+        """Return the log's hash after `height` records. Raise ValueError if the log is shorter."""
+        self._check_usable()
+        if not 0 <= height <= self.height:
+            raise ValueError(f"the record log never had {height} records")
+        with self._reading():
+            return hash_at(self._connection, height)
+
+    def verify(self, first: int, end: int) -> None:
+        """Verify those of the records `first` to `end - 1` that `open` skipped. Raise StateError if one is altered."""
+        # The snapshot's own record links the skipped records to the others.
+        end = min(end, self.snapshot.height + 1)
+        if first < min(end, self.snapshot.height):
+            start, stop = Head(first, self.hash_at(first)), Head(end, self.hash_at(end))
+            PendingVerification(self.path, self._connection, start, stop).verify_next(end - first)
+
+    def standing(self) -> Iterator[tuple[Record, Head]]:
+        """Yield the records that start-up loads: the older ones that the last snapshot lists, then it and the rest."""
+        yield from (self.at(height) for height in self.snapshot.standing)
+        yield from self.placed(self.snapshot.height)
+
+    @contextmanager
+    def _reading(self) -> Iterator[None]:
+        """Mark the store as unusable and raise StorageFault if a read in the block fails."""
+        try:
+            yield
+        except (sqlite3.Error, UnicodeError) as error:
+            self._poison(error)
+            raise StorageFault(f"{self.path}: reading failed ({error}); check the disk and restart") from None
+
+    def close(self) -> None:
+        """Close the database. Safe to call twice."""
+        if not self._fault:
+            self._fault = "it was closed"
+        self._connection.close()
+        self._witness.close()
+
+    def __enter__(self) -> Store:
+        return self
+
+    def __exit__(
+        self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
+    ) -> None:
+        self.close()
+
+    def _check_usable(self) -> None:
+        if self._fault:
+            raise StorageFault(f"{self.path}: the database is no longer usable because {self._fault}")
+
+    def _check_readable(self) -> None:
+        self._check_usable()
+        try:
+            self._known.verify_next(self.height)
+        except StateError as error:
+            self._poison(error)
+            raise
+
+    def _poison(self, error: BaseException) -> None:
+        self._fault = f"an earlier write or read failed ({error})"
+
+    def _rows(self, records: Sequence[Record]) -> tuple[Head, list[Row]]:
+        head = self._head
+        rows: list[Row] = []
+        for record in records:
+            if len(record.wallet_id) != 32 or len(record.body) > MAX_BODY_BYTES:
+                raise ValueError("a record must have a wallet id of 32 bytes and a body of at most 4 MiB")
+            if not (
+                record.kind.isascii() and record.kind.isprintable() and 0 < len(record.kind) <= MAX_KIND_BYTES
+            ):
+                raise ValueError("the kind of a record must be 1 to 64 printable ASCII characters")
+            prev = head.hash
+            head = Head(head.height + 1, record_hash(prev, head.height, record))
+            rows.append((head.height - 1, record.wallet_id, record.kind, record.body, prev, head.hash))
+        return head, rows
+
+
+def connect(path: Path) -> sqlite3.Connection:
+    """Connect to an existing database with size limits set. The file is never created."""
+    connection = sqlite3.connect(
+        f"{path.absolute().as_uri()}?mode=rw", uri=True, isolation_level=None, timeout=0
+    )
+    connection.setlimit(sqlite3.SQLITE_LIMIT_LENGTH, MAX_BODY_BYTES + 64 * 1024)
+    connection.setlimit(sqlite3.SQLITE_LIMIT_ATTACHED, 0)
+    return connection
+
+
+def prepare(connection: sqlite3.Connection) -> None:
+    """Set the pragmas needed before the first read: distrust the file's schema, lock exclusively, and sync fully."""
+    for statement in (
+        "PRAGMA trusted_schema = OFF",
+        "PRAGMA cell_size_check = ON",
+        "PRAGMA foreign_keys = ON",
+        "PRAGMA recursive_triggers = ON",
+        "PRAGMA locking_mode = EXCLUSIVE",
+        "PRAGMA synchronous = FULL",
+        "PRAGMA fullfsync = ON",
+        "PRAGMA checkpoint_fullfsync = ON",
+        "PRAGMA temp_store = MEMORY",
+    ):
+        connection.execute(statement)
+
+
+def _claim(path: Path, connection: sqlite3.Connection) -> None:
+    """Enable the write-ahead log and take the exclusive lock."""
+    mode = connection.execute("PRAGMA journal_mode = WAL").fetchone()[0]
+    if mode != "wal" or connection.execute("PRAGMA synchronous").fetchone()[0] != 2:
+        raise StateError(
+            f"{path}: this file system does not support a write-ahead log; keep the data directory on a local disk",
+            code="unsupported-file-system",
+        )
+    connection.execute(f"PRAGMA wal_autocheckpoint = {LOG_PAGES}")
+    # EXCLUSIVE locking starts with the first write transaction, so run an empty one now.
+    connection.execute("BEGIN IMMEDIATE")
+    connection.execute("COMMIT")
+
+
+def _checked_version(path: Path, connection: sqlite3.Connection, migrations: Mapping[int, Migration]) -> int:
+    """Return the database's schema version. Raise StateError if the file is not ours or cannot be migrated."""
+    application_id = connection.execute("PRAGMA application_id").fetchone()[0]
+    if application_id != APPLICATION_ID:
+        raise StateError(f"{path}: not an Assent database", code="not-a-database")
+    version = int(connection.execute("PRAGMA user_version").fetchone()[0])
+    if version > SCHEMA_VERSION:
+        raise StateError(
+            f"{path}: has schema {version}, but this program reads up to schema {SCHEMA_VERSION}; use a newer program",
+            code="unsupported-version",
+        )
+    if any(older not in migrations for older in range(version, SCHEMA_VERSION)):
+        raise StateError(
+            f"{path}: has schema {version}, but this program reads schema {SCHEMA_VERSION} only",
+            code="unsupported-version",
+        )
+    return version
+
+
+def _migrate(
+    path: Path, connection: sqlite3.Connection, from_version: int, migrations: Mapping[int, Migration]
+) -> None:
+    """Back up the database, then migrate it to the current schema in one transaction."""
+    keep_copy(path, connection, from_version)
+    connection.execute("BEGIN EXCLUSIVE")
+    try:
+        for version in range(from_version, SCHEMA_VERSION):
+            migrations[version](connection)
+        connection.execute(f"PRAGMA user_version = {SCHEMA_VERSION}")
+        connection.execute("COMMIT")
+    except BaseException:
+        connection.rollback()
+        raise
+
+
+def _check_layout(path: Path, connection: sqlite3.Connection) -> None:
+    """Raise StateError if a table, trigger or view was added or changed, since that could change a query's meaning."""
+    if not layout_is_ours(connection):
+        raise StateError(
+            f"{path}: the tables do not match schema {SCHEMA_VERSION}; the database was altered",
+            code="database-altered",
+        )
+
+
+def layout_is_ours(connection: sqlite3.Connection) -> bool:
+    """Return True if the database has exactly the tables and triggers of the current schema."""
+    return {row[0] for row in connection.execute("SELECT sql FROM sqlite_master LIMIT 64")} == set(_LAYOUT)
+
+
+def record_table_is_ours(connection: sqlite3.Connection) -> bool:
+    """Return True if the record table is unaltered and there is no other table or view. Triggers are ignored.
+
+    Rows may be read only in that case. Otherwise a read could run an attacker's query, which might never
+    finish.
+    """
+    query = "SELECT sql FROM sqlite_master WHERE type <> 'trigger' LIMIT 64"
+    return [row[0] for row in connection.execute(query)] == [_LAYOUT[0]]
+
+
+def _unreadable(path: Path, error: Exception) -> StateError:
+    code = getattr(error, "sqlite_errorname", "") or ""
+    if code.startswith(("SQLITE_BUSY", "SQLITE_LOCKED")):
+        return StateError(f"{path}: another process has this database open", code="datadir-in-use")
+    if code.startswith(("SQLITE_FULL", "SQLITE_IOERR", "SQLITE_READONLY", "SQLITE_CANTOPEN", "SQLITE_PERM")):
+        return StateError(
+            f"{path}: cannot access the database ({error}); check the disk and its permissions",
+            code="disk-error",
+        )
+    reason = "it contains invalid text" if isinstance(error, UnicodeError) else error
+    return StateError(
+        f"{path}: the database is damaged ({reason}); restore a copy, or run `assent recover`",
+        code="database-damaged",
+    )

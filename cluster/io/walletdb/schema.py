@@ -1,0 +1,129 @@
+"""The tables and views that hold a wallet's chain data, and the upgrade from earlier versions."""
+
+from __future__ import annotations
+
+import sqlite3
+from contextlib import closing
+from pathlib import Path
+
+from cluster.errors import StateError
+from cluster.io.storage.files import write_private
+from cluster.io.walletdb.sqlite_file import SqliteFile
+
+VERSION = 2
+
+_VERSION_1 = """
+CREATE TABLE IF NOT EXISTS script (script BLOB PRIMARY KEY, branch INTEGER, place INTEGER) STRICT, WITHOUT ROWID;
+CREATE TABLE IF NOT EXISTS block (height INTEGER PRIMARY KEY, hash BLOB) STRICT;
+CREATE TABLE IF NOT EXISTS tx
+    (txid BLOB PRIMARY KEY, raw BLOB, height INTEGER, at_s INTEGER, minted INTEGER, fee INTEGER) STRICT, WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS tx_height ON tx (height);
+CREATE TABLE IF NOT EXISTS coin
+    (txid BLOB, vout INTEGER, branch INTEGER, place INTEGER, sats INTEGER, PRIMARY KEY (txid, vout))
+    STRICT, WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS coin_place ON coin (branch, place);
+CREATE TABLE IF NOT EXISTS spend
+    (txid BLOB, vout INTEGER, by BLOB, PRIMARY KEY (txid, vout, by)) STRICT, WITHOUT ROWID;
+CREATE INDEX IF NOT EXISTS spend_by ON spend (by);
+"""
+
+MARK_SPENT = """
+UPDATE coin SET spent = EXISTS (SELECT 1 FROM spend s CROSS JOIN tx t ON t.txid = s.by
+    WHERE s.txid = coin.txid AND s.vout = coin.vout AND t.height IS NOT NULL)
+"""
+
+_VERSION_2 = f"""
+-- The hash of the block that was shown to hold the transaction.
+ALTER TABLE tx ADD COLUMN block BLOB;
+-- The height of the chain when a reorg removed the transaction, and whether we gave it up since.
+ALTER TABLE tx ADD COLUMN removed_at INTEGER;
+ALTER TABLE tx ADD COLUMN reverted INTEGER NOT NULL DEFAULT 0;
+-- Whether a confirmed transaction spends the coin, and whether a UTXO scan failed to list it.
+ALTER TABLE coin ADD COLUMN spent INTEGER NOT NULL DEFAULT 0;
+ALTER TABLE coin ADD COLUMN unlisted INTEGER NOT NULL DEFAULT 0;
+{MARK_SPENT};
+CREATE INDEX tx_block ON tx (height, block) WHERE block IS NOT NULL;
+CREATE INDEX coin_unspent ON coin (txid, vout) WHERE NOT spent AND NOT unlisted;
+CREATE INDEX script_place ON script (branch, place);
+
+-- `cluster.io.walletdb.scans` explains the next three tables.
+CREATE TABLE scan
+    (server TEXT, height INTEGER, reached INTEGER, partial_to INTEGER, restarts INTEGER, requested_from INTEGER) STRICT;
+CREATE TABLE scan_branch (branch INTEGER PRIMARY KEY, covered INTEGER, partial_from INTEGER) STRICT;
+CREATE TABLE scan_start
+    (branch INTEGER, place INTEGER, height INTEGER, PRIMARY KEY (branch, place)) STRICT, WITHOUT ROWID;
+INSERT INTO scan SELECT '', coalesce(max(height), -1), coalesce(max(height), -1), -1, 0, NULL FROM block;
+INSERT INTO scan_branch SELECT column1, (SELECT count(*) FROM script WHERE branch = column1), 0 FROM (VALUES (0), (1));
+INSERT INTO scan_start SELECT branch, 0, 0 FROM scan_branch WHERE covered;
+UPDATE tx SET removed_at = (SELECT reached FROM scan) WHERE height IS NULL AND fee IS NULL;
+PRAGMA user_version = {VERSION};
+"""  # noqa: S608
+
+
+def _view(name: str, roots: str) -> str:
+    """Return SQL for a view of the txids that the query `roots` selects, and their unconfirmed descendants."""
+    return (
+        f"CREATE TEMP VIEW {name} AS WITH RECURSIVE found (txid) AS ({roots} UNION SELECT t.txid FROM found f"  # noqa: S608
+        " CROSS JOIN spend s ON s.txid = f.txid CROSS JOIN tx t ON t.txid = s.by WHERE t.height IS NULL)"
+        " SELECT txid FROM found;"
+    )
+
+
+# Every view starts from the unconfirmed rows, however long the history is: CROSS JOIN fixes SQLite's join order.
+_VIEWS = (
+    # Deposits that were taken back.
+    _view("undone", "SELECT txid FROM tx WHERE height IS NULL AND reverted"),
+    # Those, and transactions replaced by a confirmed or newer one.
+    _view(
+        "dead",
+        "SELECT txid FROM undone UNION SELECT t.txid FROM tx t CROSS JOIN spend s ON s.by = t.txid"
+        " CROSS JOIN spend o ON o.txid = s.txid AND o.vout = s.vout AND o.by <> s.by"
+        " CROSS JOIN tx w ON w.txid = o.by WHERE t.height IS NULL AND w.txid NOT IN undone"
+        " AND (w.height IS NOT NULL OR w.at_s > t.at_s OR (w.at_s = t.at_s AND w.txid > t.txid))",
+    ),
+    # Those, and transactions with an input that was spent in a pruned block, whether by them or by another.
+    _view(
+        "uncounted",
+        "SELECT txid FROM dead UNION SELECT t.txid FROM tx t CROSS JOIN spend s ON s.by = t.txid"
+        " CROSS JOIN coin c ON c.txid = s.txid AND c.vout = s.vout WHERE t.height IS NULL AND c.unlisted",
+    ),
+    # Transactions that others could still double-spend, and our own whose input is gone.
+    _view(
+        "loose",
+        "SELECT txid FROM tx t WHERE height IS NULL AND (fee IS NULL OR EXISTS"
+        " (SELECT 1 FROM spend s WHERE s.by = t.txid AND NOT EXISTS (SELECT 1 FROM tx WHERE txid = s.txid)))",
+    ),
+)
+
+
+def has_current_version(file: Path) -> bool:
+    """Return True if `file` is a database that needs no upgrade. This creates and changes nothing."""
+    try:
+        with closing(sqlite3.connect(f"{file.absolute().as_uri()}?mode=rw", uri=True)) as db:
+            return bool(db.execute("PRAGMA user_version").fetchone()[0] == VERSION)
+    except sqlite3.Error:
+        return False
+
+
+def prepare(database: SqliteFile) -> None:
+    """Create or upgrade the tables, and define the views. Raise StateError if a newer version wrote the file."""
+    if database.scalar("PRAGMA user_version") != VERSION:
+        _upgrade(database)
+    database.lay_out("".join(_VIEWS))
+
+
+def _upgrade(database: SqliteFile) -> None:
+    with database.writing() as db:
+        version = database.scalar("PRAGMA user_version")  # another process may have been first
+        if version > VERSION:
+            raise StateError(
+                f"{database.file} was written by a newer version of Assent; use that version",
+                code="newer-version",
+            )
+        if version == VERSION:
+            return
+        copy = database.file.with_name(f"{database.file.name}.schema-1")
+        if version == 1 and not copy.exists():
+            write_private(copy, db.serialize(), replace=False)
+        for statement in (_VERSION_1 + _VERSION_2).split(";"):  # `executescript` would commit first
+            db.execute(statement)

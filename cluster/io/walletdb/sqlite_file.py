@@ -1,0 +1,99 @@
+"""An SQLite file that several processes read and write."""
+
+from __future__ import annotations
+
+import sqlite3
+import time
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+
+from cluster.errors import StateError
+from cluster.io.storage.files import create_private
+
+_LOCK_WAIT_S = 60
+
+
+class SqliteFile:
+    """A connection to a private SQLite file, with durable transactions."""
+
+    def __init__(self, file: Path) -> None:
+        """Open or create the file. Raise sqlite3.Error on failure."""
+        self.file, self._is_writing = file, False
+        create_private(file)
+        self._db = sqlite3.connect(file, timeout=_LOCK_WAIT_S, isolation_level=None)
+        try:
+            self._db.execute("PRAGMA trusted_schema = OFF")
+            self._use_write_ahead_log()
+            self._db.execute("PRAGMA synchronous = FULL")
+        except sqlite3.Error:
+            self._db.close()
+            raise
+
+    def _use_write_ahead_log(self) -> None:
+        """Switch the journal mode. SQLite does not wait by itself for another process that does the same."""
+        end = time.monotonic() + _LOCK_WAIT_S
+        while True:
+            try:
+                self._db.execute("PRAGMA journal_mode = WAL")
+                return
+            except sqlite3.OperationalError as error:
+                if error.sqlite_errorcode != sqlite3.SQLITE_BUSY or time.monotonic() > end:
+                    raise
+                time.sleep(0.01)
+
+    def close(self) -> None:
+        """Close the database. Closing twice is harmless."""
+        self._db.close()
+
+    def lay_out(self, tables: str) -> None:
+        """Run an SQL script that creates any missing tables. Call this outside `reading` and `writing`."""
+        self._db.executescript(tables)
+
+    def rows(self, query: str, *values: object) -> list[tuple[Any, ...]]:
+        """Run a query and return all its rows."""
+        return self._db.execute(query, values).fetchall()
+
+    def scalar(self, query: str, *values: object) -> int:
+        """Run a query that returns one integer."""
+        return int(self.rows(query, *values)[0][0])
+
+    def version(self) -> tuple[int, int] | None:
+        """Return a value that changes whenever any process changes a row, or None inside a transaction."""
+        if self._db.in_transaction:
+            return None
+        return self.scalar("PRAGMA data_version"), self._db.total_changes
+
+    @contextmanager
+    def reading(self) -> Iterator[None]:
+        """Make all queries in a `with` block see the same state. It may be nested, also inside `writing`."""
+        if self._db.in_transaction:
+            yield
+            return
+        self._db.execute("BEGIN")
+        try:
+            yield
+        finally:
+            self._db.commit()
+
+    @contextmanager
+    def writing(self) -> Iterator[sqlite3.Connection]:
+        """Run a `with` block as one atomic, durable transaction, or as part of an enclosing `writing`.
+
+        It cannot start inside `reading`, whose view of the database may be outdated.
+        """
+        if self._is_writing:
+            yield self._db
+            return
+        try:
+            self._db.execute("BEGIN IMMEDIATE")
+            try:
+                self._is_writing = True
+                yield self._db
+                self._db.execute("COMMIT")
+            finally:
+                self._is_writing = False
+                self._db.rollback()
+        except (sqlite3.Error, UnicodeEncodeError) as error:
+            raise StateError(f"{self.file}: writing failed ({error})") from None

@@ -1,0 +1,1 @@
+"""Assembles each kind of process from the core and the features."""

@@ -1,0 +1,16 @@
+"""The features of a coordinator, in the order in which they get records and time."""
+
+from __future__ import annotations
+
+from cluster.admin.verbs import Controlled
+from cluster.coordinator.coordinator import Coordinator
+from cluster.features.airgap.coordinator.handler import OfflineHandler
+from cluster.features.channels.process.host import HOSTING
+from cluster.features.oracles.coordinator import OracleRouter, offered_keys
+from cluster.protocol.machine.parts import Feature
+
+COORDINATOR_FEATURES: tuple[Feature[Coordinator], ...] = (
+    Controlled("oracles", lambda it: OracleRouter(it.roster, it.presence), status=offered_keys),
+    Feature("air gap", OfflineHandler),
+    HOSTING,
+)

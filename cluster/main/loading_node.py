@@ -1,0 +1,70 @@
+"""Builds a node with its features from its data directory, for a running process or for one command."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from contextlib import nullcontext
+from pathlib import Path
+
+from cluster.features.airgap.admin import AIR_GAP
+from cluster.features.channels.feature import CHANNEL_KEYGEN, CHANNELS
+from cluster.features.oracles.feature import ORACLES
+from cluster.io.settings.files import profile_of_texts
+from cluster.io.storage.anchor import Anchor
+from cluster.io.storage.archive import Archive
+from cluster.process.party import Party
+from cluster.process.serving import checked_replay
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.machine.parts import Guard
+from cluster.protocol.records.log import Anchored
+from cluster.protocol.records.past import RecordLog
+from cluster.protocol.roster.roster import Roster
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.judge.policy_judge import PolicyJudge
+from cluster.signer.node.node import Node
+from cluster.signer.node.vault import Vault
+
+NODE_FEATURES = (AIR_GAP, ORACLES, CHANNEL_KEYGEN, CHANNELS)
+"""The features of a node on a computer, in the order in which they get records and time."""
+
+
+def policy_judge(roster: Roster, me: bytes, chain: RecordLog) -> PolicyJudge:
+    """Return the default evaluator of signing requests, which applies the node's stored policy."""
+    return PolicyJudge(roster, me, profile_of_texts, chain)
+
+
+def anchor_of(party: Party, keys: Keys) -> Anchor | None:
+    """Open the rollback-detection (anchor) file, if configured. Raise ConfigError if the file is something else."""
+    if not party.config.anchor:
+        return None
+    anchor = Anchor(Path(party.config.anchor), keys.anchor_key())
+    anchor.check_file()
+    return anchor
+
+
+def node_of(
+    party: Party,
+    keys: Keys,
+    judge: Judge,
+    rescuers: Iterable[bytes],
+    anchor: Anchor | None,
+    archive: Archive,
+    vault: Vault | None = None,
+    guard: Guard = nullcontext,
+) -> Node:
+    """Create the node's state machine and replay its stored records."""
+    with checked_replay(party):
+        return Node(
+            roster=party.need_roster(),
+            roster_digest=party.roster_digest,
+            identity=keys.identity(),
+            boot_id=os.urandom(16),
+            vault=vault or Vault(keys.secrets, keys.sealing_key()),
+            judge=judge,
+            records=archive,
+            features=NODE_FEATURES,
+            guard=guard,
+            rescuers=rescuers,
+            anchored=Anchored() if anchor is None else anchor.read(),
+        )

@@ -1,0 +1,293 @@
+"""Assembles a node from its data directory and runs it."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from cluster.admin.member_requests import OpenFurtherInvitation, OpenInvitation
+from cluster.admin.node_handler import NodeHandler
+from cluster.admin.verbs import Proof, Result, Verb, VerbTable, query
+from cluster.features.channels.process.member_watch import MemberWatch
+from cluster.io.storage.archive import Archive
+from cluster.io.transport import BothLinks, NodeEndpoint, NodeLinks
+from cluster.main.loading_node import anchor_of, node_of, policy_judge
+from cluster.main.node_watches import FollowWhenAsked, carrier_watch, link_watch, polling_watches
+from cluster.process.backup_files import refresh_backups
+from cluster.process.committing import CommitPipeline, NoMirror, anchor_updater
+from cluster.process.driver import Driver
+from cluster.process.idle import index_or_snapshot, verify_rest
+from cluster.process.late_imports import LateImports
+from cluster.process.lending import terminals
+from cluster.process.machine_copies import CopyWatch
+from cluster.process.ownership import HOME, PACKAGES
+from cluster.process.party import Party, active_policies
+from cluster.process.serving import (
+    Assembled,
+    Ready,
+    Serving,
+    address_lookahead,
+    answers,
+    first_of,
+    run_until_stopped,
+    set_quota,
+    transcript_at,
+)
+from cluster.protocol.keys.seed import Keys
+from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Step
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.records.log import Record
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.backup import backup_of
+from cluster.signer.node.node import Node
+from curve import blind
+
+if TYPE_CHECKING:  # imported late, so that a node loads no unused feature
+    from cluster.admin.evidence import EvidenceHandler
+    from cluster.io.state_store.mirror import Mirror
+    from cluster.process.chain_watch import ChainWatch
+    from cluster.protocol.records.past import RecordLog
+    from cluster.signer.judge.judgement import Judge
+
+    JudgeOf = Callable[[Roster, bytes, RecordLog], Judge]
+
+__all__ = ["serve_node"]
+
+NOBODY: Mapping[bytes, str] = {}
+"""The default for `rescuers`: no member of the roster is coordinating an emergency sweep."""
+
+
+def serve_node(
+    party: Party,
+    keys: Keys,
+    ready: Serving,
+    *,
+    judge_of: JudgeOf = policy_judge,
+    rescuers: Mapping[bytes, str] = NOBODY,
+    on_question: Callable[[ApprovalPrompt], None] = lambda question: None,
+    on_notice: Callable[[Notice], None] = lambda notice: None,
+    on_record: Callable[[Sequence[Record]], None] = lambda records: None,
+    on_store: Callable[[str], None] = lambda text: None,
+    on_link: Callable[[str, str], None] = lambda coordinator, state: None,
+    on_backup: Callable[[str, str], None] = lambda wallet, text: None,
+    on_oracle: Callable[[str], None] = lambda text: None,
+    transcript: Path | None = None,
+) -> int:
+    """Run a node until it is stopped, and return the signal number, or 0.
+
+    If `transcript` is given, every message sent or received is appended to that file. `rescuers` maps the
+    identity key of each member that coordinates an emergency sweep to that member's endpoint. `judge_of`
+    creates the object that evaluates requests against the policy, and tests may replace it.
+    """
+    blind(os.urandom(32))
+    party.need_roster()
+    reports = _Reports(on_question, on_notice, on_record, on_store, on_link, on_backup, on_oracle)
+    process = _NodeProcess(party, keys, judge_of, rescuers, reports, transcript)
+    return run_until_stopped(party, process.assemble, ready)
+
+
+@dataclass(frozen=True, slots=True)
+class _Reports:
+    question: Callable[[ApprovalPrompt], None]
+    notice: Callable[[Notice], None]
+    record: Callable[[Sequence[Record]], None]
+    store: Callable[[str], None]
+    link: Callable[[str, str], None]
+    backup: Callable[[str, str], None]
+    oracle: Callable[[str], None]
+
+
+class _NodeProcess:
+    """Assembles a node, its storage and its connections: at the start, and after each change of the roster."""
+
+    _driver: Driver
+
+    def __init__(
+        self,
+        party: Party,
+        keys: Keys,
+        judge_of: JudgeOf,
+        rescuers: Mapping[bytes, str],
+        reports: _Reports,
+        transcript: Path | None,
+    ) -> None:
+        self._party, self._keys, self._judge_of, self._rescuers = party, keys, judge_of, rescuers
+        self._reports, self._transcript = reports, transcript
+        self._anchor = anchor_of(party, keys)
+        self._guard = LateImports(HOME, PACKAGES).guarded
+        self._previous: Node | None = None
+
+    def assemble(self, stack: ExitStack) -> Assembled:
+        """Build everything for the current roster. Closing `stack` releases it."""
+        party, keys, reports = self._party, self._keys, self._reports
+        archive = stack.enter_context(closing(Archive(party.store)))
+        node = self._node(archive)
+        endpoints = _connected(party, self._rescuers, keys, stack)
+        links, mirror = NodeLinks(endpoints), _mirror(party, keys, stack, reports.store)
+        memory = self._memory(node, mirror)
+        copies = stack.enter_context(closing(CopyWatch()))
+        node.parts.add(FollowWhenAsked(node, party.datadir, stack, has_backend=bool(party.config.chain)))
+        chain = _watch(party, node, stack)
+        oracle_status = _oracle(party, keys, node, chain, stack, reports.oracle)
+        channels = MemberWatch(party, node, keys.transport().secret, self._do, stack)
+        looks = (
+            link_watch(node.roster, endpoints, reports.link),
+            carrier_watch(party, node, keys, self._do, stack),
+            channels.look,
+        )
+        self._driver = Driver(
+            node,
+            memory,
+            BothLinks(links, channels),
+            on_turn=polling_watches(copies, chain, node, self._do, looks),
+            on_question=reports.question,
+            on_notice=reports.notice,
+            on_carried=memory.tell,
+            idle=self._idle_work(node, archive, mirror),
+            transcript=transcript_at(self._transcript, node.me, stack),
+        )
+
+        def status() -> dict[str, object]:
+            return {
+                "links": {node.roster.name_of(key): end.state.value for key, end in endpoints.items()},
+                "state_store": mirror.facts(party.store.height),
+                **oracle_status(),
+                "machine_copies_heard": copies.listens,
+                **_trouble(chain, channels),
+            }
+
+        handler = answers(self._driver, self._verbs(node, links), status, self._guard)
+        where = (*(entry.endpoint for entry in party.coordinators), *self._rescuers.values())
+        started = Ready("node", party.config.name, node.roster.network, where, bool(active_policies(party)))
+        return Assembled(self._driver, handler, started, lambda: node.next_roster is not None)
+
+    def _do(self, act: Callable[[Now, bytes], Step]) -> None:
+        self._driver.do(act)
+
+    def _node(self, archive: Archive) -> Node:
+        party = self._party
+        judge = self._judge_of(party.need_roster(), party.part.identity, archive)
+        node = node_of(party, self._keys, judge, self._rescuers, self._anchor, archive, guard=self._guard)
+        if self._previous is not None:
+            node.take_over(self._previous)
+        self._previous = node
+        set_quota(node.signing.tickets, party)
+        return node
+
+    def _memory(self, node: Node, mirror: Mirror | NoMirror) -> CommitPipeline:
+        """Bring the backup files up to date, and return the pipeline that commits records and keeps them so."""
+        refresh = partial(refresh_backups, self._party, node, node.judge, self._reports.backup)
+        refresh()
+
+        def on_committed(records: Sequence[Record]) -> None:
+            self._reports.record(records)
+            if any(record.kind in {"wallet-complete", "roster-link", "channel-notes"} for record in records):
+                refresh()
+
+        return CommitPipeline(self._party.store, on_committed, mirror, anchor_updater(self._anchor, node))
+
+    def _idle_work(self, node: Node, archive: Archive, mirror: Mirror | NoMirror) -> Callable[[], bool]:
+        store = self._party.store
+        return first_of(
+            lambda: mirror.fill(store),
+            address_lookahead(node.keygen.wallets),
+            lambda: not node.parts.failed and index_or_snapshot(archive, node, self._driver),
+            lambda: verify_rest(store, lambda what: self._do(partial(node.damaged, what))),
+        )
+
+    def _verbs(self, node: Node, links: NodeLinks) -> VerbTable:
+        party, invite = self._party, partial(_open_invitation, node, links)
+        verbs = NodeHandler(
+            node, party.roster_exact, node.judge, lambda: party.records, terminals(party, self._keys)
+        )
+        verbs.add(
+            [
+                query("evidence", lambda request, now: _evidence_of_node(party, node).handle(request)),
+                Verb(OpenInvitation, Proof.NONE, invite),
+                Verb(OpenFurtherInvitation, Proof.NONE, invite),
+            ]
+        )
+        return verbs
+
+
+def _open_invitation(
+    node: Node, links: NodeLinks, request: OpenInvitation, now: Now, entropy: bytes
+) -> Result:
+    from cluster.features.pairing.process.inviting import open_invitation
+
+    return open_invitation(node.members.sync, links, request), None
+
+
+def _trouble(chain: ChainWatch | None, channels: MemberWatch) -> dict[str, object]:
+    """Return the `chain_trouble` status field if the chain backend is failing."""
+    trouble = ("" if chain is None else chain.trouble) or channels.trouble
+    return {"chain_trouble": trouble} if trouble else {}
+
+
+def _connected(
+    party: Party, rescuers: Mapping[bytes, str], keys: Keys, stack: ExitStack
+) -> dict[bytes, NodeEndpoint]:
+    """Connect to every coordinator, including those of emergency sweeps. Return the connections by identity key."""
+    secret = keys.transport().secret
+    transports = {peer.identity: peer.transport for peer in party.need_roster().reachable}
+    addresses = {entry.identity: entry.endpoint for entry in party.coordinators} | dict(rescuers)
+    endpoints = {}
+    for identity, endpoint in addresses.items():
+        endpoints[identity] = NodeEndpoint(endpoint, transports[identity], secret, socks=party.config.socks)
+        stack.callback(endpoints[identity].close)
+    return endpoints
+
+
+def _evidence_of_node(party: Party, node: Node) -> EvidenceHandler:
+    """Return the handler that exports proof of a peer's misbehaviour from the node's records."""
+    from cluster.admin.evidence import EvidenceHandler, WalletWithBackup
+
+    def held(wallet_id: bytes) -> WalletWithBackup | None:
+        wallets = node.keygen.wallets
+        for plan in node.keygen.plans.values():
+            if wallet_id in {NO_ID, plan.charter.wallet_id} and plan.acks:
+                wallet = wallets[plan.charter.wallet_id]
+                backup = backup_of(party.roster_exact, wallet, plan.exact, plan.acks, wallets.values())
+                return WalletWithBackup(wallet, backup)
+        return None
+
+    return EvidenceHandler(lambda: party.records, party.need_roster(), held)
+
+
+def _mirror(party: Party, keys: Keys, stack: ExitStack, report: Callable[[str], None]) -> Mirror | NoMirror:
+    """Start uploading the node's records to its remote backup (state store), if config.yaml names one."""
+    if party.config.state_store is None:
+        return NoMirror()
+    from cluster.process.state_mirror import start_mirror
+
+    return start_mirror(party, party.config.state_store, keys, stack, report)
+
+
+def _oracle(
+    party: Party,
+    keys: Keys,
+    node: Node,
+    chain: ChainWatch | None,
+    stack: ExitStack,
+    report: Callable[[str], None],
+) -> Callable[[], dict[str, object]]:
+    """Make the node an oracle if config.yaml says so. Return a callback for the status fields that this adds."""
+    if not party.config.oracle or chain is None:
+        return dict
+    from cluster.features.oracles.process.node import NodeOracle
+
+    return NodeOracle(party, keys, node, chain, stack, report).status
+
+
+def _watch(party: Party, node: Node, stack: ExitStack) -> ChainWatch | None:
+    """Start a thread that follows the blockchain, or return None if config.yaml names no chain backend."""
+    if not party.config.chain:
+        return None
+    from cluster.process.chain_watch import start_chain_watch
+
+    return start_chain_watch(party, node, stack)

@@ -1,0 +1,156 @@
+"""Parse where a payment goes: an address, a `bitcoin:` link or a Lightning invoice."""
+
+from __future__ import annotations
+
+import re
+from contextlib import suppress
+from dataclasses import dataclass
+
+from cluster.errors import UsageError
+from cluster.protocol.inputs.amounts import agreed_sats
+from policy.profile.wording import shown
+from taproot import Invoice, Network, address_to_script, read_payee
+from taproot.invoices import NotProven, is_lightning, read_invoice
+from taproot.uri import PaymentLink, is_link, read_link
+
+__all__ = [
+    "Destination",
+    "parse_invoice",
+    "looks_like_payee",
+    "names_invoice",
+    "payee_name",
+    "read_destination",
+    "read_policy_payee",
+    "with_invoice",
+]
+
+_SILENT_PAYMENT = re.compile(r"(sp|tsp|sprt)1[0-9a-z]{50,}", re.IGNORECASE)
+_LIGHTNING_ADDRESS = re.compile(r"[^@\s]+@[^@\s.]+\.[^@\s]+")
+_LIKE_ADDRESS = re.compile(r"(bitcoin:|node:|(bc|tb|bcrt)1).*|[0-9a-z]{26,}", re.IGNORECASE | re.DOTALL)
+_MAX_NAME_CHARS = 255
+_ASK = "ask the payee for an ordinary Bitcoin address or a Lightning invoice"
+_UNSUPPORTED_KEYS = {
+    "sp": "a silent payment address (BIP 352)",
+    "lno": "a Lightning offer (BOLT 12)",
+    "r": "a payment request URL (BIP 72)",
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Destination:
+    """An output script, with the amount, the label and the valid invoice of the link that named it, if any."""
+
+    script: bytes
+    sats: int | None = None
+    label: str = ""
+    invoice: Invoice | None = None
+
+
+def looks_like_payee(text: str) -> bool:
+    """Return True if `text` is meant as some kind of address or link, valid or not, rather than as a name."""
+    return bool(_LIKE_ADDRESS.fullmatch(text.strip()) or _LIGHTNING_ADDRESS.fullmatch(text.strip()))
+
+
+def payee_name(text: str) -> str:
+    """Return a name on one line and short enough to store. It may have control characters; escape it for display."""
+    return " ".join(text.encode(errors="replace").decode().split())[:_MAX_NAME_CHARS]
+
+
+def names_invoice(text: str) -> bool:
+    """Return True if `text` can be paid only over Lightning: an invoice, or a link with one and no address."""
+    if is_link(text):
+        with suppress(ValueError):
+            link = read_link(text)
+            return bool(link.invoice) and not link.addresses
+    return is_lightning(text)
+
+
+def parse_invoice(text: str, network: Network | None) -> Invoice:
+    """Parse and verify a Lightning invoice, bare or in a `bitcoin:` link. Raise UsageError if it is invalid.
+
+    With `network` None, an invoice of any network is accepted.
+    """
+    link = _link(text, "the payment link") if is_link(text) else None
+    if link is not None and not link.invoice:
+        raise UsageError("the link has no Lightning invoice; pay its address instead", code="invalid-invoice")
+    try:
+        invoice = read_invoice(text if link is None else link.invoice, network)
+    except NotProven as error:
+        raise UsageError(str(error), code="invalid-invoice") from None
+    if link is not None:
+        agreed_sats("the payment link", {"the link": link.sats, "its invoice": invoice.amount_sats or None})
+    return invoice
+
+
+def read_destination(text: str, network: Network, where: str) -> Destination:
+    """Parse an address or a `bitcoin:` link for an on-chain payment. `where` names it in a UsageError."""
+    if not is_link(text):
+        return Destination(_script(text.strip(), network, where))
+    link = _link(text, where)
+    if not link.addresses:
+        raise UsageError(f"{where}: {_without_address(link)}", code="invalid-payment-link")
+    # Every alternative must be valid, so that a damaged link is not paid.
+    scripts = [_script(address, network, where) for address in link.addresses]
+    invoice = None
+    with suppress(NotProven):  # nothing here can pay such an invoice, so the address is the only way
+        invoice = read_invoice(link.invoice, network) if link.invoice else None
+    return Destination(scripts[0], link.sats, payee_name(link.label), invoice)
+
+
+def with_invoice(address: str, invoice: Invoice | None) -> str:
+    """Return an address as a device sends it to the client: as a link, if it came with an invoice."""
+    return address if invoice is None else f"bitcoin:{address}?lightning={invoice.text}"
+
+
+def read_policy_payee(text: str, network: Network, where: str) -> Destination:
+    """Parse like `read_destination`, but also accept `node:KEY`, by which a policy names a Lightning node."""
+    if not text.startswith("node:"):
+        return read_destination(text, network, where)
+    try:
+        return Destination(read_payee(text, network))
+    except ValueError as error:
+        raise UsageError(f"{where}: {error}", code="invalid-address") from None
+
+
+def _link(text: str, where: str) -> PaymentLink:
+    try:
+        return read_link(text)
+    except ValueError as error:
+        raise UsageError(
+            f"{where}: {error}; ask the payee for another link", code="invalid-payment-link"
+        ) from None
+
+
+def _without_address(link: PaymentLink) -> str:
+    if link.invoice:
+        return "the link has only a Lightning invoice; pay it by itself"
+    offered = [kind for key, kind in _UNSUPPORTED_KEYS.items() if key in link.other_keys]
+    if offered:
+        return f"the link has only {' and '.join(offered)}, which this wallet cannot pay; {_ASK}"
+    return "the link has no address; copy all of it, in quotes"
+
+
+def _script(address: str, network: Network, where: str) -> bytes:
+    try:
+        if is_link(address):  # `address_to_script` would ignore the parameters of a link inside a link
+            raise ValueError
+        return address_to_script(address, network)
+    except ValueError:
+        raise UsageError(f"{where}: {_address_problem(address, network)}", code="invalid-address") from None
+
+
+def _address_problem(text: str, network: Network) -> str:
+    quoted = f"`{shown(text, 100)}`"
+    if not text:
+        return "the address is missing"
+    if _SILENT_PAYMENT.fullmatch(text):
+        return f"`{text[:16]}…` is a silent payment address (BIP 352), which this wallet cannot pay; {_ASK}"
+    if _LIGHTNING_ADDRESS.fullmatch(text):
+        return f"{quoted} is a Lightning address or a BIP 353 name, which this wallet cannot pay; {_ASK}"
+    if is_lightning(text):
+        return f"`{shown(text, 16)}` is for Lightning, not an address; pay an invoice by itself"
+    for other in Network:
+        with suppress(ValueError):
+            if other is not network and not is_link(text) and address_to_script(text, other):
+                return f"{quoted} is not for {network.value}; ask for an address of that network"
+    return f"{quoted} is not a Bitcoin address; check that it is complete and has no typo"

@@ -1,0 +1,178 @@
+"""Keeps a machine's board of roster changes level with those of its peers, by exchanging inventories.
+
+Nothing is sent while no change has ever been proposed and no node is too old, or to a peer whose release is too old.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+
+from cluster.protocol.machine.step import Notice
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.exchange import (
+    Item,
+    Offer,
+    accept,
+    assembled,
+    assembled_shares,
+    catalogue,
+    held_statement,
+    lacking,
+)
+from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.hello import is_too_old, too_old_text
+from cluster.protocol.messages.kinds import Header, Kind
+from cluster.protocol.messages.members import Held, Members, WalletProof
+from cluster.protocol.records.members import LinkRecord
+
+RETRY_MS = 4_000
+"""How long to wait before repeating a message although nothing has changed on either side."""
+
+SILENT_AFTER_MS = 15_000
+"""Nothing is sent to a peer that has been silent for this long, unless it speaks only when asked."""
+
+
+@dataclass(slots=True)
+class _Peer:
+    boot_id: bytes
+    heard_at_ms: int
+    inventory: frozenset[Held] | None = None
+    wants_reply: bool = False
+    sent: tuple[int, frozenset[Held] | None] | None = None
+    """The board's version and the peer's inventory when the last message was sent."""
+    sent_at_ms: int = 0
+    sent_older: tuple[bytes, ...] = ()
+
+
+class MemberSync:
+    """Exchanges links, proposals and votes with the peers that have greeted this machine."""
+
+    def __init__(
+        self, board: Board, *, with_statements: Callable[[bytes], bool], peers_only_reply: bool = False
+    ) -> None:
+        """`with_statements(peer)` says whether proposals and votes are exchanged with a peer, or only links.
+
+        With `peers_only_reply`, a peer's silence does not mean that it is gone.
+        """
+        self.board = board
+        self.older: dict[bytes, tuple[bytes, ...]] = {}
+        """The nodes of an older release, as each coordinator lists them."""
+        self.unable: set[bytes] = set()
+        """The peers whose latest `Hello` showed a release that is too old."""
+        self.carried: frozenset[Held] | None = None
+        """The inventory of a coordinator that is not in the roster yet, if the process exchanges items with one."""
+        self._with_statements = with_statements
+        self._peers_only_reply = peers_only_reply
+        self._peers: dict[bytes, _Peer] = {}
+        self._old_boots: dict[bytes, bytes] = {}
+        self._named: set[bytes] = set()
+        self._catalogues: dict[bool, tuple[int, dict[Held, Item], frozenset[Held]]] = {}
+        self._assembled_version = -1
+
+    def heard_ms(self) -> dict[bytes, int]:
+        """Return when each peer that has greeted was last heard."""
+        return {key: peer.heard_at_ms for key, peer in self._peers.items()}
+
+    def heard(self, header: Header, now_ms: int) -> None:
+        """Note the header of any verified message from a peer."""
+        sender, peer = header.sender, self._peers.get(header.sender)
+        if header.kind is Kind.HELLO and is_too_old(header.session_id):
+            self.unable.add(sender)
+            self._old_boots[sender] = header.boot_id
+        elif sender in self.unable and (header.kind is Kind.HELLO or self._is_restarted_device(header)):
+            self.unable.remove(sender)
+        if sender in self.unable:
+            self._peers.pop(sender, None)
+        elif header.kind in {Kind.HELLO, Kind.MEMBERS} and (peer is None or peer.boot_id != header.boot_id):
+            self._peers[sender] = _Peer(header.boot_id, now_ms)
+            self.older.pop(sender, None)
+        elif peer is not None:
+            peer.heard_at_ms = now_ms
+
+    def refuse_too_old(self, sender: bytes, turn: Turn) -> None:
+        """Raise BadMessage if a peer's release is too old, and notify the owner the first time. Call `heard` first."""
+        if sender in self.unable:
+            text = too_old_text(self.board.roster.name_of(sender))
+            if sender not in self._named:
+                self._named.add(sender)
+                turn.notify(Notice(sender, "", text, "version-mismatch"))
+            raise BadMessage("version-mismatch", text)
+
+    def _is_restarted_device(self, header: Header) -> bool:
+        # A device greets only the coordinator that it uses, so the others would never learn of its upgrade.
+        is_device = self.board.roster.role_of(header.sender) not in {"node", "coordinator", ""}
+        return is_device and header.boot_id != self._old_boots.get(header.sender)
+
+    def carry(self, message: Message, turn: Turn) -> None:
+        """Store what is new and valid in a peer's message. Call `heard` first."""
+        body, sender = message.body, message.header.sender
+        assert isinstance(body, Members)
+        statements = body.statements if self._with_statements(sender) else ()
+        accept(self.board, Offer(body.links, statements), turn.now.wall_ms, turn.store)
+        peer = self._peers[sender]
+        peer.inventory, peer.wants_reply = frozenset(body.inventory), body.wants_reply
+        self.older[sender] = body.older
+
+    def assemble(self, proofs: Callable[[], Iterable[WalletProof]], turn: Turn) -> None:
+        """Store the links that the nodes' votes and certificates complete. `proofs` lists the finished wallets."""
+        if self._assembled_version != self.board.version:
+            for link in assembled(self.board, proofs):
+                turn.store(LinkRecord(turn.now.wall_ms, link))
+            for link in assembled_shares(self.board):
+                turn.store(LinkRecord(turn.now.wall_ms, link))
+            self._assembled_version = self.board.version
+
+    def send(self, turn: Turn, older: Callable[[], tuple[bytes, ...]] = tuple) -> None:
+        """Send each peer what it lacks, or this machine's inventory if the two differ or the peer asked.
+
+        `older` lists the nodes of an older release. A change of that list is sent too.
+        """
+        now_ms, listed = turn.now.monotonic_ms, older()
+        for key, peer in self._peers.items():
+            is_gone = not self._peers_only_reply and now_ms - peer.heard_at_ms > SILENT_AFTER_MS
+            if is_gone or (peer.inventory is None and self.board.is_empty and listed == peer.sent_older):
+                continue
+            items, inventory = self._catalogue(key)
+            differs, state = peer.inventory != inventory, (self.board.version, peer.inventory)
+            is_fresh = state != peer.sent or now_ms - peer.sent_at_ms >= RETRY_MS
+            if ((differs or peer.wants_reply) and is_fresh) or listed != peer.sent_older:
+                offer = Offer() if peer.inventory is None else lacking(items, peer.inventory)
+                turn.send(
+                    Kind.MEMBERS, key, Members(tuple(items), offer.links, offer.statements, differs, listed)
+                )
+                peer.wants_reply, peer.sent, peer.sent_at_ms, peer.sent_older = False, state, now_ms, listed
+
+    def has_greeted(self, key: bytes) -> bool:
+        """Return True if a peer has been heard, and is not too old."""
+        return key in self._peers
+
+    def is_level(self, key: bytes) -> bool:
+        """Return True if a peer is known to hold the same links and statements as this machine."""
+        peer = self._peers.get(key)
+        return peer is not None and (peer.inventory or frozenset()) == self._catalogue(key)[1]
+
+    def has_link(self, key: bytes, epoch_id: bytes) -> bool:
+        """Return True if a peer has listed the link that begins this epoch."""
+        peer = self._peers.get(key)
+        return peer is not None and any(epoch_id.startswith(held.key) for held in peer.inventory or ())
+
+    def has_left(self, proposal_id: bytes) -> bool:
+        """Return True unless this machine has a vote on the proposal that no peer is known to have stored."""
+        vote = self.board.votes(proposal_id).get(self.board.me)
+        inventories = (self.carried, *(peer.inventory for peer in self._peers.values()))
+        return vote is None or any(held_statement(vote) in (inventory or ()) for inventory in inventories)
+
+    @property
+    def is_carried(self) -> bool:
+        """True if a coordinator that is not in the roster yet holds the same items as this machine."""
+        return self.carried is not None and self.carried == self._catalogue(self.board.me)[1]
+
+    def _catalogue(self, key: bytes) -> tuple[dict[Held, Item], frozenset[Held]]:
+        with_statements = self._with_statements(key)
+        cached = self._catalogues.get(with_statements)
+        if cached is None or cached[0] != self.board.version:
+            items = catalogue(self.board, with_statements=with_statements)
+            cached = self._catalogues[with_statements] = (self.board.version, items, frozenset(items))
+        return cached[1], cached[2]

@@ -1,0 +1,97 @@
+"""Describes a proposal to change the roster in words, for the people who must approve it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.history import History
+from cluster.protocol.members.holders import chosen_by, key_holders, targets_of
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import Edits, Member
+from cluster.protocol.messages.codec import encode
+from cluster.protocol.roster.roster import match_words
+
+_EXITS = {
+    Exit.RETIRED: "it still works",
+    Exit.RENEWED: "it takes a new seed phrase",
+    Exit.LOST: "LOST",
+    Exit.STOLEN: "STOLEN",
+}
+
+
+def fingerprint(proposal_id: bytes, origin: bytes) -> tuple[str, ...]:
+    """Return the twelve words that an approver compares with the newcomer's screen. Takes about a second.
+
+    `origin` is the digest of the cluster's first roster.
+    """
+    return match_words("member", origin + proposal_id)
+
+
+def epoch_fingerprint(history: History) -> tuple[str, ...]:
+    """Return the twelve words of the current epoch, which in epoch 1 are the roster's. Takes about a second."""
+    if not history.links:
+        return match_words("roster", encode(history.first))
+    return match_words("epoch", history.current.id)
+
+
+def summary(change: Change, board: Board) -> str:
+    """Return all of a proposal's edits in one line."""
+    return "; ".join(lines(change.body.edits, board))
+
+
+def lines(edits: Edits, board: Board) -> Iterator[str]:
+    """Yield one line for each edit, and one for each key that is dealt. The edits must be possible on this board."""
+    name_of = board.roster.name_of
+    yield from _node_lines(edits, board)
+    for member in edits.added:
+        if member.replaces is None:
+            yield f"add {_described(member)}"
+        else:
+            yield f"replace {name_of(member.replaces)} with a new {_described(member)}"
+    replaced = {member.replaces for member in edits.added}
+    yield from (
+        f"remove {name_of(key)}" for key in edits.removed if key not in replaced | board.history.nodes.keys()
+    )
+    yield from _key_lines(edits, board) if edits.wallets else ()
+    yield from (f"end the suspension of {name_of(key)}" for key in edits.resumed)
+    if edits.spares:
+        later = "; each holder must be on afterwards, to receive its share" if edits.wallets else ""
+        spares = " and ".join(map(name_of, edits.spares))
+        yield f"let {spares} stay switched off as a spare, without making the delay longer{later}"
+
+
+def _key_lines(edits: Edits, board: Board) -> Iterator[str]:
+    for key, (_, last) in zip(key_holders(board, edits), targets_of(board, edits), strict=True):
+        own = chosen_by(board, edits, last)
+        chose = f"for wallet {key.wallet} this change chose any {own.t} of {', '.join(key.after)}"
+        is_last = (own.t, own.holders) == (last.t, last.holders)
+        yield str(key) if is_last else f"{chose}; a later change has replaced that"
+
+
+def _node_lines(edits: Edits, board: Board) -> Iterator[str]:
+    nodes = board.history.nodes
+    leaving = {
+        key: f"node {nodes[key].name} ({_EXITS[Exit.in_edits(edits, key)]})"
+        for key in edits.removed
+        if key in nodes
+    }
+    if edits.wallets and not leaving and not edits.nodes:
+        yield "deal new shares to the present nodes"
+    for new in edits.nodes:
+        name, role = new.entry.name, new.entry.role
+        newcomer = f"node {name}" if role == name else f"node {name} (role {role})"
+        if new.replaces in leaving:
+            yield f"replace {leaving.pop(new.replaces)} with a new {newcomer}"
+        else:
+            yield f"add {newcomer}"
+    yield from (f"remove {node}" for node in leaving.values())
+
+
+def _described(member: Member) -> str:
+    details = (
+        f" ({', '.join(member.roles)})" if member.roles else "",
+        f" of {member.person}" if member.person else "",
+        f" at {member.endpoint}" if member.endpoint else "",
+    )
+    return f"{member.kind} {member.name}{''.join(details)}"

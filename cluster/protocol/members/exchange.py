@@ -1,0 +1,240 @@
+"""Brings two boards level: what one lists, what it offers the other, and what it accepts.
+
+The result of accepting is records, which the caller stores and applies one by one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from dataclasses import dataclass
+
+from cluster.protocol.members.attempt import Said
+from cluster.protocol.members.board import Board, Signed
+from cluster.protocol.members.history import id_of
+from cluster.protocol.members.quorum import counted_signatures, majority, suffices_with
+from cluster.protocol.members.statements import (
+    LINK,
+    MAX_SERIAL,
+    Edits,
+    Proposal,
+    Vote,
+    read_statement,
+    statement_id,
+)
+from cluster.protocol.members.statements import Body as StatementBody
+from cluster.protocol.messages.codec import Identity, decode, encode
+from cluster.protocol.messages.members import (
+    MAX_INVENTORY,
+    MAX_SENT_LINKS,
+    MAX_SENT_STATEMENTS,
+    Held,
+    Link,
+    NodeSignature,
+    Statement,
+    WalletProof,
+)
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.members import LinkRecord, StatementRecord
+from cluster.protocol.roster.roster import RosterError
+from cluster.protocol.wallets.charter import Charter
+from curve import tagged_hash
+
+MAX_SENT_BYTES = 200 * 1024
+"""The most bytes of links in one message, and of statements. One item is always sent."""
+
+Store = Callable[[Body], None]
+"""Stores a record and applies it to the board at once."""
+
+Item = Link | Statement
+
+
+@dataclass(frozen=True, slots=True)
+class Offer:
+    """Links, parents first, and statements, proposals first."""
+
+    links: tuple[Link, ...] = ()
+    statements: tuple[Statement, ...] = ()
+
+
+def catalogue(board: Board, *, with_statements: bool) -> dict[Held, Item]:
+    """Return what a board can offer, in the order in which it must be sent.
+
+    Clients and viewers get only links.
+    """
+    history = board.history
+    needed = history.needed_links()
+    links = [(key, link) for key, link in history.losers_first() if key in needed]
+    links += (pair for chain in history.shares.values() for pair in chain.needed_links())
+    items: dict[Held, Item] = {_held_link(key, link): link for key, link in links}
+    if with_statements:
+        items |= {held_statement(s): s.statement for s in _proposals_and_votes(board)}
+        items |= {Held(said.id[:16], 0, said.id[16:]): said.statement for said in board.dealings.live()}
+    return dict(list(items.items())[:MAX_INVENTORY])
+
+
+def _proposals_and_votes(board: Board) -> Iterator[Signed[Proposal | Vote]]:
+
+    votes = (vote for change in board.open.values() for vote in board.votes(change.id).values())
+    statements: tuple[Signed[Proposal | Vote], ...] = (*board.proposals.values(), *votes)
+    return (signed for signed in statements if board.hears(signed.author))
+
+
+def _held_link(key: bytes, link: Link) -> Held:
+    signers = b"".join(signed.node for signed in link.signatures)
+    entered = b"".join(signed.node for signed in link.acknowledgements)
+    return Held(
+        key[:16], len(link.acknowledgements), tagged_hash("assent/members/held", signers, entered)[:16]
+    )
+
+
+def held_statement(signed: Signed[Proposal | Vote]) -> Held:
+    """Return the inventory entry of a proposal or vote."""
+    about = signed.body.proposal_id if isinstance(signed.body, Vote) else b""
+    return Held(
+        tagged_hash("assent/members/slot", signed.author, about)[:16], signed.body.serial, signed.id[:16]
+    )
+
+
+def lacking(items: dict[Held, Item], inventory: Iterable[Held]) -> Offer:
+    """Return as many as fit in one message of the items that a peer with this inventory lacks."""
+    theirs = {held.key: held for held in inventory}
+    links, statements = [], []
+    for held, item in items.items():
+        other = theirs.get(held.key)
+        if isinstance(item, Link) and other != held:
+            links.append(item)
+        elif isinstance(item, Statement) and (
+            not other or (other.serial, other.version) < (held.serial, held.version)
+        ):
+            statements.append(item)
+    return Offer(
+        tuple(links[: _fitting(links[:MAX_SENT_LINKS])]),
+        tuple(statements[: _fitting(statements[:MAX_SENT_STATEMENTS])]),
+    )
+
+
+def _fitting(items: Iterable[Item]) -> int:
+    count = size = 0
+    for item in items:
+        size += len(encode(item))
+        if count and size > MAX_SENT_BYTES:
+            break
+        count += 1
+    return count
+
+
+def everything(board: Board, *, with_statements: bool = True) -> Offer:
+    """Return all that a board can offer, for a file or a newcomer."""
+    items = catalogue(board, with_statements=with_statements).values()
+    share_links = (link for chain in board.history.shares.values() for link in chain.links.values())
+    return Offer(
+        (*(link for _, link in board.history.losers_first()), *share_links),
+        tuple(item for item in items if isinstance(item, Statement)),
+    )
+
+
+def accept(board: Board, offer: Offer, wall_ms: int, store: Store) -> tuple[str, ...]:
+    """Verify and store what is new in an offer. Return why any link was left out.
+
+    An honest peer may offer what this device cannot use, such as a vote on a proposal that has been replaced.
+    """
+    faults = []
+    for offered in offer.links:
+        try:
+            link = board.history.verified(offered)
+        except RosterError as error:
+            faults.append(str(error))
+            continue
+        if link is not None:
+            store(LinkRecord(wall_ms, link))
+    for statement in offer.statements:
+        if _is_news(board, statement, wall_ms):
+            store(StatementRecord(wall_ms, statement))
+    return tuple(faults)
+
+
+def _is_news(board: Board, statement: Statement, wall_ms: int) -> bool:
+    if not board.hears(statement.author) and not board.history.is_coordinator(statement.author):
+        return False
+    try:
+        body = read_statement(statement)
+    except ValueError:
+        return False
+    if not isinstance(body, Proposal | Vote):
+        is_authentic = board.dealings.is_live(body.topic) and board.history.signatures.is_authentic(statement)
+        return is_authentic and board.dealings.admits(Said(statement_id(statement), statement, body))
+    if not board.hears(statement.author):
+        return False
+    if isinstance(body, Vote) and body.proposal_id not in board.open:
+        return False
+    old = board.replaced_by(statement, body)
+    if old is not None and (old.rank >= (body.serial, statement_id(statement)) or old.is_crowded(wall_ms)):
+        return False
+    return board.history.signatures.is_authentic(statement)
+
+
+def next_serial(old: Signed[Proposal | Vote] | None, wall_ms: int) -> int:
+    """Return the serial number of the statement that replaces `old`. Raise ValueError if peers would not store it."""
+    if old is None:
+        return 1
+    if old.body.serial == MAX_SERIAL:
+        raise ValueError("this device's key was misused to end its say in this matter; use another device")
+    if old.is_crowded(wall_ms):
+        raise ValueError("this device has changed its mind too often; try again later, or use another device")
+    return old.body.serial + 1
+
+
+def publish(board: Board, body: StatementBody, identity: Identity, wall_ms: int, store: Store) -> bytes:
+    """Sign and store this device's own statement, and return its id."""
+    statement = board.history.signatures.statement(body, identity)
+    store(StatementRecord(wall_ms, statement))
+    return statement_id(statement)
+
+
+def assembled(board: Board, proofs: Callable[[], Iterable[WalletProof]]) -> Iterator[Link]:
+    """Yield the links that the signatures in votes complete or add to. `proofs` lists the finished wallets."""
+    history = board.history
+    for change in list(board.open.values()):
+        by_parent: dict[bytes, list[NodeSignature]] = {}
+        for author, vote in board.votes(change.id).items():
+            if (endorsement := vote.body.endorsement) and author in history.nodes:
+                by_parent.setdefault(endorsement.parent, []).append(
+                    NodeSignature(author, endorsement.signature)
+                )
+        for parent in sorted(by_parent.keys() & history.epochs.keys()):
+            link = Link(parent, history.epochs[parent].number + 1, change.statement, ())
+            if complete := _completed(board, link, change.body.edits, by_parent[parent], proofs):
+                yield complete
+
+
+def assembled_shares(board: Board) -> Iterator[Link]:
+    """Yield the share links that the certificates on a board complete."""
+    for attempt in list(board.dealings.attempts.values()):
+        try:
+            if (link := attempt.link()) and (verified := board.history.verified(link)):
+                yield verified
+        except RosterError:
+            continue
+
+
+def _completed(
+    board: Board,
+    link: Link,
+    edits: Edits,
+    offered: list[NodeSignature],
+    proofs: Callable[[], Iterable[WalletProof]],
+) -> Link | None:
+    history, key = board.history, id_of(link)
+    known = history.links.get(key)
+    fresh = [signed for signed in offered if known is None or signed not in known.signatures]
+    valid = tuple(signed for signed in fresh if history.signatures.verifies(LINK, key, signed))
+    proof, parent = None, history.epochs[link.parent]
+    signed = Link(link.parent, link.number, link.proposal, valid)
+    if known is None and counted_signatures(signed, parent) < majority(parent.roster):
+        fitting = (p for p in proofs() if suffices_with(decode(p.charter, Charter), signed, parent, edits))
+        if (proof := next(fitting, None)) is None:
+            return None
+    try:
+        return history.verified(Link(link.parent, link.number, link.proposal, valid, (), proof))
+    except RosterError:
+        return None

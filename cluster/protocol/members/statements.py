@@ -1,0 +1,230 @@
+"""Proposals to change the roster and votes on them, and how they and roster links are signed.
+
+Every signature covers the digest of the first roster, so it is useless in another cluster.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Annotated, Literal
+
+import msgspec
+from msgspec import Meta, Struct
+from nacl.bindings import crypto_sign_open
+from nacl.exceptions import BadSignatureError
+
+from cluster.protocol.members.dealing_statements import Dealing
+from cluster.protocol.messages.codec import Identity, encode
+from cluster.protocol.messages.members import NodeSignature, Statement
+from cluster.protocol.messages.types import MAX_NODES, Bytes32, Bytes64, Count, Millis
+from cluster.protocol.roster.roster import MAX_ROLES, Name, NameOrNone, NodeEntry
+from cluster.protocol.wallets.origin import Origin
+from curve import tagged_hash
+
+MAX_EDITS = 16
+"""The most parties that one proposal may add, remove or resume, each."""
+
+MAX_RESHARED = 64
+"""The most wallets that one proposal may deal again. Fewer fit into a statement if they have many members."""
+
+MAX_SERIAL = 2**31 - 1
+
+STATEMENT = b"assent/members/statement/v1\x00"
+LINK = b"assent/members/link/v1\x00"
+ACKNOWLEDGEMENT = b"assent/members/acknowledgement/v1\x00"
+"""The prefixes of signed bytes. They differ from a message's, so an unlocked terminal cannot sign these."""
+
+MemberKind = Literal["person", "client", "viewer", "coordinator"]
+
+Keys = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_EDITS)]
+
+
+class Member(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A party that holds no share. Only a person has `roles`, a client a `person`, and a coordinator an `endpoint`.
+
+    `replaces` is the identity key of the party whose place it takes, or None.
+    """
+
+    kind: MemberKind
+    name: Name
+    identity: Bytes32
+    transport: Bytes32
+    roles: Annotated[tuple[Name, ...], Meta(max_length=MAX_ROLES)] = ()
+    person: NameOrNone = ""
+    endpoint: Annotated[str, Meta(max_length=255)] = ""
+    replaces: Bytes32 | None = None
+
+
+class NewNode(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A node that joins, the digest of the policy that it starts with, and the node whose place it takes, if any."""
+
+    entry: NodeEntry
+    policy: Bytes32
+    replaces: Bytes32 | None = None
+
+
+class Resharing(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A wallet whose key is to be dealt again. `t` is its new threshold, or 0 to keep it."""
+
+    origin: Origin
+    t: Count = 0
+
+
+class Edits(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """What a proposal changes. A replaced party is also listed in `removed`.
+
+    `resumed` ends suspensions, and goes with no other edit. `spares` names the nodes that are said to be switched
+    off or air-gapped, so that the short delay does not wait for their receipts.
+    """
+
+    added: Annotated[tuple[Member, ...], Meta(max_length=MAX_EDITS)] = ()
+    removed: Keys = ()
+    resumed: Keys = ()
+    spares: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)] = ()
+
+    @property
+    def nodes(self) -> tuple[NewNode, ...]:
+        """The nodes that join. Like the properties below, it is empty unless these are `NodeEdits`."""
+        return ()
+
+    @property
+    def lost(self) -> tuple[bytes, ...]:
+        """The removed nodes that are gone for good."""
+        return ()
+
+    @property
+    def stolen(self) -> tuple[bytes, ...]:
+        """The removed nodes that somebody else may have."""
+        return ()
+
+    @property
+    def renewed(self) -> tuple[bytes, ...]:
+        """The removed nodes that come back with a new seed phrase, and deal until then."""
+        return ()
+
+    @property
+    def wallets(self) -> tuple[Resharing, ...]:
+        """The wallets whose keys are dealt again."""
+        return ()
+
+    @property
+    def number(self) -> int:
+        """A number above that of every earlier change of nodes, finished or not."""
+        return 0
+
+
+class NodeEdits(Edits, frozen=True):
+    """Edits that also add or remove nodes, or deal new shares. A node that leaves is listed in `removed`."""
+
+    nodes: Annotated[tuple[NewNode, ...], Meta(max_length=MAX_EDITS)] = ()
+    lost: Keys = ()
+    stolen: Keys = ()
+    renewed: Keys = ()
+    wallets: Annotated[tuple[Resharing, ...], Meta(max_length=MAX_RESHARED)] = ()
+    number: Count = 0
+
+
+NO_EDITS = Edits()
+
+
+class Proposal(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=1):
+    """A node's or approver's one open change. A higher `serial` replaces it, and empty `edits` withdraw it.
+
+    It names no epoch, so other changes neither stop nor restart it.
+    """
+
+    serial: Count
+    edits: Edits
+
+
+class NodeProposal(Proposal, frozen=True, tag=3):
+    """A proposal that concerns nodes. Release 6 cannot read it."""
+
+    edits: NodeEdits
+
+
+def proposal_of(serial: int, edits: Edits) -> Proposal:
+    """Return the kind of proposal that can hold these edits."""
+    return NodeProposal(serial, edits) if isinstance(edits, NodeEdits) else Proposal(serial, edits)
+
+
+class Answer(IntEnum):
+    """What a node's owner or an approver says about a proposal."""
+
+    NONE = 0
+    YES = 1
+    NO = 2
+
+
+class Endorsement(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A node's signature on the link that applies a proposal to the epoch `parent`."""
+
+    parent: Bytes32
+    signature: Bytes64
+
+
+class Vote(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=2):
+    """A node's or approver's position on a proposal. A higher `serial` replaces it.
+
+    A node's vote is also its receipt, and `age_ms` is how long it has known the proposal.
+    """
+
+    serial: Count
+    proposal_id: Bytes32
+    answer: Answer
+    age_ms: Millis = 0
+    endorsement: Endorsement | None = None
+
+
+Body = Proposal | Vote | Dealing
+
+_decoder: msgspec.msgpack.Decoder[Body] = msgspec.msgpack.Decoder(Body | NodeProposal)
+
+
+def read_statement(statement: Statement) -> Body:
+    """Decode a statement without checking its signature. Raise ValueError unless it is canonically encoded."""
+    try:
+        body = _decoder.decode(statement.body)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError, OverflowError):
+        raise ValueError("not a valid proposal or vote") from None
+    if encode(body) != statement.body:
+        raise ValueError("not the canonical encoding of a proposal or vote")
+    return body
+
+
+def statement_id(statement: Statement) -> bytes:
+    """Return the 32-byte id of a proposal or vote."""
+    return tagged_hash("assent/members/statement", statement.author, statement.body)
+
+
+def link_id(parent: bytes, number: int, proposal_id: bytes) -> bytes:
+    """Return the 32-byte id of a link, which is also the id of the epoch that it begins."""
+    return tagged_hash("assent/members/link", parent, number.to_bytes(4, "big"), proposal_id)
+
+
+class Signatures:
+    """Makes and verifies the signatures of one cluster. `origin` is the digest of its first roster."""
+
+    def __init__(self, origin: bytes) -> None:
+        self._origin = origin
+
+    def statement(self, body: Body, identity: Identity) -> Statement:
+        """Encode and sign a statement."""
+        exact = encode(body)
+        return Statement(identity.public, exact, self.sign(STATEMENT, exact, identity).signature)
+
+    def is_authentic(self, statement: Statement) -> bool:
+        """Return True if the statement's author signed it."""
+        return self.verifies(STATEMENT, statement.body, NodeSignature(statement.author, statement.signature))
+
+    def sign(self, purpose: bytes, data: bytes, identity: Identity) -> NodeSignature:
+        """Sign `data` for one of the purposes above."""
+        return NodeSignature(identity.public, identity.sign(purpose + self._origin + data))
+
+    def verifies(self, purpose: bytes, data: bytes, signed: NodeSignature) -> bool:
+        """Return True if `signed` is a valid signature of `data` for this purpose."""
+        try:
+            crypto_sign_open(signed.signature + purpose + self._origin + data, signed.node)
+        except (BadSignatureError, ValueError):
+            return False
+        return True

@@ -1,0 +1,29 @@
+"""Messages of a dry run, in which a client asks how each node would decide on a payment."""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta
+
+from cluster.protocol.messages.signing import MAX_CODES, Decision
+from cluster.protocol.messages.tails import Extensible
+from cluster.protocol.messages.types import Bytes32, Code, SignedMessage
+
+
+class DryRunRelay(Extensible, frozen=True):
+    """A client's dry-run request or a node's reply, relayed unchanged by a coordinator."""
+
+    letter: SignedMessage
+
+
+class DryRunReply(Extensible, frozen=True):
+    """How a node would decide on a payment. `again` is True if its budgets would allow paying it twice.
+
+    The reply reveals nothing else about budgets. A client could learn as much by making two real requests.
+    """
+
+    client: Bytes32
+    decision: Decision
+    codes: Annotated[tuple[Code, ...], Meta(max_length=MAX_CODES)]
+    again: bool

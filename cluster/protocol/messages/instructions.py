@@ -1,0 +1,15 @@
+"""The instruction: a client's signed permission for its own wallet service to start, bump or cancel a payment."""
+
+from __future__ import annotations
+
+from cluster.protocol.messages.tails import Extensible
+from cluster.protocol.messages.types import Bytes32
+
+
+class Instruction(Extensible, frozen=True):
+    """A client's signature on the digest of one of its payment records. It is stored by the client and never sent.
+
+    The header names the cluster, the wallet and the client. Its other ids, sequence number and expiry are zero.
+    """
+
+    digest: Bytes32

@@ -1,0 +1,177 @@
+"""Messages for exchanging bundles (files of requests and related data) with an air-gapped signer."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+from cluster.protocol.messages.signing import MAX_FINAL_BYTES, OrderEntry
+from cluster.protocol.messages.tails import Extensible
+from cluster.protocol.messages.types import MAX_NODES, Bytes32, Bytes66, Count, Millis, SignedMessage
+
+ROUND_TRIP_MS = 7 * 24 * 3_600_000
+"""The longest time for which a bundle for an air-gapped signer stays valid."""
+
+MAX_QUORUMS = 64
+"""The most alternative sets of co-signers for which an air-gapped signer signs a request in one round trip."""
+
+MAX_POOL = 1024
+"""The most nonces that an air-gapped signer generates in advance for one wallet."""
+
+MAX_LISTED = 16
+"""The most policy changes, or open requests, listed in one message."""
+
+MAX_BUNDLED = 512
+"""The most messages in one field of a bundle or its answer."""
+
+LATEST_MS = 2**43
+"""The latest valid date of a bundle (the year 2248), so that the date fits the record fields that store it."""
+
+NAMES_ORACLES = b"oracles".ljust(32, b"\0")
+"""The session id of the heartbeat in an answer, if the signer wants coin statements in its bundles."""
+
+Messages = Annotated[tuple[SignedMessage, ...], Meta(max_length=MAX_BUNDLED)]
+Participants = Annotated[tuple[Count, ...], Meta(max_length=MAX_NODES)]
+Identities = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]
+
+
+class Reserve(Extensible, frozen=True):
+    """A coordinator's request for an online node's data to put in a file for the air-gapped signer `node`.
+
+    If the file concerns a signing request, the header has its id.
+    """
+
+    node: Bytes32
+
+
+class ChangeSeen(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """An online node's view of an air-gapped signer's policy change: known for `known_ms`, answered by `consent`."""
+
+    change_id: Bytes32
+    known_ms: Millis
+    consent: SignedMessage | None
+
+
+class Reserved(Extensible, frozen=True):
+    """The data that one online node adds to a bundle (file for an air-gapped signer).
+
+    One signature covers it all, so the coordinator can omit nothing. `entry` is the node's approval and nonces,
+    kept until the request expires. `statement` is the last record count that this node saw the air-gapped
+    signer sign, which reveals whether that signer has since lost records.
+    """
+
+    node: Bytes32
+    entry: OrderEntry | None
+    statement: SignedMessage | None
+    changes: Annotated[tuple[ChangeSeen, ...], Meta(max_length=MAX_LISTED)]
+
+
+class Pool(Extensible, frozen=True):
+    """Public nonces that an air-gapped signer generated in advance for the wallet in the header.
+
+    `place` orders a signer's pools, and the highest is the newest. It is the generation number and length of
+    the signer's record log when the pool was made.
+    """
+
+    place: tuple[Count, Millis]
+    pubnonces: Annotated[tuple[Bytes66, ...], Meta(min_length=1, max_length=MAX_POOL)]
+
+
+class Quorum(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """One set of co-signers with which an air-gapped signer is asked to sign. `online` lists the online ones.
+
+    If several signers are air-gapped, `drawn` pairs each with the index of its first pre-generated nonce to
+    use.
+    """
+
+    online: Participants
+    drawn: Annotated[tuple[tuple[Count, Count], ...], Meta(max_length=MAX_NODES)] = ()
+
+
+class Bundle(Extensible, frozen=True):
+    """The file carried to an air-gapped signer, with messages from the coordinator and the online nodes.
+
+    `pools` holds the pre-generated nonces of air-gapped co-signers. `pool` is the hash of the recipient's own
+    pre-generated nonces. Setting `drill` asks the recipient for a test signature with each share.
+    """
+
+    made_at_ms: Annotated[int, Meta(ge=0, le=LATEST_MS)]
+    letters: Messages
+    reserved: Messages
+    quorums: Annotated[tuple[Quorum, ...], Meta(max_length=MAX_QUORUMS)] = ()
+    pools: Messages = ()
+    pool: Bytes32 | None = None
+    drill: Bytes32 | None = None
+
+
+class SignedOffline(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """An air-gapped signer's nonces and partial signatures for one possible set of `signers`."""
+
+    signers: Participants
+    nonces: SignedMessage
+    psigs: SignedMessage
+
+
+class Drilled(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """An air-gapped signer's partial test signature for one wallet, which proves that its share still works."""
+
+    wallet_id: Bytes32
+    pubnonce: Bytes66
+    psig: Bytes32
+
+
+class BundleAnswer(Extensible, frozen=True):
+    """The file carried back from an air-gapped signer, with its verdict and signatures for the header's request."""
+
+    letters: Messages
+    verdict: SignedMessage | None = None
+    signed: Annotated[tuple[SignedOffline, ...], Meta(max_length=MAX_QUORUMS)] = ()
+    drilled: Annotated[tuple[Drilled, ...], Meta(max_length=1024)] = ()
+
+
+class BundleAsk(Extensible, frozen=True):
+    """A request that a coordinator export a bundle (file for an air-gapped signer), or import the signer's
+    `answer`.
+
+    `nodes` lists the air-gapped signer, then its co-signers. If it is empty, the coordinator chooses. `request`
+    selects a signing request by a hex prefix of its id.
+    """
+
+    nodes: Identities = ()
+    request: Annotated[str, Meta(max_length=64, pattern=r"^[0-9a-f]*\Z")] = ""
+    drill: Bytes32 | None = None
+    answer: SignedMessage | None = None
+
+
+class Outcome(StrEnum):
+    """The result of asking a coordinator to export a file for an air-gapped signer, or to import the answer."""
+
+    READY = "ready"
+    TAKEN = "taken"
+    FINAL = "final"
+    AWAITED = "awaited"
+    REFUSED = "refused"
+    ENDED = "ended"
+    NONCES_LOST = "nonces-lost"
+    POOL_SHORT = "pool-short"
+    TOO_LARGE = "too-large"
+    WHICH_NODE = "which-node"
+    UNKNOWN = "unknown"
+    SENSELESS = "senseless"
+
+
+class BundleReply(Extensible, frozen=True):
+    """A coordinator's reply to an export or import for an air-gapped signer.
+
+    `nodes` explains `outcome`, e.g. by listing the nodes yet to reply. `open` has the ids of open signing
+    requests. If coin statements were sought for a payment's bundle, `nodes` has the signer, then the oracle of each
+    statement in the bundle's order, and then the other oracles.
+    """
+
+    outcome: Outcome
+    nodes: Identities = ()
+    bundle: SignedMessage | None = None
+    open: Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_LISTED)] = ()
+    transaction: Annotated[bytes, Meta(max_length=MAX_FINAL_BYTES)] = b""

@@ -1,0 +1,55 @@
+"""The requests that a coordinator's process answers without its state machine.
+
+They need no signature: the connection proves the sender, nothing is passed on in its name, and every link and
+statement proves itself. `UNSIGNED` takes the signature's place. No older release is sent one.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta, Struct
+
+from cluster.protocol.messages.members import Members
+from cluster.protocol.messages.tails import encode_checked
+from cluster.protocol.messages.types import Bytes16, Bytes32
+
+UNSIGNED = b"assent/unsigned/v1".ljust(64, b"\0")
+
+
+class Invite(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=1):
+    """A node's or approver's request to relay an invitation. Its command connects with the key `inviter_key`."""
+
+    secret: Bytes16
+    inviter_key: Bytes32
+
+
+class FurtherInvite(Invite, frozen=True, tag=4):
+    """An `Invite` for a change of nodes, which leaves the sender's other invitations open. Release 6 ignores it."""
+
+
+class Relayed(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=2):
+    """An inviter's or a newcomer's message. The reply has the other side's newest one. Either may be empty."""
+
+    message: Annotated[bytes, Meta(max_length=512 * 1024)]
+
+
+class Carried(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=3):
+    """An exchange of roster changes between a device and a coordinator, one of which the other's roster lacks."""
+
+    members: Members
+
+
+Unsigned = Invite | FurtherInvite | Relayed | Carried
+
+_decoder: msgspec.msgpack.Decoder[Unsigned] = msgspec.msgpack.Decoder(Unsigned)
+
+
+def read_unsigned(letter: bytes, signature: bytes) -> Unsigned | None:
+    """Decode an unsigned request or reply. Return None for anything else."""
+    try:
+        value = _decoder.decode(letter) if signature == UNSIGNED else None
+        return value if value is not None and encode_checked(value) == letter else None
+    except (ValueError, RecursionError, OverflowError):
+        return None

@@ -1,0 +1,72 @@
+"""Records and the hash chain that links them into a log."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from msgspec import Struct
+
+from cluster.protocol.messages.kinds import Millis
+from cluster.protocol.messages.tails import Extensible
+from curve import tagged_hash
+
+GENESIS = bytes(32)
+"""The previous hash of the first record."""
+
+NO_WALLET = bytes(32)
+"""The wallet id of records that do not belong to a particular wallet."""
+
+
+class Record(Struct, frozen=True):
+    """One log entry: its kind (short ASCII), wallet id (32 bytes) and encoded body."""
+
+    kind: str
+    wallet_id: bytes
+    body: bytes
+
+
+def record_hash(prev: bytes, height: int, record: Record) -> bytes:
+    """Return the hash of the record at `height` (from 0), chained to the previous hash `prev` (32 bytes)."""
+    kind = record.kind.encode()
+    return tagged_hash(
+        "assent/record",
+        prev,
+        height.to_bytes(8, "big"),
+        record.wallet_id,
+        len(kind).to_bytes(2, "big"),
+        kind,
+        len(record.body).to_bytes(8, "big"),
+        record.body,
+    )
+
+
+class Head(Struct, frozen=True):
+    """The head of a record log: the number of records and the hash of the last."""
+
+    height: int = 0
+    hash: bytes = GENESIS
+
+    def after(self, records: Iterable[Record]) -> Head:
+        """Return the head after appending `records`."""
+        head = self
+        for record in records:
+            head = Head(head.height + 1, record_hash(head.hash, head.height, record))
+        return head
+
+
+class Body(Extensible, frozen=True):
+    """The base class of record bodies. `at_ms` is the wall time at which the record was written."""
+
+    at_ms: Millis
+
+
+class Anchored(Struct, frozen=True):
+    """The log's length and hash from the anchor file (detects restored backups). If missing, `fault` says why."""
+
+    head: Head | None = None
+    lineage: int = 0
+    fault: str = "none is configured"
+
+
+NO_ANCHOR = Anchored()
+"""The value for a node without an anchor file, which relies on its peers to detect a rollback."""

@@ -1,0 +1,51 @@
+"""Records of air-gapped signing, at the signer itself and at a coordinator."""
+
+from __future__ import annotations
+
+from cluster.protocol.messages.kinds import Bytes32, Count, SignedMessage
+from cluster.protocol.records.log import Body
+
+
+class OfflineRunRecord(Body, frozen=True):
+    """An air-gapped signer processed an input file dated `at_ms`. `request_id` is the request in it, or zeros."""
+
+    request_id: Bytes32
+
+
+class KeygenDealt(Body, frozen=True):
+    """An air-gapped signer began key generation. Its randomness is stored encrypted so that it can resume later."""
+
+    charter_digest: Bytes32
+    sealed: bytes
+
+
+class PoolMoved(Body, frozen=True):
+    """An air-gapped signer updated its file of pre-generated nonces. `mark` lets it detect an old copy of that file."""
+
+    mark: Bytes32
+
+
+class OfflineAnswerReceived(Body, frozen=True):
+    """The coordinator imported a reply from the air-gapped signer `node`, so later exports may default to it."""
+
+    node: Bytes32
+
+
+class StatementsWanted(Body, frozen=True):
+    """The last answer of the air-gapped signer `node` showed whether its policy names oracles."""
+
+    node: Bytes32
+    is_wanted: bool
+
+
+class PoolRecord(Body, frozen=True):
+    """A coordinator received an air-gapped signer's pre-generated nonces, which replace its earlier ones."""
+
+    pool: SignedMessage
+
+
+class PoolDrawn(Body, frozen=True):
+    """The coordinator has assigned the air-gapped signer's pre-generated nonces up to index `drawn` to requests."""
+
+    node: Bytes32
+    drawn: Count

@@ -1,0 +1,273 @@
+"""A client's records of its payments. docs/design/payments.md gives the rules that read them."""
+
+from __future__ import annotations
+
+from enum import StrEnum
+from typing import Annotated
+
+from msgspec import Meta, Struct
+
+from cluster.protocol.messages.types import Bytes16, Bytes32, Count, Millis, Note, SignedMessage
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.moves import MoveRecord
+from cluster.protocol.records.tokens import TOKEN_KINDS
+
+MAX_KEY_CHARS = 128
+MAX_NAME_CHARS = 255
+
+_Sats = Annotated[int, Meta(ge=0, le=2**53)]
+_Msat = Annotated[int, Meta(ge=0, le=21 * 10**17)]
+_Invoice = Annotated[str, Meta(max_length=7_089)]
+_Name = Annotated[str, Meta(max_length=MAX_NAME_CHARS)]
+
+
+class PaymentKind(StrEnum):
+    """The purpose of a payment."""
+
+    PAY = "pay"
+    SWEEP = "sweep"
+    CONSOLIDATE = "consolidate"
+    INVOICE = "invoice"
+    REFUND = "refund"
+    RESCUE = "rescue"
+
+
+class Origin(StrEnum):
+    """Where a payment was started. CHAIN marks a confirmed spend that this client had no record of."""
+
+    TERMINAL = "terminal"
+    DEVICE = "device"
+    TOKEN = "token"  # noqa: S105
+    CHAIN = "chain"
+
+
+class Role(StrEnum):
+    """The purpose of one transaction of a payment."""
+
+    PAY = "pay"
+    BUMP = "bump"
+    CANCEL = "cancel"
+
+
+class StopReason(StrEnum):
+    """Why a payment or an attempt was stopped: by its owner (WITHDRAW, CANCEL), or by a failure."""
+
+    WITHDRAW = "withdraw"
+    CANCEL = "cancel"
+    REFUSED = "refused"
+    REJECTED = "rejected"
+    EXPIRED = "expired"
+    CONFLICT = "conflict"
+    DUPLICATE = "duplicate"
+    REFUNDED = "refunded"  # an invoice's coins came back; this follows from the chain, and is never stored
+
+
+class PaymentOutput(Struct, array_like=True, frozen=True, forbid_unknown_fields=True):
+    """A payee's script, amount and unverified name. The amount is 0 if the payee gets all that the fee leaves."""
+
+    script: bytes
+    sats: _Sats
+    name: _Name = ""
+
+
+class PaymentRecord(Body, frozen=True):
+    """A payment was started.
+
+    `reference` is an invoice's payment hash, the lockup script of a refunded swap, a batch's own id, or the peer and
+    amount of a channel. `device` names the origin.
+
+    `rate_kvb` is 0 if a queued payment leaves the rate to an estimate. `replaces` is the id of a stopped
+    payment that must not be mined as well as this one, or empty. `is_named_retry` is True if the user named that
+    one, or its link.
+    """
+
+    id: Bytes16
+    key: Annotated[str, Meta(max_length=MAX_KEY_CHARS)]
+    kind: PaymentKind
+    outputs: tuple[PaymentOutput, ...]
+    reference: bytes
+    note: Note
+    origin: Origin
+    device: _Name
+    rate_kvb: _Sats
+    again: bool
+    replaces: bytes
+    deadline_ms: Millis
+    is_named_retry: bool = False
+
+
+class PaymentLinkRecord(Body, frozen=True):
+    """A payment is for a link that offers both this output and this invoice. It is stored with its `payment` record."""
+
+    payment: Bytes16
+    payment_hash: Bytes32
+    script: bytes
+    sats: _Sats
+
+
+class QueuedRecord(Body, frozen=True):
+    """A payment was accepted without a transaction, which the wallet service drafts.
+
+    `token` is the id of the token that asked, or empty. `within` is the confirmation target in blocks, used if the
+    payment names no fee rate. With `batch`, the payment waits to share a transaction with others. If `members` is not
+    empty, the payment is such a batch, and pays their outputs in this order. `instruction` is the client key's
+    signature of this record and its payment.
+    """
+
+    payment: Bytes16
+    token: bytes
+    within: Count
+    batch: bool
+    members: tuple[Bytes16, ...]
+    instruction: SignedMessage | None
+
+
+class AttemptRecord(Body, frozen=True):
+    """A transaction was drafted for a payment. The fields from `txid` to `change_index` repeat facts of the PSBT.
+
+    `has_chosen_coins` is True if the user picked the inputs. `transaction` is empty unless the transaction was signed
+    before it was recorded. `instruction` is the client key's signature of this record and its payment.
+    """
+
+    payments: Annotated[tuple[Bytes16, ...], Meta(min_length=1)]
+    role: Role
+    leaf: str
+    rate_kvb: _Sats
+    psbt: bytes
+    txid: Bytes32
+    inputs: tuple[tuple[Bytes32, Annotated[int, Meta(ge=0, le=2**32 - 1)]], ...]
+    outputs: tuple[tuple[bytes, _Sats], ...]
+    fee_sats: _Sats
+    vsize: Count
+    change_index: Count | None
+    has_chosen_coins: bool
+    offline: bool
+    deadline_ms: Millis
+    transaction: bytes
+    instruction: SignedMessage | None
+
+
+class RenewedRecord(Body, frozen=True):
+    """The client's new key signed an instruction of its old key again. Nothing else about the payment changes.
+
+    It is that of the attempt `txid` or, if that is empty, of the payment's `QueuedRecord` or `ChannelOrderRecord`.
+    """
+
+    payment: Bytes16
+    txid: bytes
+    instruction: SignedMessage
+
+
+class StopRecord(Body, frozen=True):
+    """A payment was stopped for good or, if `txid` is not empty, only that attempt. `detail` explains a failure."""
+
+    payment: Bytes16
+    txid: bytes
+    reason: StopReason
+    detail: Note
+
+
+class SettledRecord(Body, frozen=True):
+    """A payment's result became final: paid by `txid` in block `height`, or unpaid if `txid` is empty.
+
+    This keeps the result known if the wallet database is lost and the chain backend has pruned that block. For an
+    invoice, `txid` is its lockup, which ended with `preimage` or else `is_refunded`.
+    """
+
+    payment: Bytes16
+    txid: bytes
+    height: Count
+    preimage: bytes = b""
+    is_refunded: bool = False
+
+
+class ChannelOrderRecord(Body, frozen=True):
+    """A payment of the kind INVOICE goes through channels, and so has requests instead of attempts.
+
+    `description` and `amount_msat` repeat the invoice. `token` and `instruction` are as in `QueuedRecord`.
+    """
+
+    payment: Bytes16
+    invoice: _Invoice
+    description: _Invoice
+    amount_msat: _Msat
+    max_fee_msat: _Msat
+    token: bytes
+    instruction: SignedMessage | None
+
+
+class ChannelRequestRecord(Body, frozen=True):
+    """The request for a payment through channels. The fields before `request` repeat facts of that message."""
+
+    payment: Bytes16
+    request_id: Bytes32
+    last_block: Count
+    last_height: Count
+    request: SignedMessage
+
+
+class ChannelResultRecord(Body, frozen=True):
+    """What the client has verified about a request. A later record of the same request repeats all of it.
+
+    `sent_msat` is None until the payment's end is certified. With `is_lapsed`, the request came too late to enter the
+    log, and another may follow. `code` is the host's unverified reason for a failure.
+    """
+
+    payment: Bytes16
+    request_id: Bytes32
+    preimage: bytes
+    sent_msat: _Msat | None
+    is_lapsed: bool
+    code: _Name
+
+
+class InvoiceRecord(Body, frozen=True):
+    """The client made an invoice of a channel wallet, and verified the text that the host signed."""
+
+    payment_hash: Bytes32
+    key: Annotated[str, Meta(max_length=MAX_KEY_CHARS)]
+    invoice: _Invoice
+    amount_msat: _Msat
+    note: _Invoice
+    expires_ms: Millis
+
+
+class InvoicePaidRecord(Body, frozen=True):
+    """The client saw the preimage of one of its invoices. Of `received_msat`, only the invoice's amount is proven."""
+
+    payment_hash: Bytes32
+    preimage: Bytes32
+    received_msat: _Msat
+
+
+CHANNEL_KINDS: dict[str, type[Body]] = {
+    "payment-channel": ChannelOrderRecord,
+    "payment-channel-request": ChannelRequestRecord,
+    "payment-channel-result": ChannelResultRecord,
+    "invoice": InvoiceRecord,
+    "invoice-paid": InvoicePaidRecord,
+}
+"""The stored names of the records that only a client with a channel wallet has."""
+
+
+class AddressKeyRecord(Body, frozen=True):
+    """The receiving address at `index` was handed out under `key`. It is stored together with its `address` record."""
+
+    key: Annotated[str, Meta(min_length=1, max_length=MAX_KEY_CHARS)]
+    index: Count
+
+
+RECORD_KINDS: dict[str, type[Body]] = {
+    "payment": PaymentRecord,
+    "payment-link": PaymentLinkRecord,
+    "payment-queued": QueuedRecord,
+    "payment-attempt": AttemptRecord,
+    "payment-renewed": RenewedRecord,
+    "payment-stop": StopRecord,
+    "payment-settled": SettledRecord,
+    "address-key": AddressKeyRecord,
+    "wallet-move": MoveRecord,
+    **CHANNEL_KINDS,
+    **TOKEN_KINDS,
+}
+"""The stored name of each kind of record that only a client has."""

@@ -1,0 +1,255 @@
+"""The table of record kinds. `note` encodes a body as a record, and `read` decodes it."""
+
+from __future__ import annotations
+
+from functools import cache
+
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.records.changes import (
+    ChangeAnnounced,
+    ChangeAnswered,
+    ChangeDelayed,
+    ChangeEnded,
+    ChangeListsProposed,
+    ChangeProposed,
+    ConsentRecord,
+)
+from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
+from cluster.protocol.records.channels import (
+    ChannelAddressRecord,
+    ChannelCloseDue,
+    ChannelEntryRecord,
+    ChannelHostRecord,
+    ChannelHtlcsRecord,
+    ChannelItemRecord,
+    ChannelNotesRecord,
+    ChannelOpenedRecord,
+    ChannelsBack,
+    ChannelStateRecord,
+    ChannelsUnproven,
+    ChannelTxRecord,
+    ChannelVerdictRecord,
+    HostNamed,
+    HostPaymentRecord,
+)
+from cluster.protocol.records.clocks import (
+    BootRecord,
+    ClockCorrected,
+    ClockRecord,
+    HourRecord,
+    RecoveredRecord,
+    SpendsMoved,
+)
+from cluster.protocol.records.drills import DrillPassed, DrillSigned
+from cluster.protocol.records.freezes import FreezeDelayed, FreezeIssued, FreezeMoved, FreezeReceived
+from cluster.protocol.records.heads import (
+    LineageRecord,
+    PeerDoubted,
+    PeerHeads,
+    PeerTrusted,
+    QuarantineRecord,
+)
+from cluster.protocol.records.held import SessionRecord, WalletHeld
+from cluster.protocol.records.journal import (
+    AddressRecord,
+    AnswerRecord,
+    ApproverReplyRecord,
+    CharterAnswered,
+    CharterRecord,
+    ClosedRecord,
+    ClosingRecord,
+    ComplaintRecord,
+    CopyConfirmed,
+    CosigningRecord,
+    FinalRecord,
+    FrozenRecord,
+    GrantRecord,
+    GrantRevoked,
+    JudgedRecord,
+    KeygenFailed,
+    KeygenSecond,
+    KeygenStarted,
+    NoticeRecord,
+    PeerRefusedRecord,
+    PolicyListsRecord,
+    PolicyRecord,
+    RequestRecord,
+    RosterRecord,
+    SignedRecord,
+    ThawedRecord,
+    UnlockedAnswerRecord,
+    UnsureWaitRecord,
+    UsedRecord,
+    WaitRecord,
+    WalletComplete,
+    WalletCreationTime,
+    WalletRecord,
+)
+from cluster.protocol.records.log import NO_WALLET, Body, Record
+from cluster.protocol.records.members import (
+    HoldersApproved,
+    LaneRecord,
+    LinkRecord,
+    LinkSigned,
+    NodeJoined,
+    ProposalAnswered,
+    ProposalSeen,
+    Resumed,
+    ShareCertified,
+    ShareDealt,
+    SharesKept,
+    StatementRecord,
+    Suspended,
+)
+from cluster.protocol.records.offline import (
+    KeygenDealt,
+    OfflineAnswerReceived,
+    OfflineRunRecord,
+    PoolDrawn,
+    PoolMoved,
+    PoolRecord,
+    StatementsWanted,
+)
+from cluster.protocol.records.oracles import FollowedFrom, OracleConflict
+from cluster.protocol.records.shadows import ShadowDifference, ShadowEnded, ShadowListsRecord, ShadowRecord
+from cluster.protocol.records.snapshots import SnapshotRecord
+from cluster.protocol.records.sources import ChainFactsRecord, ChainSeen, UnrequestedSpend
+from cluster.protocol.records.swaps import SwapLocked, SwapRecord
+
+KINDS: dict[str, type[Body]] = {
+    "roster": RosterRecord,
+    "roster-link": LinkRecord,
+    "address-lane": LaneRecord,
+    "member-statement": StatementRecord,
+    "proposal-seen": ProposalSeen,
+    "proposal-answered": ProposalAnswered,
+    "link-signed": LinkSigned,
+    "holders-approved": HoldersApproved,
+    "share-dealt": ShareDealt,
+    "share-certified": ShareCertified,
+    "shares-kept": SharesKept,
+    "node-joined": NodeJoined,
+    "suspended": Suspended,
+    "resumed": Resumed,
+    "policy": PolicyRecord,
+    "policy-lists": PolicyListsRecord,
+    "change-proposed": ChangeProposed,
+    "change-lists": ChangeListsProposed,
+    "change-delayed": ChangeDelayed,
+    "consent": ConsentRecord,
+    "change-ended": ChangeEnded,
+    "change-heard": ChangeAnnounced,
+    "change-answered": ChangeAnswered,
+    "boot": BootRecord,
+    "clock": ClockRecord,
+    "hour": HourRecord,
+    "clock-corrected": ClockCorrected,
+    "charter": CharterRecord,
+    "charter-answer": CharterAnswered,
+    "keygen-started": KeygenStarted,
+    "keygen-second": KeygenSecond,
+    "keygen-failed": KeygenFailed,
+    "wallet": WalletRecord,
+    "wallet-born": WalletCreationTime,
+    "copy-confirmed": CopyConfirmed,
+    "wallet-complete": WalletComplete,
+    "address": AddressRecord,
+    "request": RequestRecord,
+    "judged": JudgedRecord,
+    "answer": AnswerRecord,
+    "unlocked-answer": UnlockedAnswerRecord,
+    "person-said": ApproverReplyRecord,
+    "wait": WaitRecord,
+    "wait-unsure": UnsureWaitRecord,
+    "peer-refused": PeerRefusedRecord,
+    "notice": NoticeRecord,
+    "frozen": FrozenRecord,
+    "thawed": ThawedRecord,
+    "drill-signed": DrillSigned,
+    "drill-passed": DrillPassed,
+    "freeze-issued": FreezeIssued,
+    "freeze-heard": FreezeReceived,
+    "freeze-delayed": FreezeDelayed,
+    "freeze-moved": FreezeMoved,
+    "shadow": ShadowRecord,
+    "shadow-lists": ShadowListsRecord,
+    "shadow-ended": ShadowEnded,
+    "shadow-said": ShadowDifference,
+    "grant": GrantRecord,
+    "grant-revoked": GrantRevoked,
+    "signed": SignedRecord,
+    "spends-moved": SpendsMoved,
+    "cosigning": CosigningRecord,
+    "final": FinalRecord,
+    "closed": ClosedRecord,
+    "closing": ClosingRecord,
+    "complaint": ComplaintRecord,
+    "used": UsedRecord,
+    "session": SessionRecord,
+    "wallet-held": WalletHeld,
+    "recovered": RecoveredRecord,
+    "peer-head": PeerHeads,
+    "peer-doubted": PeerDoubted,
+    "peer-trusted": PeerTrusted,
+    "quarantine": QuarantineRecord,
+    "lineage": LineageRecord,
+    "chain-seen": ChainSeen,
+    "chain-facts": ChainFactsRecord,
+    "spent-unheard": UnrequestedSpend,
+    "followed-from": FollowedFrom,
+    "oracle-conflict": OracleConflict,
+    "swap": SwapRecord,
+    "swap-locked": SwapLocked,
+    "channel-entry": ChannelEntryRecord,
+    "channel-state": ChannelStateRecord,
+    "channel-opened": ChannelOpenedRecord,
+    "channel-verdict": ChannelVerdictRecord,
+    "channel-booked": PaymentBooked,
+    "channel-ended": PaymentsEnded,
+    "channel-rolled-up": PaymentsRolledUp,
+    "channel-notes": ChannelNotesRecord,
+    "channel-host-named": HostNamed,
+    "channel-tx": ChannelTxRecord,
+    "channel-address": ChannelAddressRecord,
+    "channel-htlcs": ChannelHtlcsRecord,
+    "channel-unproven": ChannelsUnproven,
+    "channel-back": ChannelsBack,
+    "channel-close-due": ChannelCloseDue,
+    "channel-host": ChannelHostRecord,
+    "host-payment": HostPaymentRecord,
+    "channel-item": ChannelItemRecord,
+    "visit": OfflineRunRecord,
+    "keygen-dealt": KeygenDealt,
+    "pool-moved": PoolMoved,
+    "offline-heard": OfflineAnswerReceived,
+    "statements-wanted": StatementsWanted,
+    "pool": PoolRecord,
+    "pool-drawn": PoolDrawn,
+    "snapshot": SnapshotRecord,
+}
+"""The stored name of each kind of record, except those of payments."""
+
+
+_NAMES = {body: kind for kind, body in KINDS.items()}
+
+
+@cache
+def all_kinds() -> dict[str, type[Body]]:
+    """Return `KINDS` together with the kinds of a client's payments, which a signing node never loads."""
+    from cluster.protocol.records.payments import RECORD_KINDS
+
+    return KINDS | RECORD_KINDS
+
+
+def note(body: Body, wallet_id: bytes = NO_WALLET) -> Record:
+    """Encode `body` as a record about the wallet with `wallet_id` (32 bytes), or about no wallet."""
+    name = _NAMES.get(type(body)) or next(name for name, kind in all_kinds().items() if kind is type(body))
+    return Record(name, wallet_id, encode(body))
+
+
+def read(record: Record) -> Body:
+    """Decode a record's body. Raises ValueError if its kind is unknown or its encoding is not canonical."""
+    body = KINDS.get(record.kind) or all_kinds().get(record.kind)
+    if body is None:
+        raise ValueError(f"unknown kind of record {record.kind!r}; was it written by a newer version?")
+    return decode(record.body, body)

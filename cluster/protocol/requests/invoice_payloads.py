@@ -1,0 +1,129 @@
+"""What a device asks of the wallet service to pay and be paid through channels, and the answers.
+
+A phone is no member of a channel wallet. So a request goes by any wallet that the device knows, and names the channel
+wallet in `holder`.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated
+
+from msgspec import Meta
+
+from cluster.protocol.messages.types import Bytes16, Code, Note
+from cluster.protocol.requests.channel_payloads import MAX_CHANNEL_WALLETS
+from cluster.protocol.requests.wallet_payloads import (
+    MAX_SATS,
+    HexText,
+    Instant,
+    LongText,
+    Payload,
+    PaymentId,
+    ShortText,
+)
+
+MAX_RECENT = 10
+"""The most payments, and the most invoices, of one wallet in an overview."""
+
+Msat = Annotated[int, Meta(ge=0, le=MAX_SATS * 1000)]
+
+
+class GetLightning(Payload, frozen=True, tag="get-lightning"):
+    """A request for what each channel wallet can send and receive, and for its newest payments and invoices."""
+
+
+class QuoteInvoice(Payload, frozen=True, tag="quote-invoice"):
+    """A request for the channel wallet that can pay an invoice now, and for the fee. Nothing is stored."""
+
+    invoice: LongText
+
+
+class PayQuoted(Payload, frozen=True, tag="pay-quoted"):
+    """The owner's instruction to pay an invoice, for at most this fee. `token` is from its quote."""
+
+    holder: ShortText
+    token: Bytes16
+    invoice: LongText
+    max_fee_msat: Msat
+    note: Note
+
+
+class GetChannelPayment(Payload, frozen=True, tag="get-channel-payment"):
+    """A request for one payment through channels."""
+
+    holder: ShortText
+    payment: PaymentId
+
+
+class MakeInvoice(Payload, frozen=True, tag="make-invoice"):
+    """A request for a new invoice. A replay has the same random `key`, and so gets the same invoice."""
+
+    holder: ShortText
+    key: Bytes16
+    amount_msat: Msat
+    note: ShortText
+
+
+class GetInvoice(Payload, frozen=True, tag="get-invoice"):
+    """A request for one of a channel wallet's own invoices."""
+
+    holder: ShortText
+    payment_hash: HexText
+
+
+class ChannelPaymentShown(Payload, frozen=True, tag="channel-payment"):
+    """A payment through channels. The device reads the payee and the amount from `invoice` itself.
+
+    `status` is that of `assent payments`, with hyphens. Only the device on which it was entered gets the `number`.
+    """
+
+    id: PaymentId
+    invoice: LongText
+    status: Code
+    explanation: ShortText
+    note: Note
+    created_ms: Instant
+    max_fee_msat: Msat
+    fee_msat: Msat | None
+    preimage: HexText | None
+    request_id: HexText | None
+    number: Annotated[str, Meta(pattern=r"^[0-9]{6}\Z")] | None
+
+
+class InvoiceQuoted(Payload, frozen=True, tag="invoice-quoted"):
+    """The host's estimate of the fee, and the cap that the members would enforce."""
+
+    holder: ShortText
+    token: Bytes16
+    fee_msat: Msat
+    max_fee_msat: Msat
+
+
+class OwnInvoiceShown(Payload, frozen=True, tag="own-invoice"):
+    """One of a channel wallet's own invoices. `status` is that of `assent invoice list`."""
+
+    invoice: LongText
+    status: Code
+    received_msat: Msat
+    paid_ms: Instant | None
+
+
+class LightningWalletShown(Payload, frozen=True):
+    """A channel wallet. Both amounts are None if its host does not answer. The lists are newest first."""
+
+    holder: ShortText
+    sendable_msat: Msat | None
+    receivable_msat: Msat | None
+    payments: Annotated[tuple[ChannelPaymentShown, ...], Meta(max_length=MAX_RECENT)]
+    invoices: Annotated[tuple[OwnInvoiceShown, ...], Meta(max_length=MAX_RECENT)]
+
+
+class LightningShown(Payload, frozen=True, tag="lightning"):
+    """The first device's channel wallets."""
+
+    wallets: Annotated[tuple[LightningWalletShown, ...], Meta(max_length=MAX_CHANNEL_WALLETS)]
+
+
+InvoiceWishWithoutOwner = GetLightning | QuoteInvoice | GetChannelPayment | MakeInvoice | GetInvoice
+InvoiceWishes = InvoiceWishWithoutOwner | PayQuoted
+InvoiceResult = LightningShown | InvoiceQuoted | ChannelPaymentShown | OwnInvoiceShown

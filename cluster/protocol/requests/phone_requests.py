@@ -1,0 +1,206 @@
+"""Signed requests from a phone or a node's owner to the wallet service, on the device that ran `assent start`.
+
+Device and service both sign their messages, so the coordinator between them cannot forge any. Each reply is bound
+to its request. `wallet_payloads` has the requests and their answers.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, TypeVar
+
+from msgspec import Meta
+from nacl.exceptions import BadSignatureError
+from nacl.signing import VerifyKey
+
+from cluster.errors import AuthenticationError, PeerError, Refused, error_of, one_line
+from cluster.protocol.messages.codec import Identity, decode, encode
+from cluster.protocol.messages.types import Bytes16, Bytes32, Bytes64, Count
+from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
+from cluster.protocol.requests.invoice_payloads import InvoiceResult, InvoiceWishWithoutOwner, PayQuoted
+from cluster.protocol.requests.wallet_payloads import (
+    MAX_SATS,
+    Accepted,
+    AddressTaken,
+    BooksPart,
+    ConfirmDraft,
+    DraftBump,
+    DraftCancel,
+    Drafted,
+    DraftTransfer,
+    Failed,
+    FeeQuotes,
+    GetBooks,
+    GetLane,
+    GetOverview,
+    GetPayments,
+    GetPrice,
+    GetStanding,
+    GetToken,
+    LabelAddress,
+    LaneGiven,
+    Overview,
+    Payload,
+    PaymentList,
+    PriceShown,
+    QuoteFees,
+    Sats,
+    Seconds,
+    ShortText,
+    Standing,
+    TakeAddress,
+    Token,
+)
+from cluster.protocol.roster.roster import Roster
+from curve import tagged_hash
+
+MAX_HISTORY = 100
+"""The most history entries in a reply."""
+
+_REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer/v1\x00"
+
+
+_Harmless = (
+    GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice | GetChannels
+    | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
+    | InvoiceWishWithoutOwner
+)  # fmt: skip
+Wish = _Harmless | ConfirmDraft | PayQuoted
+
+
+def needs_owner(wish: Wish) -> bool:
+    """Return True if a request starts or stops a payment, so that only the device's owner may have it signed."""
+    return not isinstance(wish, _Harmless)
+
+
+class PhoneRequest(Payload, frozen=True):
+    """A device's request about one wallet. `nonce` keeps an older reply from passing as the reply to it."""
+
+    wallet_id: Bytes32
+    nonce: Bytes16
+    wish: Wish
+
+
+class Movement(Payload, frozen=True):
+    """One history entry. `state` is `confirmed`, `waiting` (unconfirmed), or the state of a payment not yet
+    broadcast.
+    """
+
+    txid: ShortText
+    sats: Annotated[int, Meta(ge=-MAX_SATS, le=MAX_SATS)]
+    at_s: Seconds
+    state: ShortText
+    words: ShortText
+
+
+class Holdings(Payload, frozen=True, tag="holdings"):
+    """The balance and history (newest first) that a phone stored up to release 3. It is no longer sent."""
+
+    ready_sats: Sats
+    waiting_sats: Sats
+    height: Count
+    tip_s: Seconds
+    trouble: ShortText
+    next_receive: Count
+    history: Annotated[tuple[Movement, ...], Meta(max_length=MAX_HISTORY)]
+
+
+class Declined(Payload, frozen=True, tag="declined"):
+    """A refusal without an error code. The wallet service now sends `Failed`."""
+
+    words: ShortText
+
+
+Result = (
+    Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown
+    | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed | InvoiceResult
+)  # fmt: skip
+Wanted = TypeVar("Wanted", bound=Result)
+
+
+class _Answer(Payload, frozen=True):
+    result: Result
+
+
+class _Signed(Payload, frozen=True):
+    sender: Bytes32
+    body: bytes
+    signature: Bytes64
+
+
+def write_phone_request(phone_request: PhoneRequest, identity: Identity, roster: Roster) -> bytes:
+    """Return the signed and encoded request."""
+    return _sign(phone_request, identity, _REQUEST_DOMAIN + roster.cluster_id)
+
+
+def read_phone_request(data: bytes, roster: Roster) -> tuple[bytes, PhoneRequest]:
+    """Verify a request and return its sender's identity key and content.
+
+    Raises AuthenticationError unless a node or approver in the roster signed it. A client or viewer may ask only for
+    its address indexes.
+    """
+    try:
+        signed = _verify(data, _REQUEST_DOMAIN + roster.cluster_id)
+        if role := roster.role_of(signed.sender):
+            request = decode(signed.body, PhoneRequest)
+            if role in ({"client", "viewer"} if isinstance(request.wish, GetLane) else {"node", "person"}):
+                return signed.sender, request
+    except (ValueError, BadSignatureError):
+        pass
+    raise AuthenticationError("the request is not signed by a device of this cluster", code="unknown-device")
+
+
+def write_result(result: Result, question: bytes, identity: Identity) -> bytes:
+    """Return the signed reply, bound to the exact request bytes in `question`."""
+    return _sign(_Answer(result), identity, _REPLY_DOMAIN + tagged_hash("assent/errand", question))
+
+
+def read_result(data: bytes, question: bytes, roster: Roster, kind: type[Wanted]) -> tuple[bytes, Wanted]:
+    """Verify a reply and return the client's identity key and the result.
+
+    Raises:
+        ClusterError: the wallet service's error, as its own class.
+        PeerError: the reply is malformed, of the wrong kind, or not signed by a client in the roster.
+    """
+    client, result = open_result(data, question, roster)
+    return client, expect(result, kind)
+
+
+def open_result(data: bytes, question: bytes, roster: Roster) -> tuple[bytes, Result]:
+    """Verify a reply of any kind, also a failure. Raise PeerError unless a client signed it for this request."""
+    try:
+        signed = _verify(data, _REPLY_DOMAIN + tagged_hash("assent/errand", question))
+        if roster.client(signed.sender):
+            return signed.sender, decode(signed.body, _Answer).result
+    except (ValueError, BadSignatureError):
+        pass
+    raise _malformed()
+
+
+def expect(result: Result, kind: type[Wanted]) -> Wanted:
+    """Return `result` if it is of `kind`. Raise the error that it reports, or else PeerError."""
+    if isinstance(result, Declined):
+        raise Refused(f"the first device declined: {one_line(result.words)}", code="phone-request-declined")
+    if isinstance(result, Failed):
+        error = error_of(result.kind, result.text, result.code)
+        error.facts = {} if result.payment is None else {"payment": result.payment}
+        raise error
+    if not isinstance(result, kind):
+        raise _malformed()
+    return result
+
+
+def _malformed() -> PeerError:
+    return PeerError(
+        "the reply is invalid or was not signed by the first device's wallet", code="malformed-reply"
+    )
+
+
+def _sign(payload: Payload, identity: Identity, context: bytes) -> bytes:
+    body = encode(payload)
+    return encode(_Signed(identity.public, body, identity.sign(context + body)))
+
+
+def _verify(data: bytes, context: bytes) -> _Signed:
+    signed = decode(data, _Signed)
+    VerifyKey(signed.sender).verify(context + signed.body, signed.signature)
+    return signed

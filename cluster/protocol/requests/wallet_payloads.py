@@ -1,0 +1,414 @@
+"""What a device can ask of the wallet service since release 4, and the answers. `phone_requests` signs them.
+
+Whatever changes the wallet carries a single-use token that the service issued, and a restart voids all tokens.
+A replayed request therefore changes nothing, whatever the clocks say.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Literal
+
+from msgspec import Meta
+from msgspec.structs import replace
+
+from cluster.protocol.messages.signing import MAX_CODES
+from cluster.protocol.messages.tails import Extensible
+from cluster.protocol.messages.types import MAX_NODES, Bytes16, Bytes32, Code, Count, Note
+
+MAX_SATS = 21 * 10**14
+MAX_PAYEES = 4_000
+MAX_QUOTES = 4
+MAX_LISTED = 1_000
+"""The most payments, and the most transactions, in one answer."""
+
+Sats = Annotated[int, Meta(ge=0, le=MAX_SATS)]
+SignedSats = Annotated[int, Meta(ge=-MAX_SATS, le=MAX_SATS)]
+Seconds = Annotated[int, Meta(ge=0, le=2**36)]
+ShortText = Annotated[str, Meta(max_length=400)]
+LongText = Annotated[str, Meta(max_length=8_192)]
+HexText = Annotated[str, Meta(pattern=r"^[0-9a-f]{0,64}\Z")]
+PaymentId = Annotated[str, Meta(pattern=r"^[0-9a-f]{32}\Z")]
+Instant = Annotated[int, Meta(ge=0, le=2**46)]
+Role = Literal["pay", "bump", "cancel"]
+Blocks = Annotated[int, Meta(ge=1, le=1008)]
+Limit = Annotated[int, Meta(ge=0, le=MAX_LISTED)]
+
+Status = Literal[
+    "queued", "awaiting_approval", "signed", "broadcast", "confirmed",
+    "cancelling", "cancelled", "withdrawn", "failed",
+]  # fmt: skip
+
+
+class Payload(Extensible, frozen=True):
+    """The base class of the wallet service's requests and answers."""
+
+
+class Payee(Payload, frozen=True):
+    """One recipient of a payment. `to` is an address or a Lightning invoice, and `name` may be empty."""
+
+    to: LongText
+    sats: Sats
+    name: ShortText = ""
+
+
+Payees = Annotated[tuple[Payee, ...], Meta(max_length=MAX_PAYEES)]
+
+
+# Requests.
+
+
+class GetOverview(Payload, frozen=True, tag="get-overview"):
+    """A request for the balance, and for up to `limit` of the newest transactions and unsent payments."""
+
+    limit: Limit
+
+
+class GetBooks(Payload, frozen=True, tag="get-books"):
+    """A request for the CSV of `assent export`, from the byte `offset` on. None leaves that end of the period open."""
+
+    from_s: Seconds | None
+    until_s: Seconds | None
+    with_unpaid: bool
+    offset: Count = 0
+
+
+class GetPayments(Payload, frozen=True, tag="get-payments"):
+    """A request for the payment `name`, or else for the newest `limit`. With `sync`, the chain is read first."""
+
+    name: ShortText
+    limit: Limit = 1
+    sync: bool = False
+
+
+class DraftTransfer(Payload, frozen=True, tag="draft-transfer"):
+    """A request to draft a payment. Nothing is stored or reserved, and no node is asked.
+
+    The fields are the options of `assent pay`. If `rate_kvb` is 0, the rate is estimated for `within` blocks.
+    With `everything`, the only payee gets all available funds.
+    """
+
+    payees: Payees
+    note: Note = ""
+    key: ShortText | None = None
+    rate_kvb: Count = 0
+    within: Blocks = 6
+    everything: bool = False
+    again: bool = False
+    replaces: ShortText | None = None
+
+
+class DraftCancel(Payload, frozen=True, tag="draft-cancel"):
+    """A request to draft the cancellation of the payment `name`, or of this device's newest one if it is empty."""
+
+    name: ShortText
+    on_chain: bool = False
+    rate_kvb: Count = 0
+    within: Blocks = 2
+
+
+class DraftBump(Payload, frozen=True, tag="draft-bump"):
+    """A request to draft a higher fee for the payment `name`. If `rate_kvb` is 0, it is at least enough to replace."""
+
+    name: ShortText
+    rate_kvb: Count = 0
+    within: Blocks = 2
+
+
+class QuoteFees(Payload, frozen=True, tag="quote-fees"):
+    """A request for the fee that a payment would have at each confirmation target. It uses no token."""
+
+    payees: Payees
+    everything: bool
+    targets: Annotated[tuple[Blocks, ...], Meta(max_length=MAX_QUOTES)]
+
+
+class ConfirmDraft(Payload, frozen=True, tag="confirm-draft"):
+    """The owner's instruction to carry out the drafted payment or cancellation that came with this token."""
+
+    token: Bytes16
+
+
+class GetStanding(Payload, frozen=True, tag="get-standing"):
+    """A request for how far an accepted instruction has come. `txid` is that of its draft, if it had one."""
+
+    payment: PaymentId
+    role: Role
+    txid: HexText
+
+
+class GetToken(Payload, frozen=True, tag="get-token"):
+    """A request for the single-use token that `TakeAddress` needs."""
+
+
+class TakeAddress(Payload, frozen=True, tag="take-address"):
+    """A request to hand out a new receive address, and to give it `label` unless that is empty."""
+
+    token: Bytes16
+    label: ShortText = ""
+
+
+class LabelAddress(Payload, frozen=True, tag="label-address"):
+    """A request to label a receive address that this device was handed lately. The answer is `AddressTaken`."""
+
+    token: Bytes16
+    index: Count
+    label: ShortText
+
+
+class GetPrice(Payload, frozen=True, tag="get-price"):
+    """A request for the price of a bitcoin from the first device's price source."""
+
+
+class GetLane(Payload, frozen=True, tag="get-lane"):
+    """A later client's or viewer's request for the address indexes that it may hand out."""
+
+
+# Answers.
+
+
+class VerdictShown(Payload, frozen=True):
+    """A node's reachability and its verdict on a request, or an `approver`'s reply. `decision` is None without one."""
+
+    node: ShortText
+    reach: ShortText
+    decision: Literal["approve", "ask", "wait", "refuse"] | None
+    codes: Annotated[tuple[Code, ...], Meta(max_length=MAX_CODES)]
+    approver: bool = False
+
+
+VerdictsShown = Annotated[tuple[VerdictShown, ...], Meta(max_length=2 * MAX_NODES)]
+
+
+class OutputShown(Payload, frozen=True):
+    """One payee of a stored payment. `address` is None for a script without one."""
+
+    address: Annotated[str, Meta(pattern=r"^[0-9A-Za-z]{1,100}\Z")] | None
+    sats: Sats
+    name: ShortText
+
+
+class AttemptShown(Payload, frozen=True):
+    """One transaction of a payment. `stopped` says why it was given up."""
+
+    txid: HexText
+    role: Role
+    leaf: ShortText
+    fee_sats: Sats
+    rate_kvb: Sats
+    signed: bool
+    broadcast: bool
+    confirmations: Count
+    stopped: Code | None
+
+
+class InvoiceShown(Payload, frozen=True):
+    """How far the payment of a Lightning invoice has come. A `Code` has no underscores, so `stage` has hyphens."""
+
+    stage: Code
+    payment_hash: HexText
+    swap: HexText | None
+    refund_height: Count | None
+    preimage: HexText | None
+
+
+class PaymentShown(Payload, frozen=True):
+    """A payment as the first device reports it, with the fields of `assent payments --json`.
+
+    Only the device on which the payment was entered gets the `number` that approvers may have to type.
+    """
+
+    id: PaymentId
+    key: ShortText | None
+    kind: Code
+    status: Status
+    reason: Code | None
+    explanation: Note
+    final: bool
+    confirmations: Count
+    txid: HexText | None
+    summary: LongText
+    outputs: Annotated[tuple[OutputShown, ...], Meta(max_length=MAX_PAYEES)]
+    note: Note
+    origin: Code
+    device: ShortText
+    created_ms: Instant
+    deadline_ms: Instant
+    replaces: PaymentId | None
+    attempts: Annotated[tuple[AttemptShown, ...], Meta(max_length=MAX_LISTED)]
+    approvals: VerdictsShown
+    request_id: Annotated[str, Meta(pattern=r"^[0-9a-f]{64}\Z")] | None
+    number: Annotated[str, Meta(pattern=r"^[0-9]{6}\Z")] | None
+    invoice: InvoiceShown | None = None
+
+    def with_json_stage(self) -> PaymentShown:
+        """Return the payment with its invoice's stage spelled as in `--json`. The result must not be sent or stored."""
+        if self.invoice is None:
+            return self
+        return replace(self, invoice=replace(self.invoice, stage=self.invoice.stage.replace("-", "_")))
+
+
+PaymentsShown = Annotated[tuple[PaymentShown, ...], Meta(max_length=MAX_LISTED)]
+
+
+class Funds(Payload, frozen=True):
+    """A wallet's balance. The first five sums count each coin once; the last two divide it by confirmations."""
+
+    available_sats: Sats
+    reserved_sats: Sats
+    unconfirmed_sats: Sats
+    frozen_sats: Sats
+    in_swaps_sats: Sats
+    ready_sats: Sats
+    waiting_sats: Sats
+
+
+class TransactionShown(Payload, frozen=True):
+    """One history entry. `sats` is its effect on the balance, and `height` is 0 unless it is confirmed."""
+
+    txid: HexText
+    sats: SignedSats
+    fee_sats: SignedSats | None
+    height: Count
+    at_s: Seconds
+    state: Code
+    label: ShortText
+    payment_id: HexText
+
+
+class UnfinishedShown(Payload, frozen=True):
+    """A transaction of a payment that is not known to be on the network. `state` is `asked` or `signed`."""
+
+    txid: HexText
+    state: Code
+    summary: ShortText
+
+
+class Overview(Payload, frozen=True, tag="overview"):
+    """The balance, the payments that have no transaction on the network, and the history, both newest first.
+
+    If the chain backend is unreachable, `tip_s` is 0, `trouble` says why, and `synced_s` is the time of the last
+    known block. A wallet that was never synced has no overview: the answer is `Failed`.
+    """
+
+    funds: Funds
+    height: Count
+    tip_s: Seconds
+    trouble: ShortText
+    payments: PaymentsShown
+    history: Annotated[tuple[TransactionShown, ...], Meta(max_length=MAX_LISTED)]
+    left_out: Count
+    synced_s: Seconds = 0
+    unfinished: Annotated[tuple[UnfinishedShown, ...], Meta(max_length=MAX_LISTED)] = ()
+
+
+class BooksPart(Payload, frozen=True, tag="books"):
+    """A part of the CSV. `size` and the SHA-256 `digest` are those of the whole file."""
+
+    data: bytes
+    size: Count
+    digest: Bytes32
+
+
+class PaymentList(Payload, frozen=True, tag="payments"):
+    """Payments, oldest first. `trouble` says why a sync failed."""
+
+    payments: PaymentsShown
+    trouble: ShortText = ""
+
+
+class Drafted(Payload, frozen=True, tag="drafted"):
+    """A draft for the device to check and show. `ConfirmDraft` with `token` carries it out.
+
+    `psbt` is empty if nothing would be signed. `payment` is the existing payment that would be continued or
+    cancelled. `paid_s` is when an equal payment was last made, or 0. `notices` are lines for the owner.
+    """
+
+    token: Bytes16
+    psbt: bytes
+    payment: PaymentShown | None
+    paid_s: Seconds
+    deadline_s: Seconds
+    notices: Annotated[tuple[ShortText, ...], Meta(max_length=32)]
+
+
+class FeeQuote(Payload, frozen=True):
+    """The fee of a payment that should confirm `within` this many blocks."""
+
+    within: Blocks
+    fee_sats: Sats
+    rate_kvb: Sats
+
+
+class FeeQuotes(Payload, frozen=True, tag="fee-quotes"):
+    """A quote for each target at which the payment could be drafted."""
+
+    quotes: Annotated[tuple[FeeQuote, ...], Meta(max_length=MAX_QUOTES)]
+
+
+class PriceQuote(Payload, frozen=True):
+    """The price of one bitcoin as a decimal number, and when the first device fetched it."""
+
+    currency: Annotated[str, Meta(pattern=r"^[A-Z]{3}\Z")]
+    per_btc: Annotated[str, Meta(pattern=r"^[0-9]{1,20}(\.[0-9]{1,40})?\Z")]
+    at_s: Seconds
+
+
+class PriceShown(Payload, frozen=True, tag="price"):
+    """The latest price, or None without a source or an answer from it. It is only displayed."""
+
+    price: PriceQuote | None
+
+
+class Accepted(Payload, frozen=True, tag="accepted"):
+    """The service has stored the instruction, and will complete it without the device."""
+
+    payment: PaymentShown
+    was_broadcast: bool = False
+
+
+class Token(Payload, frozen=True, tag="token"):
+    """A single-use token."""
+
+    token: Bytes16
+
+
+class AddressTaken(Payload, frozen=True, tag="address"):
+    """The index of a receive address that no other request gets. The device derives the address itself."""
+
+    index: Count
+    warning: ShortText = ""
+
+
+class LaneGiven(Payload, frozen=True, tag="lane"):
+    """The asking party's address indexes (see `Lane`), and where a scan of the wallet must begin and end."""
+
+    slot: Count
+    count: Count
+    start: Count
+    next_receive: Count
+    next_change: Count
+    made_ms: Instant
+
+
+class Failed(Payload, frozen=True, tag="failed"):
+    """An error of the wallet service: its class name, code and text, and the payment that it concerns, if any."""
+
+    kind: ShortText
+    code: Code
+    text: LongText
+    payment: PaymentShown | None = None
+
+
+class Standing(Payload, frozen=True, tag="standing"):
+    """How far an instruction has come. The fields after `unsent` describe its transaction as `assent pay` does.
+
+    `unsent` is the error that a command ends with if it stops waiting now, or None once the network has it.
+    """
+
+    payment: PaymentShown
+    unsent: Failed | None
+    state: Code
+    txid: HexText
+    sent_sats: Sats
+    fee_sats: Sats
+    verdicts: VerdictsShown

@@ -1,0 +1,1 @@
+"""Wallet definitions: charters, signature schemes, spend paths and backups."""

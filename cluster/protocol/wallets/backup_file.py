@@ -1,0 +1,170 @@
+"""Writes and reads a backup as a JSON file."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from datetime import UTC, datetime
+
+import msgspec
+from msgspec import Struct
+from msgspec.structs import fields as struct_fields
+from msgspec.structs import replace
+
+from cluster.protocol.messages.codec import decode, encode
+from cluster.protocol.messages.members import Link
+from cluster.protocol.wallets.backup_channels import channel_lines
+from cluster.protocol.wallets.backup_codes import BackupError, checksum
+from cluster.protocol.wallets.backup_contents import VERSION, Backup, Decoded, OtherWallet, Sharing
+from cluster.protocol.wallets.backup_swaps import swap_lines
+
+FORMAT = "assent-backup"
+"""The value of the file's `format` field."""
+
+LINKED_VERSION = 2
+"""The format version of a file with roster links."""
+
+RESHARED_VERSION = 3
+"""The format version of a file whose links include a change of nodes."""
+
+
+class _File(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
+    """A backup as a JSON file. The `wallet`, `network` and `descriptor` fields are there for human readers.
+
+    `made` is the wallet's creation date, before which no coins exist. Older releases reject a file that has
+    this field; delete the field to use the file with them. `epoch` and `links` are in versions 2 and 3, and
+    `shares` in version 3. Release 6 names the first unknown field before it looks at the version, hence `upgrade`.
+    """
+
+    format: str
+    version: int
+    wallet: str
+    network: str
+    descriptor: str
+    roster: str
+    charter: str
+    recovery_data: str
+    acks: tuple[str, ...]
+    others: tuple[tuple[str, str], ...]
+    checksum: str
+    made: str = ""
+    swaps: tuple[str, ...] = ()
+    channels: tuple[str, ...] = ()
+    upgrade: int = msgspec.field(default=0, name="upgrade Assent if it cannot read version")
+    epoch: int = 1
+    shares: Sharing | None = None
+    links: tuple[str, ...] = ()
+
+
+class _Version(Struct, frozen=True):
+    format: str
+    version: int
+
+
+def write_backup(
+    backup: Backup, made_ms: int = 0, swaps: Iterable[bytes] = (), channels: Iterable[bytes] = ()
+) -> bytes:
+    """Return a backup as a JSON file. It includes the creation time `made_ms`, `swaps` and `channels`, if given."""
+    wallet = backup.read_wallet()
+    file = _File(
+        format=FORMAT,
+        version=_file_version(backup),
+        wallet=wallet.charter.name,
+        network=wallet.charter.network,
+        descriptor=wallet.public.descriptor(),
+        roster=backup.roster.hex(),
+        charter=backup.charter.hex(),
+        recovery_data=backup.recovery_data.hex(),
+        acks=tuple(ack.hex() for ack in backup.acks),
+        others=tuple((other.charter.hex(), other.recovery_data.hex()) for other in backup.others),
+        checksum=checksum(_encoded(backup)),
+        made=datetime.fromtimestamp(made_ms / 1000, UTC).date().isoformat() if made_ms else "",
+        swaps=swap_lines(swaps),
+        channels=channel_lines(channels),
+        upgrade=RESHARED_VERSION if backup.sharing else 0,
+        epoch=backup.epoch,
+        shares=backup.sharing,
+        links=tuple(encode(link).hex() for link in backup.links),
+    )
+    return _json(file)
+
+
+def without_links(data: bytes) -> bytes:
+    """Return a backup file without its links, for a place that keeps them once for all wallets."""
+    file, backup = _file_of(data), from_file(data).backup.with_links(())
+    check = checksum(encode(backup))
+    return _json(replace(file, version=VERSION, checksum=check, upgrade=0, epoch=1, shares=None, links=()))
+
+
+def _json(file: _File) -> bytes:
+    return msgspec.json.format(msgspec.json.encode(file), indent=2) + b"\n"
+
+
+def _file_version(backup: Backup) -> int:
+    if backup.sharing:
+        return RESHARED_VERSION
+    return LINKED_VERSION if backup.links else backup.version
+
+
+def _encoded(backup: Backup) -> bytes:
+    return encode(backup.with_links(backup.links, backup.epoch, backup.sharing))
+
+
+def is_newer(file: bytes) -> bool:
+    """Return True if a backup file has a later version than this release knows, or all its fields and further ones."""
+    try:
+        fields = msgspec.json.decode(file, type=dict[str, object])
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+        return False
+    version, known = (
+        fields.get("version"),
+        {field.encode_name: field.required for field in struct_fields(_File)},
+    )
+    is_later = isinstance(version, int) and version > RESHARED_VERSION
+    is_whole = all(name in fields for name, is_required in known.items() if is_required)
+    return fields.get("format") == FORMAT and (is_later or (is_whole and bool(fields.keys() - known.keys())))
+
+
+def made_ms_in(data: bytes) -> int:
+    """Return the wallet's creation date from a backup file, in Unix ms, or 0 if absent (as in all QR codes)."""
+    try:
+        day = msgspec.json.decode(data, type=_File).made
+        return int(datetime.fromisoformat(f"{day}T00:00:00+00:00").timestamp()) * 1000 if day else 0
+    except (ValueError, UnicodeDecodeError, RecursionError, OverflowError):
+        return 0
+
+
+def _file_of(data: bytes) -> _File:
+    try:
+        said = msgspec.json.decode(data, type=_Version)
+        if said.format == FORMAT and VERSION <= said.version <= RESHARED_VERSION:
+            return msgspec.json.decode(data, type=_File)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise BackupError(f"this is not a backup ({error})") from None
+    raise BackupError(
+        f"unsupported backup format {said.format} {said.version}; this program reads {FORMAT} {VERSION} to "
+        f"{RESHARED_VERSION}; for a later version, upgrade Assent"
+    )
+
+
+def from_file(data: bytes) -> Decoded:
+    """Parse a JSON file. Raise BackupError if it is damaged."""
+    file = _file_of(data)
+    unhex = bytes.fromhex
+    try:
+        backup = Backup(
+            VERSION,
+            unhex(file.roster),
+            unhex(file.charter),
+            unhex(file.recovery_data),
+            tuple(map(unhex, file.acks)),
+            tuple(OtherWallet(unhex(charter), unhex(recovery)) for charter, recovery in file.others),
+        ).with_links(tuple(decode(unhex(link), Link) for link in file.links), file.epoch, file.shares)
+        encoded = encode(backup)
+        decode(encoded, type(backup))
+    except (ValueError, OverflowError) as error:
+        raise BackupError(f"this backup is damaged ({error}); use another copy") from None
+    if file.version != _file_version(backup) or file.shares != backup.sharing:
+        raise BackupError("this backup is damaged (its version does not fit its links); use another copy")
+    if checksum(encoded) != file.checksum:
+        raise BackupError("this backup is damaged (checksum mismatch); use another copy")
+    return Decoded(backup, (file.wallet, file.network, file.descriptor))

@@ -1,0 +1,45 @@
+"""Tracks whose requests and approvals count at a node: members of the wallet that its owner has not suspended."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from cluster.protocol.records.log import NO_WALLET, Body
+from cluster.protocol.records.members import Resumed, Suspended
+from cluster.protocol.roster.roster import Roster
+
+SUSPENDED = "request-suspended"
+"""The refusal code for a request whose sender is suspended at this node."""
+
+NOT_A_MEMBER = "request-not-member"
+"""The refusal code for a request whose sender has left the roster, or does not yet count in the wallet."""
+
+VOID_REQUESTS = {
+    SUSPENDED: "is suspended at this node; `assent member resume` ends that",
+    NOT_A_MEMBER: "has left the roster, or too few of this wallet's nodes have approved it; see `assent member list`",
+}
+
+
+class Suspensions:
+    """The parties that one node's owner has suspended, by identity key."""
+
+    def __init__(self, roster: Roster) -> None:
+        self._roster = roster
+        self.keys: set[bytes] = set()
+
+    def apply(self, entry: Body) -> None:
+        """Update the suspensions from a new or replayed record."""
+        if isinstance(entry, Suspended):
+            self.keys.add(entry.member)
+        elif isinstance(entry, Resumed):
+            self.keys.discard(entry.member)
+
+    def fault(self, identity: bytes, wallet_id: bytes = NO_WALLET) -> str:
+        """Return the code for why a party's word is void in a wallet, or "". `NO_WALLET` stands for all wallets."""
+        if not self._roster.counts_in(identity, wallet_id):
+            return NOT_A_MEMBER
+        return SUSPENDED if identity in self.keys else ""
+
+    def counted(self, identities: Iterable[bytes], wallet_id: bytes = NO_WALLET) -> frozenset[bytes]:
+        """Return those of the parties whose approvals count in a wallet."""
+        return frozenset(identity for identity in identities if not self.fault(identity, wallet_id))

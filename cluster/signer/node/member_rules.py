@@ -1,0 +1,105 @@
+"""How long a node waits before it signs a change of the roster, by its own policies.
+
+No party can veto a change. A rejection, a missing approval or a missing receipt only lengthens the delay.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from dataclasses import dataclass, replace
+from functools import reduce
+
+from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.statements import Answer, Edits, Member, NodeEdits
+from cluster.protocol.requests.policy_changes import missing_consents, rule_of
+from policy.profile.profile import ChangeRule, Profile
+
+
+@dataclass(frozen=True, slots=True)
+class Delay:
+    """A node's delay for one proposal: `short_ms` if no `reasons` remain, or else `long_ms`."""
+
+    short_ms: int = 0
+    long_ms: int = 0
+    reasons: tuple[str, ...] = ()
+
+    @property
+    def ms(self) -> int:
+        """The delay that applies now."""
+        return self.long_ms if self.reasons else self.short_ms
+
+
+@dataclass(frozen=True, slots=True)
+class Trust:
+    """Whom a node believes: the parties whose approvals count, and the nodes that it knows to be no spares."""
+
+    counted: Collection[bytes]
+    online: Collection[bytes]
+
+
+def strictest_rule(profiles: Collection[Profile]) -> ChangeRule:
+    """Return the rule for changes that demands all that these profiles demand."""
+    rules = [rule_of(profile) for profile in profiles]
+    return reduce(ChangeRule.over, rules) if rules else ChangeRule()
+
+
+def delay_of(change: Change, board: Board, profiles: Collection[Profile], trust: Trust, age_ms: int) -> Delay:
+    """Return the delay for a proposal that this node has known for `age_ms`, given the votes on the board."""
+    if is_minor(change.body.edits, board, profiles):
+        return Delay()
+    rule = strictest_rule(profiles)
+    if isinstance(change.body.edits, NodeEdits):  # whoever gets the shares can spend everything
+        waits = (delay_ms for profile in profiles for delay_ms in _waits_ms(profile))
+        rule = replace(rule, cooldown_ms=max((rule.cooldown_ms, *waits)))
+    reasons = (*_objections(change, board, rule, trust), *_silences(change, board, rule, trust, age_ms))
+    return Delay(rule.cooldown_ms, rule.contested_delay_ms, reasons)
+
+
+def _waits_ms(profile: Profile) -> Iterator[int]:
+    yield from (tier.then.wait.delay_ms for tier in profile.tiers if tier.then.wait)
+    yield from () if profile.base is None else _waits_ms(profile.base)
+
+
+def is_minor(edits: Edits, board: Board, profiles: Collection[Profile]) -> bool:
+    """Return True if a change concerns only viewers, coordinators and clients that no policy tells apart."""
+    if isinstance(edits, NodeEdits):
+        return False
+    current = board.history.current
+    known = {**current.former, **current.members}
+    parties = (*edits.added, *(known[key] for key in edits.removed))
+    return not edits.resumed and not any(_is_named(party, edits, profiles) for party in parties)
+
+
+def _is_named(party: Member, edits: Edits, profiles: Collection[Profile]) -> bool:
+    if party.kind != "client":
+        return party.kind == "person"
+    has_new_name = party in edits.added and party.replaces is None
+    return bool(party.person) or any(
+        party.name in profile.client_names or (has_new_name and profile.has_client_budgets)
+        for profile in profiles
+    )
+
+
+def _objections(change: Change, board: Board, rule: ChangeRule, trust: Trust) -> Iterator[str]:
+    roster, votes = board.roster, board.votes(change.id)
+    for author, vote in votes.items():
+        if vote.body.answer is Answer.NO and author != board.me and board.may_vote(author):
+            yield f"{roster.name_of(author)} refused it"
+    agreed = {author for author, vote in votes.items() if vote.body.answer is Answer.YES} | {board.me}
+    leaving = set(change.body.edits.removed)
+    for missing in missing_consents(rule, roster, agreed.intersection(trust.counted) - leaving):
+        yield f"an approval is missing ({missing})"
+
+
+def _silences(change: Change, board: Board, rule: ChangeRule, trust: Trust, age_ms: int) -> Iterator[str]:
+    """Name each staying node whose owner may have had no time to refuse, because a coordinator hid the proposal."""
+    votes, edits = board.votes(change.id), change.body.edits
+    for node in board.roster.nodes:
+        is_spare = node.identity in edits.spares and node.identity not in trust.online
+        if node.identity == board.me or is_spare or node.identity in edits.removed:
+            continue
+        vote = votes.get(node.identity)
+        if vote is None:
+            yield f"{node.name} has sent no receipt"
+        elif vote.body.answer is Answer.NONE and vote.body.age_ms < rule.cooldown_ms <= age_ms:
+            yield f"{node.name} has not reported that its owner had time to refuse (switch it on, or approve there)"

@@ -1,0 +1,398 @@
+"""A node's part in changing the roster: it counts the delay, signs for its owner, and acknowledges new epochs.
+
+A phone or an air-gapped signer cannot count a delay safely. It takes the age from its peers or its own clock, and
+signs only if its owner approves after the delay has passed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from dataclasses import dataclass
+
+from msgspec.structs import replace
+
+from cluster.protocol.machine.member_sync import MemberSync
+from cluster.protocol.machine.step import Notice, Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.exchange import next_serial, publish
+from cluster.protocol.members.inherited import inherited_changes, links_to_sign
+from cluster.protocol.members.proposing import propose, withdraw
+from cluster.protocol.members.statements import (
+    ACKNOWLEDGEMENT,
+    LINK,
+    Answer,
+    Edits,
+    Endorsement,
+    Vote,
+    link_id,
+)
+from cluster.protocol.messages.codec import Identity
+from cluster.protocol.messages.members import WalletProof
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.members import (
+    HoldersApproved,
+    LinkRecord,
+    LinkSigned,
+    NodeJoined,
+    ProposalAnswered,
+    ProposalSeen,
+    Resumed,
+    Suspended,
+)
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.member_rules import Delay, Trust, delay_of, strictest_rule
+from cluster.signer.node.owner_commands import MemberCommand, MembersAnswered, MembersProposed
+from cluster.signer.peers.ages import witnessed_age
+from cluster.signer.peers.heartbeats import BeatHandler
+from policy.budget.elapsed import Moment
+from policy.profile.profile import Profile
+
+MEMBER_CHANGE = "member-change"
+"""The alarm code for a proposal to change the roster, and for a refusal of one."""
+
+REPORT_EVERY_MS = 3_600_000
+REPORT_FOR_MS = 60 * 86_400_000
+"""A node reports a proposal's age every hour for 60 days, and whenever one of its own delays ends."""
+
+
+@dataclass(frozen=True, slots=True)
+class Standing:
+    """How far a proposal has got at one node. `void` says why the node will not sign it at all, or is ""."""
+
+    age_ms: int
+    delay: Delay
+    answer: Answer
+    is_signed: bool
+    void: str
+
+    @property
+    def wait_ms(self) -> int:
+        """The time until the delay has passed, if no vote changes."""
+        return max(0, self.delay.ms - self.age_ms)
+
+
+class MemberHandler:
+    """Handles proposals to change the roster, the owner's answers to them, and suspensions."""
+
+    def __init__(
+        self,
+        roster: Roster,
+        identity: Identity,
+        judge: Judge,
+        beats: BeatHandler,
+        wallets: Mapping[bytes, Wallet],
+        proofs: Callable[[], Iterable[WalletProof]],
+    ) -> None:
+        self.board = Board(roster.first, identity.public)
+        self.sync = MemberSync(self.board, with_statements=lambda coordinator: True)
+        self.counts_delays = True
+        """False on a phone or an air-gapped signer."""
+        self.is_offline = False
+        """True on an air-gapped signer, whose votes leave in a file."""
+        self.check: Callable[[Edits], None] = lambda edits: None
+        """Raises ValueError for edits that this node's owner must not approve."""
+        self._identity = identity
+        self._judge = judge
+        self._beats = beats
+        self._wallets = wallets
+        self._proofs = proofs
+        self._seen: dict[bytes, ProposalSeen] = {}
+        self._answers: dict[bytes, ProposalAnswered] = {}
+        self._signed: set[LinkSigned] = set()
+        self._signed_ids: set[bytes] = set()
+        self._inherited: frozenset[bytes] = frozenset()
+        self._refusals_shown: set[tuple[bytes, bytes]] = set()
+
+    def apply(self, entry: Body) -> None:
+        """Update the board and this node's own part from a new or replayed record."""
+        self.board.apply(entry)
+        match entry:
+            case ProposalSeen():
+                self._seen[entry.proposal_id] = entry
+                self._answers.pop(entry.proposal_id, None)
+            case ProposalAnswered():
+                self._answers[entry.proposal_id] = entry
+            case LinkSigned():
+                self._signed.add(replace(entry, at_ms=0))
+                self._signed_ids.add(entry.proposal_id)
+            case NodeJoined():
+                self._inherited = inherited_changes(self.board.history, self.board.me, self._answers)
+            case Suspended():
+                self._drop_approvals(entry.member)
+            case _:
+                pass
+
+    def _drop_approvals(self, proposer: bytes) -> None:
+        """Forget the owner's approvals of a suspended party's proposals, unless they are signed or remove it."""
+        for change in (*self.board.proposals.values(), *self.board.open.values()):
+            if change.author == proposer and proposer not in change.body.edits.removed:
+                answered = self._answers.get(change.id)
+                if answered is not None and answered.yes and change.id not in self._signed_ids:
+                    del self._answers[change.id]
+
+    def needs(self, entry: Body) -> bool:
+        """Return False for a record about a proposal that has been replaced, and True for any other."""
+        if isinstance(entry, ProposalSeen | ProposalAnswered):
+            is_newest = any(change.id == entry.proposal_id for change in self.board.proposals.values())
+            return is_newest or bool(self.board.history.signers(entry.proposal_id))
+        return self.board.needs(entry)
+
+    # Queries.
+
+    def waiting(self) -> tuple[Change, ...]:
+        """Return the open proposals, except those to resume parties that are not suspended here."""
+        suspended = self._judge.suspensions.keys
+        changes = self.board.open.values()
+        return tuple(c for c in changes if not c.body.edits.resumed or suspended & set(c.body.edits.resumed))
+
+    def has_seen(self, proposal_id: bytes) -> bool:
+        """Return True if this node has begun to count a proposal's delay."""
+        return proposal_id in self._seen
+
+    def has_signed(self, proposal_id: bytes) -> bool:
+        """Return True if this node has signed a proposal, after its owner's approval and its own delay."""
+        return proposal_id in self._signed_ids
+
+    def standing(self, change: Change, now: Now) -> Standing:
+        """Return a proposal's age, delay and answer at this node."""
+        age_ms = self._own_age_ms(change, now)
+        if not self.counts_delays and (
+            age := witnessed_age(self.reported_ages_ms(change), self._wallets.values())
+        ):
+            age_ms = max(age_ms, age.ms)
+        answered = self._answers.get(change.id)
+        answer = Answer.NONE if answered is None else Answer.YES if answered.yes else Answer.NO
+        delay = delay_of(change, self.board, self._profiles(), self._trust(change, now), age_ms)
+        return Standing(age_ms, delay, answer, change.id in self._signed_ids, self._void(change))
+
+    def reported_ages_ms(self, change: Change) -> dict[bytes, int]:
+        """Return how long each other node that is not suspended says that it has known a proposal."""
+        votes, roster = self.board.votes(change.id), self.board.roster
+        believed = self._judge.suspensions.counted(votes) - {self.board.me}
+        return {author: votes[author].body.age_ms for author in believed if roster.node(author)}
+
+    def _own_age_ms(self, change: Change, now: Now) -> int:
+        seen = self._seen.get(change.id)
+        if seen is None:
+            return 0
+        if not self.counts_delays:
+            return max(0, now.wall_ms - seen.at_ms)
+        return self._judge.corrections.elapsed_ms(
+            Moment(seen.policy_ms, seen.sure), self._judge.budget_time(now)
+        )
+
+    def _profiles(self) -> list[Profile]:
+        profiles = self._judge.profiles
+        return [profile for wallet_id in profiles.kept if (profile := profiles.profile_for(wallet_id))]
+
+    def _trust(self, change: Change, now: Now) -> Trust:
+        # Hiding a node for the whole long delay, to pass it off as a spare, would gain a coordinator no time.
+        since_ms = now.monotonic_ms - strictest_rule(self._profiles()).contested_delay_ms
+        peers = self._beats.peers.items()
+        online = {key for key, peer in peers if peer.fresh_ms is not None and peer.fresh_ms > since_ms}
+        return Trust(self._judge.suspensions.counted((*self.board.votes(change.id), self.board.me)), online)
+
+    def _void(self, change: Change) -> str:
+        if self.board.linked(change.id):
+            return ""  # nobody can propose it again, and a wallet may still need signatures
+        answered = self._answers.get(change.id)
+        is_own_exit = change.author in change.body.edits.removed and answered is not None and answered.yes
+        if change.author in self._judge.suspensions.keys and not is_own_exit:
+            return f"its proposer {self.board.roster.name_of(change.author)} is suspended at this node"
+        return ""
+
+    # The owner's commands. Each raises ValueError, with the state unchanged, if it cannot be carried out.
+
+    def obey(self, command: MemberCommand, turn: Turn) -> None:
+        """Carry out one of the commands below."""
+        if isinstance(command, MembersProposed):
+            self.propose(command.edits, turn)
+        elif isinstance(command, MembersAnswered):
+            self.answer(command.proposal_id, command.yes, turn)
+        else:
+            self.suspend(command.member, turn)
+
+    def propose(self, edits: Edits, turn: Turn) -> None:
+        """Propose a change, which also approves it."""
+        self.check(edits)
+        proposal_id = propose(self.board, edits, self.waiting(), self._identity, turn.now.wall_ms, turn.store)
+        self.answer(proposal_id, True, turn)
+
+    def answer(self, proposal_id: bytes, yes: bool, turn: Turn) -> None:
+        """Approve or refuse a proposal. Approval suspends whom it removes, and refusing one's own withdraws it."""
+        change = self.board.open.get(proposal_id)
+        if change is None:
+            raise ValueError("this node has no open change of members with that id")
+        if not yes and change.author == self.board.me and not self.board.linked(change.id):
+            withdraw(self.board, self._identity, turn.now.wall_ms, turn.store)
+            return
+        if yes and (void := self._void(change)):
+            raise ValueError(f"the change cannot be approved, because {void}")
+        if yes:
+            self.check(change.body.edits)
+        if not yes and change.id in self._signed_ids:
+            raise ValueError("this node has signed the change, and a signature cannot be taken back")
+        if change.id not in self._seen:
+            self._begin(change, turn)
+        turn.store(ProposalAnswered(turn.now.wall_ms, change.id, yes, False))
+        if yes:
+            self._note_holders(change, turn)
+        for key in change.body.edits.removed if yes else ():
+            works = self.board.history.current.still_works(key, change.body.edits)
+            if self.board.roster.role_of(key) and key != self.board.me and not works:
+                self.suspend(key, turn)
+        if yes and not self.standing(change, turn.now).wait_ms:
+            turn.store(ProposalAnswered(turn.now.wall_ms, change.id, yes, True))
+
+    def _note_holders(self, change: Change, turn: Turn) -> None:
+        """Store the holders that an approval showed. Other changes may alter them before this node deals."""
+        current, edits = self.board.history.current, change.body.edits
+        is_shown_as_made = self.board.linked(change.id) or not edits.wallets
+        for target in (current if is_shown_as_made else current.after(change.id, edits)).targets.values():
+            if change.id in target.changes:
+                turn.store(
+                    HoldersApproved(turn.now.wall_ms, change.id, target.key_id, target.t, target.holders)
+                )
+
+    def suspend(self, key: bytes, turn: Turn) -> None:
+        """Void a member's requests and approvals at this node, at once. A repeat changes nothing."""
+        if key == self.board.me:
+            raise ValueError("a node cannot suspend itself; run `assent freeze` to stop it from signing")
+        if not self.board.roster.role_of(key):
+            raise ValueError("that party is not in the roster")
+        if key in self._judge.suspensions.keys:
+            return
+        turn.store(Suspended(turn.now.wall_ms, key))
+        for change in self.board.open.values():
+            if (
+                key in change.body.edits.resumed
+            ):  # an earlier delay and approval were about another suspension
+                self._begin(change, turn)
+
+    # Timers.
+
+    def tick(self, turn: Turn) -> int | None:
+        """Vote, sign and acknowledge where that is due, and return the next deadline on the monotonic clock."""
+        if self.board.is_empty:
+            return None
+        self._sign_inherited(turn)
+        waits_ms = [self._advance(change, turn) for change in list(self.board.open.values())]
+        self.assemble(turn)
+        self._acknowledge(turn)
+        return turn.now.monotonic_ms + min(waits_ms) if waits_ms else None
+
+    def assemble(self, turn: Turn) -> None:
+        """Store the links that the statements on the board complete."""
+        # A link may drop the only coordinator, which must first get the signature for the other nodes.
+        if self.is_offline or all(map(self.sync.has_left, self._signed_ids & self.board.open.keys())):
+            self.sync.assemble(self._proofs, turn)
+
+    def _sign_inherited(self, turn: Turn) -> None:
+        """Sign inherited links. No `LinkSigned` is stored, because that would also let this node deal for them."""
+        history = self.board.history
+        for key in list(links_to_sign(self.board, self._inherited)):
+            link, own = history.links[key], history.signatures.sign(LINK, key, self._identity)
+            turn.store(LinkRecord(turn.now.wall_ms, replace(link, signatures=(*link.signatures, own))))
+
+    def _begin(self, change: Change, turn: Turn) -> None:
+        moment = self._judge.moment(turn.now)
+        turn.store(ProposalSeen(turn.now.wall_ms, change.id, moment.policy_ms, moment.sure))
+
+    def _advance(self, change: Change, turn: Turn) -> int:
+        """Do what is due for one proposal, and return the time until its age must be reported again."""
+        if change.id not in self._seen:
+            self._begin(change, turn)
+            self._notify(change, change.author, "proposes", turn)
+        self._show_refusals(change, turn)
+        standing, answered = self.standing(change, turn.now), self._answers.get(change.id)
+        endorsement = None
+        if answered is not None and answered.yes and not standing.void:
+            is_due = not standing.wait_ms and (self.counts_delays or answered.is_after_delay)
+            if is_due or standing.is_signed:
+                endorsement = self._carry_out(change, turn)
+        age_ms = self._own_age_ms(change, turn.now)
+        self._vote(Vote(0, change.id, standing.answer, age_ms, endorsement), standing.delay, turn)
+        return _next_report_ms(age_ms, standing.delay) - age_ms
+
+    def _carry_out(self, change: Change, turn: Turn) -> Endorsement | None:
+        """End the suspensions that a proposal names, or sign its link behind the newest epoch."""
+        if change.body.edits.resumed:
+            for key in sorted(self._judge.suspensions.keys.intersection(change.body.edits.resumed)):
+                turn.store(Resumed(turn.now.wall_ms, key))
+            return None
+        history = self.board.history
+        linked = self.board.linked(change.id)
+        parent = history.epochs[history.links[linked].parent] if linked else history.current
+        signed = LinkSigned(0, change.id, parent.id, parent.number + 1)
+        if signed not in self._signed:
+            turn.store(replace(signed, at_ms=turn.now.wall_ms))
+        vote = self.board.votes(change.id).get(self.board.me)
+        if (
+            vote is not None
+            and vote.body.endorsement is not None
+            and vote.body.endorsement.parent == parent.id
+        ):
+            return vote.body.endorsement
+        signature = history.signatures.sign(
+            LINK, link_id(parent.id, signed.number, change.id), self._identity
+        )
+        return Endorsement(parent.id, signature.signature)
+
+    def _vote(self, vote: Vote, delay: Delay, turn: Turn) -> None:
+        old = self.board.votes(vote.proposal_id).get(self.board.me)
+        if old is not None:
+            is_same = (old.body.answer, old.body.endorsement) == (vote.answer, vote.endorsement)
+            if is_same and (
+                vote.age_ms < _next_report_ms(old.body.age_ms, delay) or _is_stale(old.body, delay)
+            ):
+                return
+        try:
+            serial = next_serial(old, turn.now.wall_ms)
+        except ValueError:
+            return  # peers would not store it now
+        publish(self.board, replace(vote, serial=serial), self._identity, turn.now.wall_ms, turn.store)
+
+    def _acknowledge(self, turn: Turn) -> None:
+        """Acknowledge the current epoch, unless this node has signed a rival that could still displace it."""
+        history = self.board.history
+        if self.board.me not in history.unacknowledged():
+            return
+        current = history.current
+        for signed in self._signed:
+            if (signed.number, link_id(signed.parent, signed.number, signed.proposal_id)) > current.rank:
+                parent = history.epochs.get(signed.parent)
+                if parent is None or not parent.follows(current):
+                    return
+        link = history.links[current.id]
+        own = history.signatures.sign(ACKNOWLEDGEMENT, current.id, self._identity)
+        turn.store(
+            LinkRecord(turn.now.wall_ms, replace(link, acknowledgements=(*link.acknowledgements, own)))
+        )
+
+    def _show_refusals(self, change: Change, turn: Turn) -> None:
+        for author, vote in self.board.votes(change.id).items():
+            if vote.body.answer is Answer.NO and (change.id, author) not in self._refusals_shown:
+                self._refusals_shown.add((change.id, author))
+                self._notify(change, author, "refuses", turn)
+
+    def _notify(self, change: Change, who: bytes, verb: str, turn: Turn) -> None:
+        from cluster.protocol.members.describing import summary
+
+        if who != self.board.me:
+            text = (
+                f"{self.board.roster.name_of(who)} {verb} a change of members: {summary(change, self.board)}"
+            )
+            turn.notify(Notice(change.id, "", f"{text}; see `assent member list`", MEMBER_CHANGE))
+
+
+def _next_report_ms(age_ms: int, delay: Delay) -> int:
+    """Return the next age after `age_ms` at which a node reports it."""
+    hour_ms = (age_ms // REPORT_EVERY_MS + 1) * REPORT_EVERY_MS
+    return min(ms for ms in (hour_ms, delay.short_ms, delay.long_ms) if ms > age_ms)
+
+
+def _is_stale(vote: Vote, delay: Delay) -> bool:
+    return vote.age_ms >= max(REPORT_FOR_MS, delay.long_ms)

@@ -1,0 +1,420 @@
+"""Changes to a node's own policy. A stricter profile applies at once, and one that loosens anything must wait.
+
+A looser profile is stored as a pending change and announced to every node. It becomes active only when the
+consents that the current profile requires have arrived, the waiting period (cooldown) has passed, and the
+current profile has not changed meanwhile. The coordinator can relay or suppress a change, but cannot forge one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, field
+from functools import partial
+
+from cluster.protocol.machine.step import ApprovalPrompt, Now
+from cluster.protocol.machine.turn import Turn
+from cluster.protocol.messages.codec import BadMessage, Message
+from cluster.protocol.messages.kinds import NO_ID, Kind, PolicyChange, PolicyEnded, PolicyReceipt
+from cluster.protocol.messages.offline import ROUND_TRIP_MS
+from cluster.protocol.messages.policies import MAX_CHANGE_BYTES, MAX_TEXT_BYTES
+from cluster.protocol.messages.states import ChangeState
+from cluster.protocol.records.changes import (
+    ChangeDelayed,
+    ChangeEnded,
+    ChangeListsProposed,
+    ChangeProposed,
+    ConsentRecord,
+)
+from cluster.protocol.records.log import Body
+from cluster.protocol.requests.policy_changes import (
+    Consent,
+    Terms,
+    consent_in,
+    may_send,
+    missing_consents,
+    rule_of,
+)
+from cluster.protocol.roster.roster import Roster
+from cluster.signer.judge.judgement import Judge
+from cluster.signer.judge.profiles import Texts, texts_of
+from cluster.signer.peers.ages import Age
+from policy.budget.elapsed import Moment
+from policy.comparing.diff import Diff
+from policy.profile.payee_lists import NO_PAYEES
+from policy.profile.profile import ChangeRule
+
+ANNOUNCE_EVERY_MS = 5 * 60_000
+"""How often a pending change is announced again, for parties that were unreachable."""
+
+GREET_EVERY_MS = 30_000
+"""The shortest interval between re-announcements to a coordinator that claims to have restarted."""
+
+ANNOUNCED_MS = 15 * 60_000
+"""How long the announcement of a policy change stays valid."""
+
+MAX_A_DAY = 8
+"""The most changes that a node may propose in 24 hours, since its peers store each of them."""
+
+MAX_ENDED = 64
+"""The number of ended changes whose outcome is kept."""
+
+DAY_MS = 24 * 3_600_000
+
+
+@dataclass(slots=True)
+class Pending:
+    """A looser policy that waits for consents and a cooldown before it becomes active.
+
+    The cooldown began at `since`, when the wall clock showed `at_ms`. `agreed` has the keys of those who consented.
+    """
+
+    terms: Terms
+    texts: Texts
+    since: Moment
+    at_ms: int
+    agreed: set[bytes] = field(default_factory=set)
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeProgress:
+    """The remaining conditions for activating a looser policy: missing consents and waiting time."""
+
+    rule: ChangeRule
+    missing: tuple[str, ...]
+    wait_ms: int
+
+    @property
+    def ripe(self) -> bool:
+        """True if the change may be activated now."""
+        return not self.missing and self.wait_ms == 0
+
+
+class Changes:
+    """Manages the pending changes to this node's own policy, at most one for each wallet id."""
+
+    def __init__(self, roster: Roster, me: bytes, judge: Judge) -> None:
+        self._roster = roster
+        self._coordinators = tuple(entry.identity for entry in roster.coordinators)
+        self._me = me
+        self._judge = judge
+        self.pending: dict[bytes, Pending] = {}
+        self.ended: dict[bytes, PolicyEnded] = {}
+        self.is_offline = False
+        self.is_phone = False
+        self.ages: dict[bytes, Age] = {}
+        """On a phone or an air-gapped signer, the age of each pending change as its peers report it."""
+        self._proposed_ms: list[int] = []
+        self._announced_at_ms: int | None = None
+        self._boots: dict[bytes, tuple[bytes, int | None]] = {}
+
+    # Records.
+
+    def apply(self, entry: Body, wallet_id: bytes) -> None:
+        """Update this node's pending policy changes and their consents from a new or replayed log record."""
+        match entry:
+            case ChangeProposed():
+                self._add_pending(entry, wallet_id)
+            case ChangeDelayed(change_id=change_id, since_ms=since_ms, sure=sure):
+                pending = self.find(change_id)
+                if pending is not None:
+                    pending.since = Moment(since_ms, sure)
+            case ConsentRecord(change_id=change_id, yes=True):
+                pending = self.find(change_id)
+                if pending is not None:
+                    pending.agreed.add(entry.who)
+            case ChangeEnded(change_id=change_id):
+                self._forget(change_id, PolicyEnded(change_id, entry.code, entry.by))
+            case _:
+                pass
+
+    def _add_pending(self, entry: ChangeProposed, wallet_id: bytes) -> None:
+        terms = Terms(
+            wallet_id, self._me, entry.base_digest, entry.digest, entry.version, entry.since_ms, entry.nonce
+        )
+        self._proposed_ms = [*self._proposed_ms[1 - MAX_A_DAY :], entry.since_ms]
+        payees = entry.payees if isinstance(entry, ChangeListsProposed) else NO_PAYEES
+        texts = Texts(entry.text, entry.base, payees)
+        pending = Pending(terms, texts, Moment(entry.since_ms, entry.sure), entry.at_ms, {self._me})
+        self.pending[wallet_id] = pending
+
+    def _forget(self, change_id: bytes, outcome: PolicyEnded) -> None:
+        pending = self.find(change_id)
+        if pending is None:
+            return
+        del self.pending[pending.terms.wallet_id]
+        self.ended[change_id] = outcome
+        while len(self.ended) > MAX_ENDED:
+            self.ended.pop(next(iter(self.ended)))
+
+    def needs(self, entry: ChangeListsProposed) -> bool:
+        """Return True if this policy change's record must not be archived: it is pending or among the last few.
+
+        The last few are needed to enforce the daily limit on changes.
+        """
+        is_pending = any(pending.terms.nonce == entry.nonce for pending in self.pending.values())
+        return is_pending or entry.since_ms in self._proposed_ms
+
+    # Queries.
+
+    @property
+    def asks_again(self) -> bool:
+        """True if this device cannot time a cooldown itself, so its owner must approve a change again at the end."""
+        return self.is_offline or self.is_phone
+
+    def find(self, change_id: bytes) -> Pending | None:
+        """Return the pending change with this id, or None."""
+        return next((pending for pending in self.pending.values() if pending.terms.id == change_id), None)
+
+    def standing(self, pending: Pending, now_ms: int) -> ChangeProgress:
+        """Return the consents and waiting time that a policy change still needs at `now_ms` (policy clock)."""
+        old = self._judge.profiles.profile_for(pending.terms.wallet_id)
+        assert old is not None  # a change always loosens an active profile
+        rule = rule_of(old)
+        agreed = self._judge.suspensions.counted(pending.agreed, pending.terms.wallet_id)
+        own_ms = self._judge.corrections.elapsed_ms(pending.since, now_ms)
+        age_ms = max(own_ms, self.ages.get(pending.terms.id, Age(0)).ms)
+        return ChangeProgress(
+            rule,
+            tuple(missing_consents(rule, self._roster, agreed)),
+            max(0, rule.cooldown_ms - age_ms),
+        )
+
+    def age_source(self, pending: Pending) -> str:
+        """Say whose clock has timed a change, on a phone or an air-gapped signer."""
+        witnesses = self.ages.get(pending.terms.id, Age(0)).witnesses
+        return " and ".join(sorted(map(self._roster.name_of, witnesses))) or "this device's own clock"
+
+    def questions(self, now: Now) -> tuple[ApprovalPrompt, ...]:
+        """Return a prompt for each change that lacks only its owner's second approval."""
+        pending = self.pending.values() if self.asks_again else ()
+        ripe = (change for change in pending if self.standing(change, self._judge.budget_time(now)).ripe)
+        return tuple(self._question(change, now) for change in ripe)
+
+    def _question(self, pending: Pending, now: Now) -> ApprovalPrompt:
+        headline = (
+            f"the cooldown of your looser policy is over, according to {self.age_source(pending)}; "
+            "approve it only if you proposed it that long ago"
+        )
+        return ApprovalPrompt(pending.terms.id, "", (headline, *self.lines(pending)), now.wall_ms + DAY_MS)
+
+    def lines(self, pending: Pending) -> list[str]:
+        """Describe how a change differs from the active profile."""
+        try:
+            return [f"{change.direction.value}: {change.text}" for change in self.diff(pending).changes]
+        except ValueError as error:  # the profile was written for another release
+            return [f"its text no longer loads here: {error}"]
+
+    def diff(self, pending: Pending) -> Diff:
+        """Return the difference from the active profile. Raises ValueError if the new text no longer loads."""
+        return self._judge.profiles.weigh(pending.texts, pending.terms.wallet_id).diff
+
+    # Owner commands.
+
+    def propose(self, texts: Texts, wallet_id: bytes, turn: Turn) -> bool:
+        """Activate a profile and return True. If it loosens the policy, store it as pending and return False.
+
+        Raises ValueError, with the state unchanged, if the profile is not accepted.
+        """
+        if len(texts.text.encode()) > MAX_TEXT_BYTES or len(texts.base.encode()) > MAX_TEXT_BYTES:
+            raise ValueError(f"the profile is larger than {MAX_TEXT_BYTES // 1024} KiB")
+        profiles = self._judge.profiles
+        weighing = profiles.weigh(texts, wallet_id)
+        if not weighing.loosens:
+            own = profiles.kept.get(wallet_id)
+            if own is None or texts_of(own) != texts:
+                self._adopt(texts, wallet_id, turn)
+                self._end_overtaken(turn)
+            return True
+        now_ms = self._judge.budget_time(turn.now)
+        self._check_proposal(texts, wallet_id, now_ms)
+        if wallet_id in self.pending:
+            self._end(self.pending[wallet_id], ChangeState.REPLACED, self._me, turn)
+        lists = profiles.lists_of(texts)
+        make: Callable[..., ChangeProposed] = ChangeProposed
+        if lists:
+            make = partial(ChangeListsProposed, payees=lists)
+        entry = make(
+            at_ms=turn.now.wall_ms,
+            version=profiles.next_version(wallet_id),
+            base_digest=weighing.base_digest,
+            digest=weighing.digest,
+            since_ms=now_ms,
+            nonce=turn.random(),
+            text=texts.text,
+            base=texts.base,
+            sure=self._judge.clock_vouched,
+        )
+        turn.store(entry, wallet_id)
+        self._announce(self.pending[wallet_id], turn)
+        if self._announced_at_ms is None:
+            self._announced_at_ms = turn.now.monotonic_ms
+        return False
+
+    def _check_proposal(self, texts: Texts, wallet_id: bytes, now_ms: int) -> None:
+        old = self._judge.profiles.in_force(wallet_id)
+        if old is not None and len(texts) + len(texts_of(old)) > MAX_CHANGE_BYTES:
+            raise ValueError(
+                f"this looser profile and the active one together exceed {MAX_CHANGE_BYTES // 1024} KiB, "
+                "the most that can be announced to the other nodes; shorten it"
+            )
+        is_crowded = len(self._proposed_ms) >= MAX_A_DAY and self._proposed_ms[0] > now_ms - DAY_MS
+        if is_crowded and not self.is_offline:
+            raise ValueError(
+                f"this node has reached its limit of {MAX_A_DAY} policy changes within a day; try again later"
+            )
+
+    def approve(self, change_id: bytes, turn: Turn) -> None:
+        """Activate a change that its owner has approved again. Raises ValueError unless it waits for just that."""
+        pending = self.find(change_id)
+        if pending is None or not self.asks_again:
+            raise ValueError(
+                "this is the node's own change, and proposing it already counts as the owner's consent"
+            )
+        if not self.standing(pending, self._judge.budget_time(turn.now)).ripe:
+            raise ValueError("the change still waits for a consent or its cooldown; approve it after that")
+        self._activate(pending, turn)
+
+    def cancel(self, change_id: bytes, turn: Turn) -> None:
+        """Cancel a pending change for the owner. Raises ValueError if there is none with this id."""
+        pending = self.find(change_id)
+        if pending is None:
+            raise ValueError("this node has no pending change with that id")
+        self._end(pending, ChangeState.CANCELLED, self._me, turn)
+
+    # Messages from others.
+
+    def receive(self, message: Message, turn: Turn) -> None:
+        """Handle another node's or an approver's reply (consent or cancel) to a change of this node's policy."""
+        sender, wallet_id = message.header.sender, message.header.wallet_id
+        if self._roster.has_left(sender):
+            return  # the coordinator may not know that yet
+        consent = consent_in(message, self._roster, self._me)
+        pending = self.find(consent.change_id)
+        if pending is None:
+            ended = self.ended.get(consent.change_id)
+            if ended is None:
+                raise BadMessage("change-unknown", "unknown policy change")
+            for coordinator in self._coordinators:
+                turn.send(Kind.POLICY_ENDED, coordinator, ended, wallet_id=message.header.wallet_id)
+            return
+        if wallet_id != pending.terms.wallet_id:
+            raise BadMessage("change-wallet", "the change belongs to another wallet")
+        if not consent.yes and wallet_id != NO_ID and not self._roster.counts_in(sender, wallet_id):
+            return  # a member of other wallets only must not cancel a change of this one's policy
+        rule = self.standing(pending, 0).rule
+        if not may_send(rule, self._roster, consent.who, consent.yes):
+            raise BadMessage("change-role", "the active policy does not allow the sender to give this reply")
+        self._store_reply(consent, pending, message, turn)
+
+    def _store_reply(self, consent: Consent, pending: Pending, message: Message, turn: Turn) -> None:
+        if not consent.yes or consent.who not in pending.agreed:
+            turn.store(
+                ConsentRecord(turn.now.wall_ms, consent.change_id, consent.who, consent.yes, message.signed),
+                pending.terms.wallet_id,
+            )
+        if not consent.yes:
+            self._end(pending, ChangeState.CANCELLED, consent.who, turn)
+            return
+        if (
+            self._roster.person(consent.who) is not None
+        ):  # an approver's device waits for a receipt; a node resends its consent
+            receipt = PolicyReceipt(consent.change_id, consent.who)
+            for coordinator in self._coordinators:
+                turn.send(Kind.POLICY_RECEIPT, coordinator, receipt, wallet_id=pending.terms.wallet_id)
+
+    def greeted(self, coordinator: bytes, boot_id: bytes, turn: Turn) -> None:
+        """Announce the pending changes again to a coordinator that has restarted, subject to a rate limit."""
+        boot, at_ms = self._boots.get(coordinator, (b"", None))
+        now_ms = turn.now.monotonic_ms
+        if boot != boot_id and (at_ms is None or now_ms - at_ms >= GREET_EVERY_MS):
+            self._boots[coordinator] = boot_id, now_ms if self.pending else at_ms
+            for pending in self.pending.values():
+                self._announce(pending, turn, coordinator)
+
+    # Timers.
+
+    def tick(self, turn: Turn) -> bool:
+        """Activate the policy changes that are ready and announce the others again. Return True if any was ready."""
+        if not self.pending:
+            return False
+        self._end_overtaken(turn)
+        now_ms = self._judge.budget_time(turn.now)
+        timed = () if self.asks_again else self.pending.values()
+        ready = [change for change in timed if self.standing(change, now_ms).ripe]
+        for pending in ready:
+            self._activate(pending, turn)
+        last = self._announced_at_ms
+        if self.pending and (last is None or turn.now.monotonic_ms - last >= ANNOUNCE_EVERY_MS):
+            self._announced_at_ms = turn.now.monotonic_ms
+            for pending in self.pending.values():
+                self._announce(pending, turn)
+        return bool(ready)
+
+    def due(self, turn: Turn) -> int | None:
+        """Return the next deadline on the monotonic clock, or None if no change is pending."""
+        if not self.pending:
+            return None
+        now_ms = self._judge.budget_time(turn.now)
+        standings = [self.standing(item, now_ms) for item in self.pending.values()]
+        waits = [item.wait_ms for item in standings if not item.missing and not self.asks_again]
+        last = self._announced_at_ms if self._announced_at_ms is not None else turn.now.monotonic_ms
+        return min([last + ANNOUNCE_EVERY_MS, *(turn.now.monotonic_ms + max(1, wait) for wait in waits)])
+
+    # Internals.
+
+    def _activate(self, pending: Pending, turn: Turn) -> None:
+        if pending.terms.id in self.ended:
+            return  # overtaken by another change activated in this step
+        try:
+            parsed_digest = self._judge.profiles.read_whole(pending.texts).digest
+        except ValueError:
+            parsed_digest = NO_ID
+        if parsed_digest != pending.terms.digest:  # this release parses the text differently
+            self._end(pending, ChangeState.UNREADABLE, self._me, turn)
+            return
+        self._end(pending, ChangeState.IN_FORCE, NO_ID, turn)
+        self._adopt(pending.texts, pending.terms.wallet_id, turn)
+        self._end_overtaken(turn)
+
+    def _adopt(self, texts: Texts, wallet_id: bytes, turn: Turn) -> None:
+        policy_ms = self._judge.budget_time(turn.now)
+        record = self._judge.profiles.entry_of(texts, wallet_id, at_ms=turn.now.wall_ms, policy_ms=policy_ms)
+        turn.store(record, wallet_id)
+        self._judge.profiles.listed_since(wallet_id)  # fill the cache now, not during the next payment
+
+    def _end_overtaken(self, turn: Turn) -> None:
+        """Cancel pending policy changes that are outdated, because the profile they would replace has changed."""
+        profiles = self._judge.profiles
+        for wallet_id, pending in list(self.pending.items()):
+            current = (profiles.digest_for(wallet_id), profiles.next_version(wallet_id))
+            if (pending.terms.base_digest, pending.terms.version) != current:
+                self._end(pending, ChangeState.OVERTAKEN, self._me, turn)
+
+    def _end(self, pending: Pending, code: ChangeState, by: bytes, turn: Turn) -> None:
+        terms = pending.terms
+        turn.store(ChangeEnded(turn.now.wall_ms, terms.id, code, by), terms.wallet_id)
+        outcome = PolicyEnded(terms.id, code, by)
+        for coordinator in self._coordinators:
+            turn.send(Kind.POLICY_ENDED, coordinator, outcome, wallet_id=terms.wallet_id)
+
+    def _announce(self, pending: Pending, turn: Turn, *coordinators: bytes) -> None:
+        """Announce a change to the given coordinators, or to all if none is given."""
+        terms = pending.terms
+        old = self._judge.profiles.in_force(terms.wallet_id)
+        assert old is not None  # a change always loosens an active profile
+        body = PolicyChange(
+            version=terms.version,
+            base_digest=terms.base_digest,
+            digest=terms.digest,
+            since_ms=terms.since_ms,
+            nonce=terms.nonce,
+            text=pending.texts.text,
+            base=pending.texts.base,
+            old_text=old.text,
+            old_base=old.base,
+            counts_from_ms=self._judge.corrections.corrected(pending.since).policy_ms,
+            in_doubt=self._judge.clock_in_doubt,
+        )
+        life_ms = ROUND_TRIP_MS if self.is_offline else ANNOUNCED_MS
+        for coordinator in coordinators or self._coordinators:
+            turn.send(Kind.POLICY_CHANGE, coordinator, body, wallet_id=terms.wallet_id, life_ms=life_ms)

@@ -1,0 +1,443 @@
+"""A node's verdicts: it evaluates requests against its policy, issues nonces and applies its owner's replies.
+
+A changed result is stored before it is sent. An approval is sent with nonces, and is renewed before it expires
+for as long as the policy still approves.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Container, Mapping
+
+from cluster.protocol.machine.step import ApprovalPrompt, Notice
+from cluster.protocol.machine.turn import About, Turn
+from cluster.protocol.messages.codec import BadMessage, Message, open_inner
+from cluster.protocol.messages.kinds import (
+    MAX_CODES,
+    NO_ID,
+    Busy,
+    Decision,
+    Kind,
+    Nonces,
+    SignedMessage,
+    Verdict,
+    Withdraw,
+)
+from cluster.protocol.records.journal import (
+    AnswerRecord,
+    ClosedRecord,
+    FrozenRecord,
+    JudgedRecord,
+    NoticeRecord,
+    UnlockedAnswerRecord,
+    UnsureWaitRecord,
+    WaitRecord,
+)
+from cluster.protocol.requests.approvals import NONCE_LIFE_MS, VERDICT_LIFE_MS
+from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.offers import NONCES_USED
+from cluster.protocol.requests.payment_orders import carries_order
+from cluster.protocol.requests.subject import Subject, parse_request, request_number
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.wallet import Wallet
+from cluster.signer.judge.judgement import Judge, Judgement
+from cluster.signer.judge.suspensions import NOT_A_MEMBER
+from cluster.signer.node.chain import store_chain_facts
+from cluster.signer.node.owner_commands import Answer
+from cluster.signer.node.rescue_gate import check_asker, may_ask
+from cluster.signer.node.swaps import store_swaps
+from cluster.signer.node.ticket import State, Ticket, TicketTrace
+from cluster.signer.node.tickets import Tickets, reply_gone, send_for_ticket
+from cluster.signer.node.vault import Batch, Vault, nonces_of
+from cluster.signer.peers.heads import HeadHandler
+
+RENEW_BEFORE_MS = 2 * 60_000
+"""An approval is renewed when less than this remains of its lifetime."""
+
+
+def refuse_payment(subject: Subject) -> None:
+    """Raise BadMessage for a payment through channels, which gets neither nonces nor a signature."""
+    if subject.is_channel_payment:
+        raise BadMessage("payment-order", "a payment through channels has no transaction to sign")
+
+
+class Verdicts:
+    """Judges requests and sends the verdicts."""
+
+    def __init__(
+        self,
+        roster: Roster,
+        me: bytes,
+        vault: Vault,
+        judge: Judge,
+        wallets: Mapping[bytes, Wallet],
+        tickets: Tickets,
+        heads: HeadHandler,
+    ) -> None:
+        self._roster = roster
+        self._me = me
+        self._vault = vault
+        self._judge = judge
+        self._wallets = wallets
+        self._tickets = tickets
+        self._heads = heads
+        self.counts = {decision.name.lower(): 0 for decision in Decision}
+
+    # Messages from the coordinator.
+
+    def propose(
+        self, message: Message, request: SignedMessage, turn: Turn, *, silently: bool = False
+    ) -> None:
+        """Parse, store and evaluate a new request, and send the verdict unless `silently` is set. For a known
+        request, send its verdict again.
+        """
+        inner = open_inner(request, Kind.REQUEST)
+        coordinator = message.header.sender
+        if self._roster.has_left(inner.header.sender):  # the coordinator may not know that yet
+            self._send_unstored(inner.header, coordinator, (NOT_A_MEMBER,), turn)
+            return
+        check_asker(self._roster, inner)
+        wallet = self._wallets.get(inner.header.wallet_id)
+        if wallet is None and self._roster.first.node(self._me):
+            self._send_unstored(inner.header, coordinator, ("request-wallet",), turn)
+            return
+        if wallet is None or not wallet.may_sign:
+            # others may learn first that the wallet is ready, or that this newcomer holds a share of it
+            self._busy(inner, coordinator, 2_000, turn)
+            return
+        known = self._tickets.whole.get(inner.header.request_id)
+        if known is not None:
+            self._repeat(known, coordinator, turn)
+            return
+        ended = self._tickets.trace(inner.header.request_id)
+        if ended is not None:
+            self.send_ended(ended, coordinator, turn)
+            return
+        if inner.header.expires_at_ms < turn.now.wall_ms:
+            self._send_unstored(inner.header, coordinator, ("request-expired",), turn)
+            return
+        if self._tickets.crowded(inner.header.sender, turn.now.wall_ms, is_payment=carries_order(inner)):
+            self._busy(inner, coordinator, 60_000, turn)
+            return
+        try:
+            subject = parse_request(wallet, inner)
+        except BadRequest as bad:
+            self._send_unstored(inner.header, coordinator, (bad.code,), turn)
+            return
+        if wallet.charter.participant(self._me) not in subject.route.nodes:
+            self._send_unstored(inner.header, coordinator, ("request-leaf",), turn)
+            return
+        if not may_ask(self._roster, self._judge, subject):
+            self._send_unstored(inner.header, coordinator, ("request-stranger",), turn)
+            return
+        ticket = self._tickets.take(subject, inner, turn)
+        self.judge_again(ticket, turn)
+        if not silently:
+            self.speak(ticket, coordinator, turn)
+
+    def speak(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
+        """Send the first verdict on a request, and ask the owner if the policy requires it."""
+        self.send_verdict(ticket, coordinator, turn)
+        if ticket.judgement.asks_owner:
+            turn.ask(self.question(ticket))
+
+    def send_ended(self, ended: TicketTrace, coordinator: bytes, turn: Turn) -> None:
+        """Refuse an ended request, unless it is a booked payment, whose approval other members may need."""
+        is_booked = ended.state == State.BOOKED and ended.wallet_id in self._tickets.booked
+        codes = self._tickets.booked[ended.wallet_id].codes(ended) if is_booked else ended.codes
+        decision = Decision.APPROVE if is_booked and not codes else Decision.REFUSE
+        codes = ended.judged if decision is Decision.APPROVE else codes
+        self._send_unstored(ended, coordinator, codes, turn, ended.spend_id, ended.policy_digest, decision)
+
+    def _send_unstored(
+        self,
+        about: About,
+        coordinator: bytes,
+        codes: tuple[str, ...],
+        turn: Turn,
+        spend_id: bytes = NO_ID,
+        policy_digest: bytes = NO_ID,
+        decision: Decision = Decision.REFUSE,
+    ) -> None:
+        """Answer a request that is invalid, unknown here or already ended, without storing anything."""
+        verdict = Verdict(
+            decision=decision,
+            codes=codes[:MAX_CODES],
+            spend_id=spend_id,
+            policy_digest=policy_digest,
+            lineage=turn.lineage,
+            chain_height=turn.head.height,
+            chain_head=turn.head.hash,
+            need_nodes=0,
+            roles=(),
+            never_only=(),
+            policies=(),
+            expires_at_ms=turn.now.wall_ms + VERDICT_LIFE_MS,
+        )
+        turn.send_about(about, Kind.VERDICT, coordinator, verdict)
+
+    def _busy(self, inner: Message, coordinator: bytes, retry_after_ms: int, turn: Turn) -> None:
+        turn.send_about(inner.header, Kind.BUSY, coordinator, Busy(retry_after_ms))
+
+    def _repeat(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
+        self.judge_again(ticket, turn)
+        self.send_verdict(ticket, coordinator, turn)
+
+    def judge_again(self, ticket: Ticket, turn: Turn) -> None:
+        """Judge a request with the current budgets, clock and replies, and store the judgement if it changed."""
+        if not ticket.live:
+            return
+        subject = ticket.subject
+        held = self._heads.held(subject.wallet.wallet_id)
+        if held is not None:  # not stored, since it concerns this node's log and not the request
+            ticket.judgement = held
+            self.drop_nonces(ticket)
+            return
+        before = ticket.judgement
+        if self._tickets.commitments.reuses_nonces(subject):
+            digest = self._judge.digest_for(subject.wallet.wallet_id)
+            ticket.judgement = Judgement.refusal((NONCES_USED,), digest)
+        else:
+            replies = self._tickets.words(ticket, turn.now.wall_ms)
+            ticket.judgement = self._judge.judge(subject, replies, turn.now)
+            self._apply_effects(ticket, turn)
+        if ticket.judgement.decision is Decision.REFUSE and ticket.state is State.OPEN:
+            self.drop_nonces(ticket)
+        if ticket.judged is not None and ticket.judgement.same_as(before):
+            return
+        self.counts[ticket.judgement.decision.name.lower()] += 1
+        store_chain_facts(ticket, turn)
+        turn.store(
+            JudgedRecord(
+                turn.now.wall_ms,
+                subject.request_id,
+                subject.spend_id,
+                int(ticket.judgement.decision),
+                ticket.judgement.codes,
+                ticket.judgement.policy_digest,
+            ),
+            subject.wallet.wallet_id,
+        )
+
+    def _apply_effects(self, ticket: Ticket, turn: Turn) -> None:
+        """Carry out what the policy asks for besides its verdict, such as a delay, a notification or a freeze."""
+        judgement, subject = ticket.judgement, ticket.subject
+        wallet_id, now_ms = subject.wallet.wallet_id, turn.now.wall_ms
+        if self._tickets.starts_waiting(ticket):
+            start = self._judge.moment(turn.now)
+            record = WaitRecord if start.sure else UnsureWaitRecord
+            turn.store(record(now_ms, subject.spend_id, start.policy_ms), wallet_id)
+        for notice in self._tickets.unsent_notices(ticket):
+            turn.store(NoticeRecord(now_ms, subject.request_id, notice), wallet_id)
+            turn.notify(Notice(subject.request_id, subject.wallet.charter.name, notice))
+        if judgement.approves:
+            store_swaps(self._judge, subject, turn, is_signed=False)
+        if judgement.shadow is not None:
+            turn.store(judgement.shadow.entry(now_ms, subject.request_id), wallet_id)
+        if judgement.freezes and not self._judge.holds.own(wallet_id):
+            turn.store(FrozenRecord(now_ms, "a rule of the policy froze it"), wallet_id)
+
+    def send_verdict(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
+        """Send the current verdict and, if it is an approval, the nonces."""
+        send_for_ticket(Kind.VERDICT, ticket.verdict(turn), ticket, coordinator, turn)
+        ticket.verdict_until_ms = ticket.verdict_ends_at(turn.now.wall_ms)
+        if ticket.live and ticket.judgement.approves and not ticket.subject.is_channel_payment:
+            self._send_nonces(ticket, coordinator, turn)
+
+    def _send_nonces(self, ticket: Ticket, coordinator: bytes, turn: Turn) -> None:
+        nonces = self.batch(ticket, coordinator, turn.now.wall_ms + NONCE_LIFE_MS, turn)
+        send_for_ticket(Kind.NONCES, nonces, ticket, coordinator, turn)
+
+    def batch(self, ticket: Ticket, holder: bytes, until_ms: int, turn: Turn) -> Nonces:
+        """Return the request's unused nonces for `holder`, or generate new ones valid until `until_ms`.
+
+        `holder` is a coordinator's identity key, or `reserved_for(coordinator)` for an air-gapped signer's
+        bundle.
+        """
+        subject = ticket.subject
+        refuse_payment(subject)
+        batch = ticket.batches.get(holder)
+        if batch is None or batch.expires_at_ms <= turn.now.wall_ms:
+            pubnonces = self._vault.nonces(
+                subject.wallet,
+                subject.route.name,
+                nonces_of(subject.request_id, holder),
+                subject.count,
+                subject.fixed_tasks,
+                turn.random(),
+            )
+            batch = ticket.batches[holder] = Batch(pubnonces, until_ms)
+        return Nonces(batch.pubnonces, batch.expires_at_ms)
+
+    def nonces(self, message: Message, turn: Turn) -> None:
+        """Send a coordinator the nonces it asks for if the request is still approved, or else the reason why not."""
+        ticket = self._tickets.of(message)
+        refuse_payment(ticket.subject)
+        if not ticket.live or ticket.exhausted(message.header.sender, len(self._roster.coordinators)):
+            reply_gone(message, "nonces-closed", turn)
+            return
+        self.judge_again(ticket, turn)
+        if not ticket.judgement.approves:
+            self.send_verdict(ticket, message.header.sender, turn)
+            return
+        if ticket.verdict_until_ms < turn.now.wall_ms + NONCE_LIFE_MS:
+            self.send_verdict(ticket, message.header.sender, turn)
+            return
+        self._send_nonces(ticket, message.header.sender, turn)
+
+    # Owner commands and timers.
+
+    def answer(self, answer: Answer, turn: Turn) -> Judgement:
+        """Store the owner's reply to a request and return the new judgement. Raises ValueError if it is not
+        accepted.
+        """
+        ticket = self._ticket_for(answer)
+        request_id, yes, number = ticket.request_id, answer.yes, answer.number
+        previous = self._tickets.words(ticket, turn.now.wall_ms).owner
+        refused_by_owner = ticket.state is State.REFUSED and previous is not None and not previous.yes
+        if ticket.state is not State.OPEN and not refused_by_owner:
+            raise ValueError(f"the request is {ticket.state}, so it can no longer be approved or rejected")
+        if ticket.expires_at_ms < turn.now.wall_ms:
+            raise ValueError("the request has expired")
+        subject = ticket.subject
+        matched = number == request_number(request_id)
+        if number and not matched:
+            raise ValueError(
+                "the number does not match the one on the requesting device; check that this is the right request"
+            )
+        was_approved = ticket.judgement.approves
+        policy_ms = self._judge.budget_time(turn.now)
+        record_type = UnlockedAnswerRecord if answer.unlocked else AnswerRecord
+        record = record_type(turn.now.wall_ms, request_id, subject.spend_id, yes, policy_ms, matched)
+        turn.store(record, subject.wallet.wallet_id)
+        self.judge_again(ticket, turn)
+        if not ticket.judgement.approves:
+            self.drop_nonces(ticket)
+        for coordinator in turn.coordinators:
+            if was_approved and not yes:
+                send_for_ticket(Kind.WITHDRAW, Withdraw("owner-refused"), ticket, coordinator, turn)
+            self.send_verdict(ticket, coordinator, turn)
+        for (
+            other
+            # a rejection covers the whole spend, an approval every request with its PSBT
+        ) in self._tickets.live():
+            if other is not ticket and other.judged is not None and other.judged.spend_id == subject.spend_id:
+                self.again(other, turn, "owner-refused")
+        return ticket.judgement
+
+    def _ticket_for(self, answer: Answer) -> Ticket:
+        """Return the request that a reply applies to. A rejection of a closed one goes to an open one for its spend.
+
+        Otherwise a client could evade every rejection by replacing its request while a delay runs on.
+        """
+        ticket = self._tickets.whole[answer.subject]
+        if answer.yes or ticket.state is not State.CLOSED:
+            return ticket
+        others = (other for other in self._tickets.live() if other.state is State.OPEN)
+        return next((other for other in others if other.subject.spend_id == ticket.subject.spend_id), ticket)
+
+    def tick(self, turn: Turn) -> int | None:
+        """Renew approvals, wipe expired nonces and close expired requests. Return the next deadline in wall time."""
+        self._tickets.sweep(turn.now.wall_ms)
+        due: list[int] = []
+        for ticket in self._tickets.live():
+            for coordinator, batch in list(ticket.batches.items()):
+                if batch.expires_at_ms <= turn.now.wall_ms:
+                    self.drop_nonces(ticket, coordinator)
+                else:
+                    due.append(batch.expires_at_ms)
+            if ticket.state is State.OPEN and ticket.expires_at_ms < turn.now.wall_ms:
+                self.close(ticket, "request-expired", turn)
+                continue
+            if ticket.state is State.MAY_BE_SIGNED:
+                continue  # it never expires, so it has no deadline
+            due.append(ticket.expires_at_ms + 1)
+            due += self._renew(ticket, turn)
+        return min(due, default=None)
+
+    def _renew(self, ticket: Ticket, turn: Turn) -> list[int]:
+        """Resend an expiring approval, or judge a request again after its delay. Return when to check it next."""
+        now_ms, until_ms = turn.now.wall_ms, ticket.judgement.wait_until_ms
+        is_over = until_ms is not None and self._judge.budget_time(turn.now) >= until_ms
+        if is_over or (
+            ticket.judgement.approves
+            and ticket.verdict_until_ms - RENEW_BEFORE_MS <= now_ms < ticket.expires_at_ms - RENEW_BEFORE_MS
+        ):
+            self.again(ticket, turn)
+        until_ms = ticket.judgement.wait_until_ms
+        due = [] if until_ms is None else [now_ms + max(1, until_ms - self._judge.budget_time(turn.now))]
+        if ticket.judgement.approves:
+            due.append(max(now_ms + 1000, ticket.verdict_until_ms - RENEW_BEFORE_MS))
+        return due
+
+    def again(self, ticket: Ticket, turn: Turn, why: str = "policy-changed") -> None:
+        """Judge a request again and send the verdict. If an approval no longer holds, withdraw it with reason `why`."""
+        was_approved, asked = ticket.judgement.approves, ticket.judgement.asks_owner
+        self.judge_again(ticket, turn)
+        if was_approved and not ticket.judgement.approves:
+            # Keep the nonces reserved for bundles, since an approval that expires during a round trip can be
+            # given again.
+            self.drop_nonces(ticket, *turn.coordinators)
+        for coordinator in turn.coordinators:
+            if was_approved and not ticket.judgement.approves:
+                send_for_ticket(Kind.WITHDRAW, Withdraw(why), ticket, coordinator, turn)
+            self.send_verdict(ticket, coordinator, turn)
+        if ticket.judgement.asks_owner and not asked:
+            turn.ask(self.question(ticket))
+
+    def judge_all(self, turn: Turn, *, quietly: bool = False, only: Container[bytes] | None = None) -> None:
+        """Judge every open request again, after a change such as a new policy or a freeze.
+
+        With `quietly`, only changed verdicts are sent. This is for new blocks, which are frequent and affect
+        few requests. `only` has the ids of the requests to judge.
+        """
+        for ticket in self._tickets.live():
+            if ticket.judgement.decision is Decision.REFUSE or not (
+                only is None or ticket.request_id in only
+            ):
+                continue
+            if not quietly or not self._is_unchanged(ticket, turn):
+                self.again(ticket, turn)
+            elif not ticket.judgement.approves:
+                self.judge_again(ticket, turn)  # for the reasons that the owner is shown
+
+    def judge_after_votes(self, ticket: Ticket, turn: Turn) -> None:
+        """Judge a request again after other nodes' verdicts. Only a change is sent, or it would be echoed for ever."""
+        if self._is_unchanged(ticket, turn):
+            self.judge_again(ticket, turn)  # for the age that the owner is shown
+        else:
+            self.again(ticket, turn)
+
+    def _is_unchanged(self, ticket: Ticket, turn: Turn) -> bool:
+        judgement = self._judge.judge(ticket.subject, self._tickets.words(ticket, turn.now.wall_ms), turn.now)
+        return judgement.same_as(ticket.judgement) and judgement.conditions == ticket.judgement.conditions
+
+    def question(self, ticket: Ticket) -> ApprovalPrompt:
+        """Return the prompt that asks the owner to approve a request."""
+        name = ticket.subject.wallet.charter.name
+        return ApprovalPrompt(
+            ticket.subject.request_id, name, ticket.judgement.question, ticket.expires_at_ms
+        )
+
+    def questions(self, wall_ms: int) -> tuple[ApprovalPrompt, ...]:
+        """Return an approval prompt for each request that awaits the owner. Requests with the same PSBT, client
+        and note get one prompt, for the latest.
+        """
+        waiting = {
+            (ticket.psbt_id, ticket.subject.client, ticket.subject.note): ticket
+            for ticket in self._tickets.live()
+            if ticket.state is State.OPEN and ticket.expires_at_ms >= wall_ms and ticket.judgement.asks_owner
+        }
+        return tuple(map(self.question, waiting.values()))
+
+    # Helpers.
+
+    def close(self, ticket: Ticket, code: str, turn: Turn) -> None:
+        """Wipe a request's nonces and store that it has ended for the reason `code`."""
+        self.drop_nonces(ticket)
+        turn.store(ClosedRecord(turn.now.wall_ms, ticket.request_id, code), ticket.wallet.wallet_id)
+
+    def drop_nonces(self, ticket: Ticket, *coordinators: bytes) -> None:
+        """Wipe a request's nonces for the given coordinators, or all of them if none is given."""
+        for coordinator in coordinators or tuple(ticket.batches):
+            ticket.batches.pop(coordinator, None)
+            self._vault.forget(ticket.wallet.wallet_id, nonces_of(ticket.request_id, coordinator))

@@ -1,4 +1,0 @@
-"""Local storage: the data directory, its lock, private files and the record log.
-
-This package does not encrypt. Secrets are sealed (`cluster.keys.sealed`) before they are stored here.
-"""

@@ -1,0 +1,107 @@
+"""Gossip stays out of the host's turns, takes little of each, and survives a restart."""
+
+import sqlite3
+from contextlib import closing
+
+import pytest
+from worlds.graphs import NOW_S, announcement, generated, node, update
+
+from cluster.features.channels.host.ports import Connected, Received
+from cluster.features.channels.process.gossip_file import GossipFile
+from cluster.features.channels.process.gossip_work import PER_SECOND, PER_TURN, SAVE_EVERY_S, GossipWork
+from lightning.wire.features import OUR_FEATURES
+from lightning.wire.messages import UpdateFee
+
+PARTNER = Connected(1, node("peer"), OUR_FEATURES)
+
+
+class Process:
+    def __init__(self, path):
+        self.now_s, self.wakes = 0.0, []
+        clocks = lambda: self.now_s, lambda: NOW_S
+        self.gossip = GossipWork(path, "regtest", node("us"), lambda: self.wakes.append(1), *clocks)
+
+    def turn(self, *messages):
+        self.wakes.clear()
+        events = self.gossip.sift([Received(1, message) for message in messages], [PARTNER])
+        self.gossip.work()
+        return [event.message for event in events]
+
+
+@pytest.fixture
+def path(tmp_path):
+    return tmp_path / "gossip.sqlite3"
+
+
+@pytest.fixture
+def process(path):
+    process = Process(path)
+    with closing(process.gossip):
+        yield process
+
+
+def stored(path):
+    with closing(GossipFile(path)) as file:
+        return file.graph
+
+
+def test_the_host_hears_only_of_the_peers_terms_for_us(process):
+    fee, ours = UpdateFee(bytes(32), 253), update(9, "peer", "us")
+    assert process.turn(announcement(1, "a", "b"), fee, update(1, "a", "b"), ours) == [fee]
+    assert process.wakes
+    assert (process.turn(), process.wakes) == ([ours], [])
+
+
+def test_work_is_limited_in_each_turn_and_second_and_does_not_spin(process):
+    process.turn(*[announcement(1, "a", "b")] * PER_SECOND, announcement(2, "a", "b"))
+    turns = 1
+    while process.wakes:
+        process.turn()
+        turns += 1
+    assert (turns, list(process.gossip.graph.channels)) == (PER_SECOND // PER_TURN, [1])
+    process.now_s += 1
+    process.turn()
+    assert list(process.gossip.graph.channels) == [1, 2]
+
+
+def test_gossip_reaches_the_disk_while_the_process_runs(process, path):
+    process.now_s = SAVE_EVERY_S
+    process.turn(announcement(2**64 - 1, "a", "b"), update(2**64 - 1, "b", "a", max_msat=2**64 - 1))
+    assert stored(path).into == process.gossip.graph.into != {}
+
+
+def test_a_restart_finds_the_graph_without_the_forgotten_channels(path):
+    with closing(GossipFile(path)) as file:
+        graph, _ = generated(50, 100, graph=file.graph)
+        file.save()
+        graph.remove_channel(7)
+    again = stored(path)
+    assert (again.channels, again.out_of, again.into, again.changed) == (
+        graph.channels,
+        graph.out_of,
+        graph.into,
+        set(),
+    )
+
+
+@pytest.mark.parametrize("damage", ["file", "row"])
+def test_a_damaged_file_is_replaced(path, damage):
+    with closing(GossipFile(path)) as file:
+        generated(5, 9, graph=file.graph)
+    if damage == "file":
+        path.write_bytes(b"noise" * 999)
+    else:
+        with closing(sqlite3.connect(path)) as database, database:
+            database.execute("UPDATE channels SET channel = x'93' WHERE scid = ?", [(5).to_bytes(8)])
+    with closing(GossipFile(path)) as file:
+        assert not file.graph.channels
+        generated(2, 1, graph=file.graph)
+    assert len(stored(path).channels) == 1
+
+
+def test_gossip_works_without_a_disk(tmp_path):
+    process = Process(tmp_path / "missing" / "gossip.sqlite3")
+    process.now_s = SAVE_EVERY_S
+    process.turn(announcement(1, "a", "b"))
+    process.gossip.close()
+    assert list(process.gossip.graph.channels) == [1]

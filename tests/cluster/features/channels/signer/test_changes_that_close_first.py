@@ -1,0 +1,121 @@
+"""Where the members of a channel wallet cannot change safely, the proposer and each approver say to close first."""
+
+import pytest
+from msgspec.structs import replace
+from worlds.channel_changes import MORE, Changing, dealt
+
+from cluster.admin.member_verbs import origins_at
+from cluster.admin.node_changes import node_change
+from cluster.features.channels.signer.addresses import Listening
+from cluster.features.channels.signer.part import channels_of
+from cluster.protocol.members import channel_changes
+from cluster.protocol.members.nodes import Exit
+from cluster.protocol.members.statements import Resharing
+from cluster.protocol.wallets.origin import origin_of
+from cluster.signer.node.dealing import Hold
+from lightning.values import MAX_MEMBERS
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture(scope="module")
+def cluster():
+    return Changing(3, 4).accept()
+
+
+def change(cluster, successors=(), t=0, **leaving):
+    joining = [cluster.new_node(f"after-{old}", replaces=old) for old in successors]
+    return cluster.node_edits("node0", *joining, t=t, **leaving)
+
+
+def naming(cluster, edits, t=0):
+    """Return the change as a careless or hostile proposer would make it."""
+    return replace(edits, wallets=(Resharing(origin_of(cluster.wallet), t),))
+
+
+def left_out(cluster, edits):
+    [shown] = node_change(cluster.board("node0"), edits).left_out
+    assert not edits.wallets and "close its channels first" in str(shown)
+    return str(shown)
+
+
+def refusal(cluster, edits):
+    with pytest.raises(ValueError, match="close its channels first") as refused:
+        cluster.node("node1").members.check(edits)
+    assert "\n" not in str(refused.value)
+    return str(refused.value)
+
+
+@pytest.mark.parametrize("way", [Exit.RETIRED, Exit.RENEWED, Exit.LOST])
+def test_one_member_can_be_replaced(cluster, way):
+    edits = change(cluster, ["node3"], node3=way)
+    assert edits.wallets and not node_change(cluster.board("node0"), edits).left_out
+    cluster.node("node1").members.check(edits)
+
+
+@pytest.mark.parametrize(
+    ("successors", "t", "leaving", "why"),
+    [
+        ((), 0, {"node3": Exit.RETIRED}, "3-of-3 with 1 hostile breaks the rule"),
+        (["node2", "node3"], 0, {"node2": Exit.RETIRED, "node3": Exit.RETIRED}, "3 of its members must stay"),
+        (["node2", "node3"], 0, {"node2": Exit.RENEWED, "node3": Exit.RENEWED}, "only 2 would be left"),
+    ],
+)
+def test_a_working_member_stays_where_the_log_could_not_be_handed_over(cluster, successors, t, leaving, why):
+    edits = change(cluster, successors, t, **leaving)
+    assert why in left_out(cluster, edits) and why in refusal(cluster, naming(cluster, edits, t))
+    refusal(cluster, edits)
+
+
+@pytest.mark.parametrize(
+    ("leaving", "why"),
+    [
+        ({"node3": Exit.STOLEN}, "was stolen"),
+        ({"node2": Exit.LOST, "node3": Exit.LOST}, "only 2 would be left"),
+    ],
+)
+def test_a_lost_or_stolen_node_leaves_the_roster_and_the_wallet_gets_no_new_shares(cluster, leaving, why):
+    edits = change(cluster, leaving, **leaving)
+    assert why in left_out(cluster, edits)
+    for either in (edits, naming(cluster, edits)):
+        cluster.node("node1").members.check(either)
+
+
+@MORE
+def test_nobody_deals_for_a_theft_even_if_the_change_names_the_wallet(cluster):
+    fork = cluster.fork()
+    fork.stop("node3")
+    fork.settle(6_000)
+    fork.approve(naming(fork, change(fork, ["node3"], node3=Exit.STOLEN)))
+    fork.settle(3_000)
+    assert Hold.CHANNELS in [duty.hold for duty in fork.node("node1").dealing.duties() if duty.is_dealing]
+
+
+def test_a_threshold_that_breaks_the_shape_is_refused(cluster):
+    assert "4-of-4 with 1 hostile breaks the rule" in refusal(cluster, naming(cluster, change(cluster), 4))
+
+
+def test_a_further_node_joins_the_roster_but_not_the_wallet(cluster):
+    edits = cluster.node_edits("node0", cluster.new_node("further"))
+    assert "no further nodes" in left_out(cluster, edits) and "no further" in refusal(
+        cluster, naming(cluster, edits)
+    )
+    cluster.node("node1").members.check(edits)
+
+
+def test_a_member_that_has_not_shown_this_release_holds_the_change_back(cluster, monkeypatch):
+    monkeypatch.setattr(channels_of(cluster.node("node1")).addresses, "own", Listening())
+    assert "older release" in refusal(cluster, change(cluster, ["node3"], node3=Exit.RETIRED))
+    assert origins_at(cluster.node("node0")) and not origins_at(cluster.node("node1"))
+
+
+def test_a_second_change_waits_until_the_first_is_handed_over():
+    cluster = dealt()
+    edits = change(cluster, ["node2"], node2=Exit.RETIRED)
+    assert "not handed over" in left_out(cluster, edits) and "not handed over" in refusal(
+        cluster, naming(cluster, edits)
+    )
+
+
+def test_the_limit_on_members_is_that_of_the_log():
+    assert channel_changes.MAX_MEMBERS == MAX_MEMBERS

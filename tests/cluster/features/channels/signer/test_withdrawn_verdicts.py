@@ -1,0 +1,128 @@
+"""A member does not repeat its verdict on a payment that was stopped, but keeps the booking."""
+
+from functools import partialmethod
+
+import pytest
+from worlds import channel_members
+from worlds.channel_gate import GateWorld
+from worlds.channel_members import HOST, OTHER
+from worlds.paying_members import DAY_MS, Payers, policy
+from worlds.policed import PolicedWorld
+
+from cluster.features.channels.protocol.orders import AskLapsed
+from cluster.protocol.messages.kinds import ApproverReply, Decision, Kind, PersonRelay
+from cluster.signer.node.orders import SIGNER_DOUBTED
+from cluster.signer.node.owner_commands import Freeze, NothingToAnswer, Suspend, Thaw
+from lightning.log.steps import End, Pay
+from policy.judging.channel_tags import CLIENT, FROZEN
+
+
+def suspend(world, name):
+    world.nodes.answer("node0", Suspend(world.nodes.seats[name].identity.public))
+
+
+def archive(world):
+    world.nodes.snapshot("node0")
+    world.restart(world.members[0])
+
+
+STOPS = {
+    "policy-frozen": lambda world, order: world.nodes.answer("node0", Freeze(world.wallet_id)),
+    "request-suspended": lambda world, order: suspend(world, "client"),
+    SIGNER_DOUBTED: lambda world, order: suspend(world, "node1"),
+    "policy-owner-no": lambda world, order: world.owners_say(order, yes=False, by=[0]),
+}
+
+
+@pytest.mark.parametrize("code", STOPS)
+def test_a_stopped_payment_gets_no_verdict_and_stays_booked_until_its_end(code):
+    world = Payers()
+    order = world.order(ahead=1)
+    world.pay(order)
+    archive(world)
+    STOPS[code](world, order)
+    world.commit(Pay(order.payment))
+    for _ in range(2):
+        assert world.tags(order, [0]) == {code}
+        verdict = world.approval(order, 0)[Kind.VERDICT].body
+        assert (verdict.decision, verdict.codes) == (Decision.REFUSE, (code,))
+        archive(world)
+    world.commit()
+    assert world.members[0].batch(AskLapsed(order.request))[0].tag == "policy-payment-lapsed"
+    assert world.used() == (105, 1, 5)
+    world.commit(End(order.payment))
+    archive(world)
+    assert world.used() == (0, 0, 0)
+
+
+@pytest.mark.parametrize("code", STOPS)
+def test_a_verdict_that_a_hostile_host_has_kept_still_pays_and_is_counted_once(code):
+    world = Payers()
+    order = world.order()
+    step = world.pay(order)
+    STOPS[code](world, order)
+    world.commit(step)
+    assert world.pay(order) == step
+    with pytest.raises(NothingToAnswer):
+        world.owners_say(order, yes=False, by=[1])
+    world.succeed(order)
+    for _ in range(2):
+        archive(world)
+        assert world.used() == (100, 1, 0)
+
+
+def test_a_thaw_and_the_suspension_of_an_outsider_leave_the_verdict():
+    world = Payers()
+    order = world.order()
+    step = world.pay(order)
+    world.nodes.answer("node0", Freeze(world.wallet_id))
+    world.nodes.answer("node0", Thaw(world.wallet_id))
+    suspend(world, OTHER)
+    assert world.pay(order) == step
+
+
+@pytest.fixture
+def company(monkeypatch):
+    """Return members whose payments need one treasurer."""
+    people = {"ann": ("treasurer",), "bob": ("treasurer",), "eve": ("auditor",)}
+    monkeypatch.setattr(PolicedWorld, "__init__", partialmethod(PolicedWorld.__init__, people=people))
+    monkeypatch.setattr(channel_members, "made", channel_members.made.__wrapped__)
+    return Payers(
+        text=policy("{name: all, when: {pays_only: anyone}, then: {ask: {people: {treasurer: 1}}}}")
+    )
+
+
+def says(world, name, order, *, yes):
+    spend_id = world.approval(order, 0)[Kind.VERDICT].body.spend_id
+    ids = {"wallet_id": world.wallet_id, "request_id": order.payment.id}
+    body = ApproverReply(spend_id, yes, world.nodes.now.wall_ms)
+    reply = world.nodes.signed(name, Kind.PERSON_SAYS, HOST, body, DAY_MS, **ids)
+    world.nodes.tell("node0", Kind.PERSON_RELAY, PersonRelay(reply), **ids)
+
+
+def test_an_approver_whom_the_policy_asks_stops_it_by_a_rejection_or_by_being_suspended(company):
+    rejected, void, later = (company.order() for _ in range(3))
+    for order in (rejected, void):
+        says(company, "ann", order, yes=True)
+        assert company.tags(order, [0]) == {None}
+    says(company, "eve", rejected, yes=False)
+    assert company.tags(rejected, [0]) == {None}
+    says(company, "bob", rejected, yes=False)
+    archive(company)
+    assert company.tags(rejected, [0]) == {"policy-person-no"}
+    suspend(company, "ann")
+    for name in ("ann", "bob"):
+        says(company, name, later, yes=True)
+    for _ in range(2):
+        assert [company.tags(order, [0]) for order in (void, later)] == [{"request-suspended"}, {None}]
+        archive(company)
+
+
+def test_a_verdict_on_a_new_channel_is_not_repeated_in_a_freeze_or_for_a_suspended_client():
+    world = GateWorld()
+    ask = world.ask(world.proposal())
+    stops = {"node0": Freeze(world.id), "node1": Suspend(world.seats["client"].identity.public)}
+    for (name, stop), tag in zip(stops.items(), (FROZEN, CLIENT), strict=True):
+        assert world.order(name, ask).verdict
+        world.answer(name, stop)
+        assert world.order(name, ask).tag == tag

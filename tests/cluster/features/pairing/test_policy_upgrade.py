@@ -1,0 +1,190 @@
+"""An upgrade gives a node today's ready policy, and keeps what its owner added or says that it cannot."""
+
+from __future__ import annotations
+
+import os
+
+import pytest
+from profiles.oracles import SECTION
+from profiles.shipped import NAMES, texts
+from worlds.pairings import READY, party, raises_code
+
+from cluster.errors import UsageError
+from cluster.features.pairing.policy_upgrade import Choices, is_outdated, upgrade_of
+from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
+from cluster.features.pairing.protocol.set_ups import node_policies, ready_policy
+from cluster.io.settings.files import profile_of_text
+from cluster.io.settings.payees import with_payee
+from cluster.io.settings.policy_merge import tiers_of
+from cluster.io.settings.policy_text import read_values, write_values
+from cluster.protocol.roster.public_part import roster_of
+
+RESCUE = "bcrt1qw508d6qejxtdg4y5r3zarvary0c5xw7kygt080"
+BOB = "bcrt1qqqqsyqcyq5rqwzqfpg9scrgwpugpzysnard0ew"
+
+
+def roster_with(*treasurers):
+    parts = [party("node", name).part for name in ("home", "phone", "spare")]
+    parts += [party("person", name, roles=("treasurer",)).part for name in treasurers]
+    parts += [party("coordinator", "hub", "tcp://127.0.0.1:7711").part, party("client", "laptop").part]
+    return roster_of(parts, os.urandom(32))
+
+
+ROSTER, COMPANY = roster_with(), roster_with("ann", "ben")
+
+
+def earlier(name, *edits, node="home"):
+    text = ready_policy(EARLIER_POLICIES[name], node, ROSTER)
+    for old, new in edits:
+        assert old in text
+        text = text.replace(old, new, 1)
+    return text
+
+
+def upgraded(text, node="home", roster=ROSTER, **choices):
+    """Return the upgrade, after checking that its policy is valid and that a repeat changes nothing."""
+    upgrade = upgrade_of(text, node, roster, READY, Choices(**choices))
+    profile_of_text(upgrade.text)
+    again = upgrade_of(upgrade.text, node, roster, READY, Choices())
+    assert (again.text, again.dropped) == (upgrade.text, ())
+    assert not is_outdated(upgrade.text, node, roster, READY)
+    return upgrade
+
+
+@pytest.mark.parametrize("rescue", ["", RESCUE])
+@pytest.mark.parametrize("set_up", ["solo", "couple", "company"])
+def test_an_unedited_policy_becomes_what_a_new_wallet_gets(set_up, rescue):
+    roster = COMPANY if set_up == "company" else ROSTER
+    olds = (set_up, set_up, "company" if set_up == "company" else "drawer")
+    news = node_policies(set_up, roster, READY, last="spare", rescue=rescue)
+    for node, old, new in zip(roster.nodes, olds, news, strict=True):
+        text = earlier(old, node=node.name)
+        upgrade = upgraded(text, node.name, roster, set_up=set_up, spare="spare", rescue_to=rescue)
+        assert (upgrade.recognised, upgrade.text, upgrade.kept, upgrade.dropped) == (old, new, (), ())
+        assert is_outdated(text, node.name, roster, READY)
+
+
+def test_payees_are_kept_with_their_comments():
+    upgrade = upgraded(with_payee(earlier("solo"), "friends", BOB, "landlord"))
+    assert f"    - {BOB}   # landlord\n" in upgrade.text
+    assert read_values(upgrade.text)["tiers"] == read_values(READY["solo"])["tiers"]
+    assert upgrade.text.startswith(READY["solo"].partition("schema")[0])
+
+
+def test_a_company_keeps_its_rescue_address_and_gets_the_new_rescue_rule():
+    then = "{ask: {owner: true, people: {treasurer: 2}, within: 24h}}"
+    rescue = f"\nrescue:\n  to: {RESCUE}\n  fee: 200_000sat\n  then: {then}\n\nchange:"
+    upgrade = upgraded(earlier("company", ("\nchange:", rescue)), roster=COMPANY)
+    assert upgrade.text == ready_policy(READY["company"], "home", COMPANY, RESCUE)
+
+
+def test_a_rescue_of_the_owners_own_is_kept_and_replacing_its_address_is_reported():
+    text = earlier("solo", ("\nchange:", f"\nrescue: {{to: [{RESCUE}], fee: 50_000sat}}\nchange:"))
+    assert read_values(upgraded(text).text)["rescue"] == {"to": [RESCUE], "fee": "50_000sat"}
+    other = upgraded(text, rescue_to=BOB)
+    assert other.dropped == (f"rescue.to: [{RESCUE}]",)
+    assert read_values(other.text)["rescue"] == {"to": BOB, "fee": "50_000sat"}
+
+
+def test_stricter_edits_are_kept():
+    deny = "deny:\n  - {name: night, when: {hours: 22:00-06:00}}   # asleep\n"
+    text = earlier(
+        "solo",
+        ("max: 100_000sat", "max: 40_000sat"),
+        ("sent_up_to: 200_000sat", "sent_up_to: 50_000sat"),
+        ("cooldown: 48h", "cooldown: 7d"),
+        ("\ntiers:", f"\nzone: Europe/Berlin\n{deny}\ntiers:"),
+    )
+    upgrade = upgraded(text)
+    values = read_values(upgrade.text)
+    assert (len(upgrade.kept), upgrade.dropped) == (5, ())
+    assert values["limits"]["fee"] == read_values(READY["solo"])["limits"]["fee"] | {"max": "40_000sat"}
+    when = tiers_of(values)["pocket-money"]["when"]
+    assert (when["sent_up_to"], when["fee_rate_up_to"]) == ("50_000sat", "200sat/vB")
+    assert values["change"] == {"cooldown": "7d"}
+    assert deny in upgrade.text
+
+
+def test_a_removed_tier_stays_removed():
+    text = earlier("solo")
+    text = text[: text.index("  - name: pocket-money")] + text[text.index("  - name: known") :]
+    assert list(tiers_of(read_values(upgraded(text).text))) == ["known", "larger", "everything"]
+
+
+OLD_FEES = {"fee_up_to": "100_000sat", "fee_rate_up_to": "200sat/vB", "fee_share_up_to": "50%"}
+
+
+def test_an_added_tier_does_not_approve_higher_fees_than_before():
+    rent = f"  - {{name: rent, when: {{pays_only: {BOB}}}, then: approve}}\n  - name: larger"
+    tiers = tiers_of(read_values(upgraded(earlier("solo", ("  - name: larger", rent))).text))
+    assert list(tiers) == ["pocket-money", "known", "rent", "larger", "everything"]
+    assert tiers["rent"]["limits"] == OLD_FEES
+
+
+def test_a_high_fee_does_not_skip_a_delay_that_the_owner_added():
+    text = earlier("solo", ("then: approve", "then: {wait: {delay: 1h}}"))
+    tier = tiers_of(read_values(upgraded(text).text))["pocket-money"]
+    assert tier == tiers_of(read_values(text))["pocket-money"] | {"limits": OLD_FEES}
+
+
+def test_a_till_becomes_a_spare_only_by_dropping_receive_only():
+    text = earlier("shop", node="spare")
+    upgrade = upgraded(text, "spare", set_up="shop")
+    assert upgrade.text == ready_policy(READY["drawer"], "spare", ROSTER)
+    assert [line.partition(":")[0] for line in upgrade.dropped] == ["receive_only"]
+    assert not is_outdated(text, "spare", ROSTER, READY)
+
+
+def test_a_policy_of_the_owners_own_is_replaced_only_when_a_set_up_is_named():
+    text = texts("home").text
+    with raises_code(UsageError, "policy-not-ready"):
+        upgraded(text)
+    upgrade = upgraded(text, set_up="solo")
+    assert upgrade.recognised == ""
+    dropped = {line.partition(":")[0] for line in upgrade.dropped}
+    assert dropped >= {"limits.velocity", *(f"tiers.{name}" for name in tiers_of(read_values(text)))}
+    assert profile_of_text(upgrade.text).listed_scripts == profile_of_text(text).listed_scripts
+
+
+def test_the_owner_is_asked_for_what_the_policy_does_not_tell():
+    with raises_code(UsageError, "set-up-needed"):
+        upgraded(earlier("drawer", node="spare"), "spare")
+    with raises_code(UsageError, "spare-needed"):
+        upgraded(earlier("couple"))
+    assert read_values(upgraded(earlier("couple"), spare="phone").text)["change"]["nodes"] == [
+        "home",
+        "spare",
+    ]
+
+
+def test_a_tier_that_a_partner_edited_still_waits_for_both():
+    text = earlier("couple", ("0.01btc}}\n    then: approve", "0.01btc}}\n    then: ask"))
+    known = tiers_of(read_values(upgraded(text, spare="spare").text))["known"]
+    assert (known["then"], known["quorum"]["roles"]) == ("ask", ["home", "phone"])
+
+
+def test_an_edit_of_a_tier_that_the_new_policy_lacks_is_reported_as_dropped():
+    text = earlier("drawer", ("sent_up_to: 1btc", "sent_up_to: 0.1btc"), node="spare")
+    assert upgraded(text, "spare", set_up="couple").dropped == ("tiers.seen.when.sent_up_to: 0.1btc",)
+
+
+def test_an_unknown_spare_is_refused():
+    with raises_code(UsageError, "unknown-node"):
+        upgraded(earlier("solo"), spare="attic")
+
+
+@pytest.mark.parametrize("name", NAMES)
+def test_every_shipped_policy_is_written_back_with_the_same_values(name):
+    values = read_values(texts(name).text)
+    assert read_values(write_values(values, ())) == values
+    assert read_values(write_values(values, (texts(name).text,))) == values
+
+
+@pytest.mark.parametrize("own_tiers", [False, True])
+def test_oracles_are_kept(own_tiers):
+    text = earlier("solo") + "\n" + SECTION
+    if own_tiers:
+        text = text.replace("  - name: ", "  - name: my-")
+    upgrade = upgraded(text, set_up="solo", spare="spare")
+    assert upgrade.text != text
+    assert SECTION in upgrade.text

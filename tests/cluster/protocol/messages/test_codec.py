@@ -1,0 +1,274 @@
+"""The message codec: canonical encoding, signatures, size limits and error codes."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+import pytest
+from worlds.world import TestIdentity, World
+
+from cluster.protocol.messages.codec import (
+    SIGNATURE_DOMAIN,
+    BadMessage,
+    MessageSigner,
+    MessageVerifier,
+    decode,
+    encode,
+    open_inner,
+    open_message,
+    verify_signature,
+)
+from cluster.protocol.messages.kinds import (
+    KINDS,
+    MAX_CODES,
+    MAX_FINAL_BYTES,
+    MAX_INPUTS,
+    MAX_NODES,
+    MAX_NOTE_CHARS,
+    MAX_PSBT_BYTES,
+    NO_ID,
+    Decision,
+    DryRunRelay,
+    DryRunReply,
+    Final,
+    Gone,
+    HeldFinal,
+    Kind,
+    NodeStatus,
+    Nonces,
+    Order,
+    OrderEntry,
+    PartialSignatures,
+    Propose,
+    Request,
+    SignedMessage,
+    Status,
+    Verdict,
+)
+from cluster.protocol.messages.swaps import PAGE, SwapsAsk, SwapsRelay, SwapsReply
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.charter import Charter, CharterMember
+from taproot import REFUSALS
+from tools import messages_doc
+
+ALICE, BOB = TestIdentity("alice"), TestIdentity("bob")
+CLUSTER = b"\x05" * 32
+
+
+def message_signer(cluster: bytes = CLUSTER, boot: bytes = b"boot" * 4) -> MessageSigner:
+    return MessageSigner(ALICE, cluster, boot)
+
+
+def gone(code: str = "x") -> SignedMessage:
+    return message_signer().send(Kind.GONE, BOB.public, Gone(code), expires_at_ms=10)
+
+
+def resealed(tree: object, identity: TestIdentity = ALICE) -> SignedMessage:
+    message = tree if isinstance(tree, bytes) else msgspec.msgpack.encode(tree)
+    return SignedMessage(message, identity.sign(SIGNATURE_DOMAIN + message))
+
+
+def code_of(signed: SignedMessage, sender: bytes = ALICE.public) -> str:
+    with pytest.raises(BadMessage) as caught:
+        open_message(signed.letter, signed.signature, sender)
+    return caught.value.code
+
+
+def test_a_message_comes_back_as_it_was() -> None:
+    signed = gone("nonces-gone")
+    message = open_message(signed.letter, signed.signature, ALICE.public)
+    assert message.body == Gone("nonces-gone")
+    assert message.signed == signed
+    assert (message.header.sender, message.header.addressee) == (ALICE.public, BOB.public)
+
+
+def test_what_is_wrong_has_a_code() -> None:
+    signed = gone()
+    header, body = msgspec.msgpack.decode(signed.letter)
+    assert code_of(SignedMessage(signed.letter, bytes(64))) == "letter-signature"
+    assert code_of(signed, BOB.public) == "letter-signature"
+    assert code_of(resealed([header, body], BOB), BOB.public) == "letter-sender"
+    assert code_of(resealed([[2, *header[1:]], body])) == "letter-version"
+    assert code_of(resealed([header, body, 1])) == "letter-form"
+    assert code_of(resealed([header[:-1], body])) == "letter-form"
+    assert code_of(resealed([header, [*body, 1]])) == "letter-form"
+    assert code_of(resealed([[1, 99, *header[2:]], body])) == "letter-form"
+    assert code_of(resealed([header, ["x" * 65]])) == "letter-form"
+    assert code_of(resealed([[1, 9, *header[2:]], ["x" * 8000]])) == "letter-oversize"
+    assert code_of(resealed(bytes(2_000_000))) == "letter-oversize"
+
+
+@pytest.mark.parametrize("value", [True, 1.0, "1", b"1", None, -1, 2**64 - 1, 2**53 + 1])
+def test_a_number_is_a_number(value: object) -> None:
+    header, body = msgspec.msgpack.decode(gone().letter)
+    assert code_of(resealed([[*header[:9], value, header[10]], body])) == "letter-form"
+
+
+@pytest.mark.parametrize("code", ["", "UPPER", "new\nline", "trailing\n", "a b", "\u202e", "é", "x" * 65])
+def test_a_code_is_a_code(code: str) -> None:
+    header, _ = msgspec.msgpack.decode(gone().letter)
+    assert code_of(resealed([header, [code]])) == "letter-form"
+
+
+def test_only_the_shortest_encoding_is_read() -> None:
+    message = gone().letter
+    assert message[:4] == b"\x92\x9b\x01\x09"
+    for longer in (
+        b"\x92\x9b\xcc\x01\x09" + message[4:],  # 1 in two bytes
+        b"\x92\x9b\x01\xcd\x00\x09" + message[4:],
+        b"\xdc\x00\x02" + message[1:],  # the array's length in two bytes
+        message.replace(b"\xc4\x20" + CLUSTER, b"\xc5\x00\x20" + CLUSTER),
+        message[:-2] + b"\xd9\x01x",
+        message + b"\x00",
+        message[:-1],
+    ):
+        assert code_of(resealed(longer)) == "letter-form"
+
+
+def test_text_that_is_no_text() -> None:
+    message = gone("xx").letter
+    assert code_of(resealed(message.replace(b"\xa2xx", b"\xa2\xff\xff"))) == "letter-form"
+    assert code_of(resealed(message.replace(b"\xa2xx", b"\xa2\xed\xa0"))) == "letter-form"
+
+
+def test_the_signature_covers_a_domain_and_every_byte() -> None:
+    signed = gone()
+    assert not verify_signature(ALICE.public, signed.letter, ALICE.sign(signed.letter))
+    for at in range(0, len(signed.letter), 7):
+        changed = bytearray(signed.letter)
+        changed[at] ^= 1
+        assert not verify_signature(ALICE.public, bytes(changed), signed.signature)
+    for public, signature in ((b"", signed.signature), (bytes(32), bytes(64)), (ALICE.public, b"")):
+        assert not verify_signature(public, signed.letter, signature)
+
+
+def test_a_message_inside_another_must_be_of_its_kind_and_signed() -> None:
+    signed = gone()
+    assert open_inner(signed, Kind.GONE).body == Gone("x")
+    with pytest.raises(BadMessage, match="letter-kind"):
+        open_inner(signed, Kind.BUSY)
+    with pytest.raises(BadMessage, match="letter-signature"):
+        open_inner(SignedMessage(signed.letter, bytes(64)), Kind.GONE)
+    with pytest.raises(BadMessage, match="letter-oversize"):
+        open_inner(SignedMessage(bytes(5000), bytes(64)), Kind.GONE)
+
+
+def test_a_message_over_its_cap_is_not_sent() -> None:
+    with pytest.raises(ValueError, match="exceeds its limit"):
+        message_signer().send(Kind.GONE, BOB.public, Gone("x" * 5000), expires_at_ms=10)
+
+
+def test_an_ear_hears_each_message_once_and_only_its_own() -> None:
+    verifier, speaker = MessageVerifier.of(CLUSTER, BOB.public), message_signer()
+
+    def said(to: bytes = BOB.public, by: MessageSigner = speaker) -> SignedMessage:
+        return by.send(Kind.GONE, to, Gone("x"), expires_at_ms=10)
+
+    def receive(signed: SignedMessage, wall_ms: int = 10) -> str:
+        try:
+            verifier.check(open_message(signed.letter, signed.signature, ALICE.public).header, wall_ms)
+        except BadMessage as bad:
+            return bad.code
+        return "heard"
+
+    first, second = said(), said()
+    assert receive(second) == "heard"
+    assert receive(second) == "letter-repeated"
+    assert receive(first) == "letter-repeated"
+    assert receive(said(), 11) == "letter-expired"
+    assert receive(said(ALICE.public)) == "letter-addressee"
+    assert receive(said(by=message_signer(NO_ID))) == "letter-cluster"
+    for i in range(100):
+        assert receive(said(by=message_signer(boot=bytes([i]) * 16))) == "heard"
+    assert sum(len(boots) for boots in verifier._last_sequence.values()) <= MessageVerifier.MAX_BOOTS
+
+
+def test_the_largest_honest_messages_are_below_their_caps() -> None:
+    """Sealing raises above the size limit, and a machine must never raise, so every honest message must fit."""
+    me = message_signer()
+
+    def send(kind: Kind, body: object) -> SignedMessage:
+        return me.send(kind, BOB.public, body, expires_at_ms=2**53)  # type: ignore[arg-type]
+
+    intent = SignedMessage(bytes(KINDS[Kind.INTENT].cap), bytes(64))
+    request = send(Kind.REQUEST, Request(bytes(MAX_PSBT_BYTES), "\U0001f4b0" * MAX_NOTE_CHARS, NO_ID, intent))
+    send(Kind.PROPOSE, Propose(request))
+    verdict = send(
+        Kind.VERDICT,
+        Verdict(
+            Decision.REFUSE,
+            ("x" * 64,) * MAX_CODES,
+            NO_ID,
+            NO_ID,
+            2**31 - 1,
+            2**53,
+            NO_ID,
+            2**31 - 1,
+            ("y" * 31,) * 16,
+            (("z" * 31,) * 8,) * 4,
+            (("p" * 31, (NO_ID,) * 4),) * 4,
+            2**53,
+        ),
+    )
+    # The coordinator refuses a request whose signing order would be larger.
+    for inputs, signers in ((250, 40), (MAX_INPUTS, 8)):
+        nonces = send(Kind.NONCES, Nonces((bytes(66),) * inputs, 2**53))
+        send(Kind.ORDER, Order((OrderEntry(verdict, nonces),) * signers))
+    send(Kind.PARTIAL_SIGNATURES, PartialSignatures((bytes(64),) * MAX_INPUTS, NO_ID))
+    send(Kind.HELD_FINAL, HeldFinal(((bytes(64),) * 16,) * 250, (0,) * MAX_NODES))
+    trial = send(
+        Kind.TRIAL, Request(bytes(MAX_PSBT_BYTES), "\U0001f4b0" * MAX_NOTE_CHARS, NO_ID, None, "x" * 31)
+    )
+    send(Kind.SWAPS_ASK, SwapsAsk(NO_ID, 60_000))
+    send(
+        Kind.SWAPS_RELAY, SwapsRelay(send(Kind.SWAPS_SAID, SwapsReply(NO_ID, 60_000, (bytes(7_200),) * PAGE)))
+    )
+    send(Kind.TRIAL_RELAY, DryRunRelay(trial))
+    send(Kind.TRIAL_SAID, DryRunReply(NO_ID, Decision.REFUSE, ("x" * 64,) * MAX_CODES, again=False))
+    send(Kind.STATUS, Status("x" * 64, ("x" * 64,) * 64, (NodeStatus(NO_ID, "x" * 64, verdict),) * MAX_NODES))
+    send(Kind.FINAL, Final(((bytes(64),),) * MAX_INPUTS, (0,) * MAX_NODES, bytes(MAX_FINAL_BYTES)))
+
+
+def test_refusals_of_the_bitcoin_side_are_codes() -> None:
+    """An invalid code would make an unreadable record, and the node would never start again."""
+    for code in REFUSALS:
+        assert decode(encode(Gone(code)), Gone).code == code
+
+
+@pytest.mark.parametrize("kind", [Roster, Charter, CharterMember])
+def test_decode_knows_one_encoding(kind: type[msgspec.Struct]) -> None:
+    world = World()
+    value = {Roster: world.roster, Charter: world.charter(), CharterMember: world.charter().members[0]}[kind]
+    exact = encode(value)
+    assert decode(exact, kind) == value
+    for wrong in (b"", exact + b"\x00", exact[:-1], b"\xc1", b"\x91" * 100_000, b"\xdd\xff\xff\xff\xff"):
+        with pytest.raises(ValueError, match=kind.__name__):
+            decode(wrong, kind)
+
+
+def test_every_kind_has_a_rule() -> None:
+    assert set(KINDS) == set(Kind)
+    for rule in KINDS.values():
+        assert rule.senders <= {"node", "coordinator", "client", "person", "viewer"}
+        assert rule.body.__doc__
+        assert rule.durable
+        assert rule.repeat
+
+
+def test_the_page_about_messages_is_up_to_date() -> None:
+    page = Path(__file__).parents[4] / "docs" / "messages.md"
+    assert page.read_text(encoding="utf-8") == messages_doc.page(), "run `make docs`"
+
+
+@pytest.mark.parametrize("size", [100, 5000])
+def test_a_check_that_is_remembered_is_of_exactly_these_bytes(size: int) -> None:
+    identity = TestIdentity("n")
+    message = bytes(size)
+    signature = identity.sign(SIGNATURE_DOMAIN + message)
+    for _ in range(2):
+        assert verify_signature(identity.public, message, signature)
+        assert not verify_signature(identity.public, message[:-1] + b"\1", signature)
+        assert not verify_signature(identity.public, message, signature[:-1] + b"\0")
+        assert not verify_signature(TestIdentity("m").public, message, signature)
+        assert verify_signature(identity.public, message, signature)

@@ -1,0 +1,69 @@
+"""A device accepts a draft only if it pays what was entered, returns the rest as change, and keeps to the fee."""
+
+import pytest
+from worlds.spends import RESCUE, STRANGER
+from worlds.world import World
+
+from cluster.errors import ClusterError
+from cluster.protocol.messages.kinds import NO_ID
+from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
+from taproot import Coin, OutPoint, Payment, WalletPath, build_psbt
+
+ANN, BEN = Payment(STRANGER, 5_000), Payment(RESCUE, 7_000)
+
+
+@pytest.fixture(scope="module")
+def wallet():
+    return World().make_wallet()
+
+
+def draft(wallet, *paid, fee_sats=300, change=WalletPath(1, 0)):  # noqa: B008
+    coins = [Coin(OutPoint(b"c" * 32, 0), 1_000_000, WalletPath(0, 0))]
+    psbt = build_psbt(wallet.public, coins=coins, payments=paid, fee_sats=fee_sats, change=change)
+    return read_draft(wallet, psbt, NO_ID).spend
+
+
+def code_of(check, *arguments, **options):
+    try:
+        check(*arguments, **options)
+    except ClusterError as error:
+        return error.code
+    return ""
+
+
+def test_the_payees_and_amounts_must_be_those_entered(wallet):
+    assert code_of(check_payees, draft(wallet, BEN, ANN), [ANN, BEN]) == ""
+    for paid in (
+        [ANN],
+        [ANN, BEN, BEN],
+        [ANN, Payment(RESCUE, 7_001)],
+        [Payment(STRANGER, 7_000), Payment(RESCUE, 5_000)],
+    ):
+        assert code_of(check_payees, draft(wallet, *paid), [ANN, BEN]) == "draft-mismatch"
+
+
+def test_a_sweep_has_one_payee_and_no_change(wallet):
+    def sweep_to(script):
+        return draft(wallet, Payment(script, 999_700), change=None)
+
+    wanted = [Payment(STRANGER, 0)]
+    assert code_of(check_payees, sweep_to(STRANGER), wanted, everything=True) == ""
+    for spend in (sweep_to(RESCUE), draft(wallet, ANN)):
+        assert code_of(check_payees, spend, wanted, everything=True) == "draft-mismatch"
+
+
+@pytest.mark.parametrize(
+    ("fee_sats", "rate_kvb", "code"),
+    [
+        (310, 2_000, ""),
+        (3_100, 2_000, "draft-fee-too-high"),
+        (3_100, 0, ""),
+        (900_000, 0, "draft-fee-too-high"),
+    ],
+)
+def test_the_fee_keeps_to_the_rate(wallet, fee_sats, rate_kvb, code):
+    assert code_of(check_fee, draft(wallet, ANN, fee_sats=fee_sats), rate_kvb) == code
+
+
+def test_a_draft_that_is_no_psbt_of_the_wallet_is_rejected(wallet):
+    assert code_of(read_draft, wallet, b"psbt", NO_ID) == "invalid-draft"
