@@ -1,10 +1,10 @@
 """Assent's Python API, as type checkers and editors see it. `_public.py` has the same names for the interpreter."""
 
-from assent._client.addresses import NewAddress
-from assent._client.channel_money.choosing import Via
-from assent._client.channel_money.invoices import InvoiceStatus, OwnInvoice
-from assent._client.channel_results import Channel, ChannelEnding, ChannelMember, ChannelPhase, ChannelWallet
-from assent._client.channel_warnings import ChannelWarning, ChannelWarningCode
+from assent._client.addresses.addresses import NewAddress
+from assent._client.channels.invoices.invoices import InvoiceStatus, OwnInvoice
+from assent._client.channels.payments.choosing import Via
+from assent._client.channels.results import Channel, ChannelEnding, ChannelMember, ChannelPhase, ChannelWallet
+from assent._client.channels.warnings import ChannelWarning, ChannelWarningCode
 from assent._client.dry_run import Forecast, Preview
 from assent._client.events import BackendLost, Broadcast
 from assent._client.holdings import Balance, HistoryEntry, Utxo
@@ -26,7 +26,7 @@ from assent._client.payments.results import (
     PaymentInfo,
     PaymentResult,
 )
-from assent._client.verdicts import NodeVerdict
+from assent._client.signing.verdicts import NodeVerdict
 from assent._orders import Payees
 from assent._owner import Node
 from assent._results import InvoiceReceipt, SignedPsbt

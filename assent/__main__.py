@@ -16,7 +16,7 @@ def run(arguments: Sequence[str]) -> int:
     """Run the command that the arguments name, and return its exit code."""
     log_format = os.environ.get("ASSENT_LOG_FORMAT", "")
     if log_format == "json" or any(argument.startswith("--log-format") for argument in arguments):
-        from assent._device.json_log import json_stderr
+        from assent._device.processes.json_log import json_stderr
 
         with json_stderr(arguments, log_format):
             return _dispatch(arguments)

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 
 from assent._calls import check_type
-from assent._client.channel_money.choosing import Via
+from assent._client.channels.payments.choosing import Via
 from assent._client.fees import Fee
 from assent._client.payees import listed_payees
 from assent._client.payments.order import Order

@@ -9,8 +9,8 @@ from typing import Self
 from assent._calls import UnlockedKeys, check_seconds, check_type, locate, passphrase_required
 from assent._client.freezes import freeze_as_owner, wallets_to_thaw
 from assent._device.approvals import check_approval, find_matter, with_fingerprint
-from assent._device.policies import change_waits
-from assent._device.profile_files import read_profile_files, read_profile_text
+from assent._device.policies.policies import change_waits
+from assent._device.policies.profile_files import read_profile_files, read_profile_text
 from assent.node import Node as ControlledNode
 from assent.node import Signer
 from cluster.admin.pending import DecisionResult, Matter, PolicySet

@@ -6,11 +6,11 @@ from base64 import b64encode
 
 from msgspec import Struct
 
-from assent._client.channel_money.choosing import Via
+from assent._client.channels.payments.choosing import Via
 from assent._client.lightning.payment import PaidInvoice
 from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult
-from assent._client.signing import SigningResult
-from assent._client.verdicts import NodeVerdict
+from assent._client.signing.signing import SigningResult
+from assent._client.signing.verdicts import NodeVerdict
 from cluster.protocol.requests.cosign_psbt import with_parts
 
 __all__ = ["InvoiceReceipt", "SignedPsbt", "channel_receipt_of", "receipt_of", "signed_psbt_of"]

@@ -34,7 +34,7 @@ class Log:
 
 def _write(entry: dict[str, object]) -> None:
     with suppress(OSError):  # a full disk must not end the thread that reports it
-        if hasattr(sys.stderr, "write_entry"):  # `assent._device.json_log` has replaced it
+        if hasattr(sys.stderr, "write_entry"):  # `assent._device.processes.json_log` has replaced it
             sys.stderr.write_entry(entry)
         else:
             # One write, including the newline, so that lines from two threads do not interleave.

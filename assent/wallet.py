@@ -9,17 +9,18 @@ from dataclasses import replace
 from typing import NoReturn, Self, TextIO
 
 from assent._calls import UnlockedKeys, check_seconds, check_type, locate
-from assent._client import channel_overview, holdings
-from assent._client.addresses import NewAddress, keyed_address, new_address
-from assent._client.channel_money import invoices
-from assent._client.channel_money.choosing import Via, paying_wallet
-from assent._client.channel_money.invoices import InvoiceWish, OwnInvoice
-from assent._client.channel_money.orders import channel_order
-from assent._client.channel_money.paying import pay_by_channel
-from assent._client.channel_results import Channel, ChannelWallet
+from assent._client import holdings
+from assent._client.addresses.addresses import NewAddress, keyed_address, new_address
+from assent._client.books.export import csv_lines
+from assent._client.channels import overview as channel_overview
+from assent._client.channels.invoices import invoices
+from assent._client.channels.invoices.invoices import InvoiceWish, OwnInvoice
+from assent._client.channels.payments.choosing import Via, paying_wallet
+from assent._client.channels.payments.orders import channel_order
+from assent._client.channels.payments.paying import pay_by_channel
+from assent._client.channels.results import Channel, ChannelWallet
 from assent._client.client_device import reject_node
 from assent._client.dry_run import Preview
-from assent._client.export import csv_lines
 from assent._client.holdings import Balance, HistoryEntry, Utxo
 from assent._client.labels import set_label
 from assent._client.lightning.invoices import parse_invoice
@@ -39,10 +40,10 @@ from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.order import Order
 from assent._client.payments.results import PaymentInfo, PaymentResult
 from assent._client.payments.unstored import invoice_bill
-from assent._client.psbt_text import psbt_of
+from assent._client.psbt.sign_psbt import as_usage_error, sign_psbt
+from assent._client.psbt.text import psbt_of
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
-from assent._client.sign_psbt import as_usage_error, sign_psbt
 from assent._client.state import KnownWallet
 from assent._orders import Payees, check_payees, completed, fee_of, order_of, way_of
 from assent._results import InvoiceReceipt, SignedPsbt, channel_receipt_of, receipt_of, signed_psbt_of

@@ -26,7 +26,7 @@ from handset.browser import Browser, Phone, missing
 from handset.holding import STARTS_S, Held
 from handset.release_2 import RELEASE_2, HeldAtRelease2, publish_old_page
 
-from assent._device.page_files import page_folder
+from assent._device.phone.page_files import page_folder
 from bench.browser_use import cpu_below, cpu_s, memory_mib, page_process, sampled
 from bench.table import Cell, Table
 from cluster.errors import ConfigError

@@ -9,7 +9,7 @@ from contextlib import suppress
 
 from msgspec import Struct
 
-from assent._client.approver import LOOK_S
+from assent._client.approver.approver import LOOK_S
 from assent.node import Node
 from cluster.admin.facts import all_called, no_wallet
 from cluster.admin.replies import FreezeState

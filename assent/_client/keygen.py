@@ -6,7 +6,7 @@ import os
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from assent._client.boards import catch_up
+from assent._client.members.boards import catch_up
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.events import Event

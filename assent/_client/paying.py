@@ -116,6 +116,6 @@ def settle_cancel(command: PaymentCommand, plan: Plan, *, until_confirmed: bool 
     """Drive a stored cancellation, of a transaction or of a payment through channels, while the command waits."""
     if command.wallet.ledger.index.channels.load(plan.payment.id) is None:
         return command.settle(plan, until_confirmed=until_confirmed)
-    from assent._client.channels.paying import settle
+    from assent._client.channels.payments.settling import settle
 
     return settle(command, plan)

@@ -7,7 +7,8 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 
-from assent._client.backend_advice import explain_fault
+from assent._client.backend.advice import explain_fault
+from assent._client.backend.sync_progress import SyncProgress
 from assent._client.payment_state.labels import LabelsLost
 from assent._client.payment_state.ledger import Ledger
 from assent._client.payment_state.locks import PaymentLocks
@@ -16,7 +17,6 @@ from assent._client.payment_state.swaps import restore_swaps
 from assent._client.payment_state.upgrade import migrate_old_tables, restore_old_requests
 from assent._client.payment_state.upkeep import refresh
 from assent._client.swap_proofs import with_swap_proofs
-from assent._client.sync_progress import SyncProgress
 from assent.events import Progress, ignore
 from chain.source import ChainFault, Reporter, Source, Step, Tip
 from cluster.devices.activity import ListedRequest

@@ -7,7 +7,7 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
-from assent._client.lane_request import fetch_lanes
+from assent._client.addresses.lane_request import fetch_lanes
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.events import Event, Level

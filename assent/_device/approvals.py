@@ -7,7 +7,7 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from assent._client.member_news import members_if_known
+from assent._client.members.news import members_if_known
 from assent.node import Node, Signer
 from cluster.admin.pending import CopyAwaited, DecisionResult, Matter, RequestShown, WalletProposed
 from cluster.errors import AuthenticationError, Refused, StateError, UsageError, Waiting

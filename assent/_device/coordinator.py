@@ -50,7 +50,7 @@ def phone_services(
         gateway = replace(gateway, serves_page=True, page="") if serves_page else gateway
     if gateway is None and not party.config.tell:
         return None
-    from assent._device.gateway import open_phones
+    from assent._device.phone.gateway import open_phones
 
     if gateway is not None:
         gateway.check()

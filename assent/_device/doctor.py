@@ -8,25 +8,25 @@ from collections.abc import Iterator
 from contextlib import closing
 from pathlib import Path
 
-from assent._client.backend_advice import uses_private_chain
-from assent._client.backup_copies import (
+from assent._client.backend.advice import uses_private_chain
+from assent._client.backend.sync_progress import SyncProgress
+from assent._client.backups.copies import (
     has_complete_copy_outside,
     has_copy_outside,
     has_shares_outside,
     may_lack_channels,
 )
-from assent._client.member_news import member_news, members_if_known
+from assent._client.members.news import member_news, members_if_known
 from assent._client.records import wallets_of_client
 from assent._client.service_config import read_service_config, service_file
-from assent._client.sync_progress import SyncProgress
 from assent._device import losses
 from assent._device.anchors import is_on_data_disk
 from assent._device.checklist import Check, open_checks
-from assent._device.own_addresses import wallet_with
-from assent._device.policy_upgrade import report_upgrade
+from assent._device.policies.own_addresses import wallet_with
+from assent._device.policies.profile_files import wall_ms
+from assent._device.policies.upgrade import report_upgrade
 from assent._device.problems import Problem, ProblemCode, Reminder
-from assent._device.processes import ServiceState, is_service_running
-from assent._device.profile_files import wall_ms
+from assent._device.processes.processes import ServiceState, is_service_running
 from assent._device.service_settings import RESTART_ADVICE, needs_restart, settings_fault
 from assent.events import Progress
 from assent.node import Node
@@ -76,7 +76,7 @@ def find_problems(datadir: DataDir, progress: Progress) -> list[Problem]:
         report_upgrade(Node(datadir), progress)
         problems += _check_losses(Node(datadir), progress)
     elif config.role == "client":
-        from assent._device.channel_checks import client_problems
+        from assent._device.channels.checks import client_problems
 
         problems += client_problems(datadir)
     problems += _check_service_settings(datadir if config.is_client_or_viewer else datadir.beside("client"))
@@ -180,11 +180,11 @@ def _check_node(node: Node, config: Config, progress: Progress) -> Iterator[Prob
         text = "this node has no active policy, so it refuses every request"
         yield Problem(ProblemCode.NO_POLICY, text, "set one with `assent policy set FILE`")
     if status.oracle or status.oracle_views:
-        from assent._device.oracle_checks import oracle_problems
+        from assent._device.oracles.checks import oracle_problems
 
         yield from oracle_problems(status, progress)
     if status.channels:
-        from assent._device.channel_checks import channel_problems
+        from assent._device.channels.checks import channel_problems
 
         yield from channel_problems(member.health for member in status.channels if member.health)
     yield from _check_backups(node.datadir, status)

@@ -10,7 +10,7 @@ import os
 from collections.abc import Callable
 
 from assent._device.approvals import only_match
-from assent._device.profile_files import wall_ms
+from assent._device.policies.profile_files import wall_ms
 from assent.node import Node
 from cluster.admin.facts import grant_facts
 from cluster.admin.replies import GrantShown

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from assent._device.joining.ready import built_in_policy_texts
-from assent._device.policies import active_texts, policy_for
-from assent._device.profile_files import profile_of
+from assent._device.policies.policies import active_texts, policy_for
+from assent._device.policies.profile_files import profile_of
+from assent._device.policies.ready import built_in_policy_texts
 from assent.events import Event
 from assent.node import Node
 from cluster.admin.status_replies import NodeStatus

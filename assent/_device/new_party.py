@@ -11,7 +11,7 @@ from msgspec import Struct
 from assent._device.anchors import anchored, new_anchor, report_anchor
 from assent._device.datadir import make_datadir, make_part, unused_datadir
 from assent._device.events import PartyCreated, SealingSeed
-from assent._device.profile_files import first_policy, read_profile_files
+from assent._device.policies.profile_files import first_policy, read_profile_files
 from assent.events import Progress
 from cluster.errors import UsageError
 from cluster.process.config import Config

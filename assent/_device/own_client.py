@@ -10,8 +10,8 @@ import time
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 
-from assent._client.boards import present_roster
 from assent._client.client_device import first_client
+from assent._client.members.boards import present_roster
 from assent._client.relayed.connection import RelayError, ServiceConnection
 from assent._client.relayed.reading import fetch_report
 from assent._device.datadir import clear_half_made, make_datadir, make_part

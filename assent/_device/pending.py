@@ -6,8 +6,8 @@ import time
 from collections.abc import Callable
 from contextlib import ExitStack, closing, suppress
 
-from assent._client.boards import known_board, node_beside
-from assent._client.lane_request import fetch_lanes
+from assent._client.addresses.lane_request import fetch_lanes
+from assent._client.members.boards import known_board, node_beside
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.wallet_import import take_common_wallets

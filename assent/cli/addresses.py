@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent._client.addresses import address_at, last_address, mark_used, process_address
+from assent._client.addresses.addresses import address_at, last_address, mark_used, process_address
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.money.receive import hand_out, no_sync_option
 from assent.cli.owner import owner_signer

@@ -10,7 +10,7 @@ from collections.abc import Collection
 
 import click
 
-from assent._client.member_news import member_news, members_if_known
+from assent._client.members.news import member_news, members_if_known
 from assent._device.approvals import approve_matter, check_approval, find_matter, with_fingerprint
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.member.options import channels_unreviewed_option

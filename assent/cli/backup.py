@@ -8,7 +8,7 @@ from pathlib import Path
 import click
 from msgspec.structs import asdict
 
-from assent._client.backups import export_backup, report_shares, verify_copy
+from assent._client.backups.backups import export_backup, report_shares, verify_copy
 from assent.cli.call import Call, common
 from assent.cli.output import words_table
 from assent.events import Level

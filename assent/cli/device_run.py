@@ -9,8 +9,8 @@ import click
 
 from assent._device.locating import find_lone_oracle
 from assent._device.pending import runs_while_pending
-from assent._device.processes import in_background, is_service_running, log_file, stop_device
-from assent._device.supervisor import run_device
+from assent._device.processes.processes import in_background, is_service_running, log_file, stop_device
+from assent._device.processes.supervisor import run_device
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.process_log import with_log_format
 from assent.cli.service_configure import configure

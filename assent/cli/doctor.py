@@ -37,7 +37,7 @@ def doctor(call: Call) -> None:
       assent doctor
     """
     if (oracle := find_lone_oracle(call.datadir, call.network)) is not None:
-        from assent._device.oracle import standalone_problems
+        from assent._device.oracles.oracle import standalone_problems
 
         findings, needs_wallet = standalone_problems(oracle), False
     else:

@@ -10,7 +10,7 @@ import click
 
 from assent._device.datadir import kdf_cost
 from assent._device.locating import find_oracle
-from assent._device.oracle import (
+from assent._device.oracles.oracle import (
     OracleOptions,
     Secrets,
     check_options,
@@ -21,7 +21,7 @@ from assent._device.oracle import (
     standalone_key,
     standalone_status,
 )
-from assent._device.processes import detached, log_file
+from assent._device.processes.processes import detached, log_file
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.kdf_option import kdf_memory_option
 from assent.cli.mainnet import typed_acknowledgement

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from assent._device.oracle_words import age, last_answer
+from assent._device.oracles.words import age, last_answer
 from cluster.admin.oracle_replies import OracleView, OwnOracle
 from cluster.admin.status_replies import CoordinatorStatus, NodeStatus
 from cluster.errors import one_line

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from assent._client.channel_money.choosing import prefers_invoice
+from assent._client.channels.payments.choosing import prefers_invoice
 from assent._client.payees import PayeeList, read_payees
 from assent._client.paying import pay_order, preview_order
 from assent._client.payments.command import PaymentCommand

@@ -8,9 +8,9 @@ from functools import partial
 
 import click
 
-from assent._client import approver
-from assent._client.approver import OpenRequest, WalletFirstSeen
-from assent._client.verdicts import Verdicts
+from assent._client.approver import approver
+from assent._client.approver.approver import OpenRequest, WalletFirstSeen
+from assent._client.signing.verdicts import Verdicts
 from assent.cli.call import Call, common, passphrase_options, person_rescue
 from assent.cli.output import Facts, Output, words_table
 from assent.cli.prompts import after_approval, confirmed_by_user

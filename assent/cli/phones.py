@@ -6,8 +6,8 @@ from pathlib import Path
 
 import click
 
-from assent._device.page_files import page_folder, publish_page
-from assent._device.phone_access import GatewayState, current_link, gateway_state, need_gateway
+from assent._device.phone.access import GatewayState, current_link, gateway_state, need_gateway
+from assent._device.phone.page_files import page_folder, publish_page
 from assent.cli.call import Call, common
 from assent.events import Level
 from cluster.errors import ConfigError, UsageError

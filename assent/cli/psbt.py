@@ -8,8 +8,8 @@ from pathlib import Path
 
 import click
 
-from assent._client.cosigners import export_psbt, import_on_client, import_on_node
-from assent._client.psbt_inspection import inspect
+from assent._client.psbt.cosigners import export_psbt, import_on_client, import_on_node
+from assent._client.psbt.inspection import inspect
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.psbt_files import PsbtFile, need_free

@@ -6,7 +6,7 @@ import base64
 from dataclasses import dataclass
 from pathlib import Path
 
-from assent._client.psbt_text import decode_psbt
+from assent._client.psbt.text import decode_psbt
 from cluster.errors import StateError, UsageError
 from cluster.io.settings.user_files import STANDARD_INPUT, read_user_file
 from cluster.io.storage.files import write_public

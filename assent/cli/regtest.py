@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import click
 
-from assent._client.addresses import last_address, new_address
-from assent._client.backend_advice import private_chain_dir
+from assent._client.addresses.addresses import last_address, new_address
+from assent._client.backend.advice import private_chain_dir
 from assent._device.regtest import use_private_chain
 from assent.cli.call import Call, common
 from assent.cli.client import client_datadir

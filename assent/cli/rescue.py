@@ -8,16 +8,16 @@ from pathlib import Path
 
 import click
 
-from assent._client.boards import rescuer_of
-from assent._client.rescue import (
+from assent._client.members.boards import rescuer_of
+from assent._client.rescue.events import CoinsLeftOut
+from assent._client.rescue.remains import other_wallets, report_channel_wallets
+from assent._client.rescue.rescue import (
     RescueRun,
     SignedRescue,
     finish_without_coordinator,
     sign_without_coordinator,
 )
-from assent._client.rescue_events import CoinsLeftOut
-from assent._client.rescue_remains import other_wallets, report_channel_wallets
-from assent._client.rescue_sweep import RescueOrder, Sweep, list_coins, plan_sweep, wallet_to_rescue
+from assent._client.rescue.sweep import RescueOrder, Sweep, list_coins, plan_sweep, wallet_to_rescue
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.hints import hint_at_fee_option

@@ -62,7 +62,7 @@ def coordinator_run(
 ) -> None:
     """Relay messages between clients and nodes until Ctrl-C or SIGTERM."""
     from assent._device.coordinator import hide_device_secrets, phone_services
-    from assent._device.program import handed_seed
+    from assent._device.processes.program import handed_seed
     from cluster.main.serving_coordinator import serve_coordinator
     from cluster.process.serving import check_backend
 

@@ -8,8 +8,8 @@ from pathlib import Path
 import click
 
 from assent._client.intents import read_intent_file
-from assent._client.sign_psbt import as_usage_error, sign_psbt
-from assent._client.signing import SigningResult
+from assent._client.psbt.sign_psbt import as_usage_error, sign_psbt
+from assent._client.signing.signing import SigningResult
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client

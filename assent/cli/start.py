@@ -6,7 +6,7 @@ import click
 
 from assent._device.joining.prepare import setup_datadir
 from assent._device.joining.start import DEFAULT_PORT, DEFAULT_WALLET, WalletOptions, start_wallet
-from assent._device.phone_access import stored_gateway
+from assent._device.phone.access import stored_gateway
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.joining.phone_options import PhoneOptions, phone_options
 from assent.cli.joining.screen import show_wallet

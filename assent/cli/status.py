@@ -10,9 +10,9 @@ from msgspec import to_builtins
 
 from assent._client.cluster_status import ClusterStatus, NodeReport, cluster_status
 from assent._client.coordinator import require_coordinator
-from assent._client.member_news import member_news, members_if_known
+from assent._client.members.news import member_news, members_if_known
 from assent._device.locating import find_lone_oracle
-from assent._device.processes import ServiceState, is_service_running
+from assent._device.processes.processes import ServiceState, is_service_running
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.joining.status import awaited

@@ -9,9 +9,8 @@ from msgspec import structs
 
 from assent._client.payment_state.model import Status
 from assent._client.payments.wording import date_of
-from assent._client.token_revocation import Revocation, TokenPayment, revoke_and_withdraw
-from assent._client.token_use import TokenInfo, list_tokens, token_info
-from assent._client.tokens import (
+from assent._client.tokens.revocation import Revocation, TokenPayment, revoke_and_withdraw
+from assent._client.tokens.tokens import (
     MAX_QUEUED,
     MAX_UNSIGNED,
     StoredToken,
@@ -19,6 +18,7 @@ from assent._client.tokens import (
     check_token_order,
     create_token,
 )
+from assent._client.tokens.use import TokenInfo, list_tokens, token_info
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client, client_datadir
 from assent.cli.money.table import table

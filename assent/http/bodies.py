@@ -6,9 +6,9 @@ from typing import Annotated
 
 from msgspec import Meta, Struct
 
-from assent._client.channel_money.invoices import OwnInvoice
-from assent._client.channel_results import Channel, ChannelWallet
-from assent._client.channel_warnings import ChannelWarning
+from assent._client.channels.invoices.invoices import OwnInvoice
+from assent._client.channels.results import Channel, ChannelWallet
+from assent._client.channels.warnings import ChannelWarning
 from assent._client.holdings import Balance, Utxo
 from assent._client.payment_state.event_log import WalletEvent
 from assent._client.payment_state.model import Status

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from assent._client.channel_overview import fetch_channel_wallet, stored_channel_wallets
-from assent._client.channel_results import ChannelWallet
+from assent._client.channels.overview import fetch_channel_wallet, stored_channel_wallets
+from assent._client.channels.results import ChannelWallet
 from assent.http.sharing import Shared
 from assent.http.threads import WorkThread
 from cluster.io.storage.datadir import DataDir

@@ -17,11 +17,11 @@ from typing import Generic, NamedTuple, TypeVar
 import msgspec
 
 from assent._client import holdings
-from assent._client.addresses import address_for_key
-from assent._client.channel_money.invoices import InvoiceWish, find_invoice, list_invoices
-from assent._client.channel_overview import channel_with_id
+from assent._client.addresses.addresses import address_for_key
+from assent._client.books.export import csv_lines
+from assent._client.channels.invoices.invoices import InvoiceWish, find_invoice, list_invoices
+from assent._client.channels.overview import channel_with_id
 from assent._client.dry_run import Preview, preview_plan
-from assent._client.export import csv_lines
 from assent._client.fees import Fee
 from assent._client.payment_state.event_log import EventLog
 from assent._client.payments.authority import Authority
@@ -34,7 +34,7 @@ from assent._client.payments.token_changes import change_payment
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
-from assent._client.tokens import TokenStore
+from assent._client.tokens.tokens import TokenStore
 from assent._device.monitoring import Health, device_parties, health, metrics_text
 from assent.events import Progress
 from assent.http import bodies

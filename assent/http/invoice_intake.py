@@ -6,7 +6,12 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 
-from assent._client.channel_money.invoices import InvoiceWish, OwnInvoice, create_invoices, invoice_warnings
+from assent._client.channels.invoices.invoices import (
+    InvoiceWish,
+    OwnInvoice,
+    create_invoices,
+    invoice_warnings,
+)
 from assent._client.session import ClientSession
 from assent._client.state import SyncedWallet
 from assent.http.bodies import InvoiceReply

@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 
-from assent._client.channel_money.orders import channel_order
+from assent._client.channels.payments.orders import channel_order
 from assent._client.fees import Fee
 from assent._client.payees import Payee, listed_payees
 from assent._client.payments.order import Order

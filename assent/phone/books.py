@@ -6,7 +6,7 @@ import hashlib
 from contextlib import closing
 from dataclasses import dataclass, field
 
-from assent._client.export import Period, csv_lines
+from assent._client.books.export import Period, csv_lines
 from assent._client.state import SyncedWallet
 from cluster.protocol.messages.wallet_relay import MAX_RELAYED_BYTES
 from cluster.protocol.requests.wallet_payloads import BooksPart, GetBooks

@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from msgspec import convert
 from msgspec.structs import asdict
 
-from assent._client.channel_overview import fetch_channel_wallet, stored_channel_wallets
-from assent._client.channel_results import Channel, ChannelPhase, ChannelWallet
+from assent._client.channels.overview import fetch_channel_wallet, stored_channel_wallets
+from assent._client.channels.results import Channel, ChannelPhase, ChannelWallet
 from assent.phone.reports import short
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir

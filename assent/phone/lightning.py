@@ -7,24 +7,24 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 
-from assent._client.channel_money.choosing import Via, paying_wallet, quote
-from assent._client.channel_money.invoices import (
+from assent._client.channels.invoices.invoices import (
     InvoiceWish,
     OwnInvoice,
     create_invoice,
     find_invoice,
     list_invoices,
 )
-from assent._client.channel_money.orders import channel_order
-from assent._client.channel_overview import fetch_channel_wallet, stored_channel_wallets
+from assent._client.channels.overview import fetch_channel_wallet, stored_channel_wallets
+from assent._client.channels.payments.choosing import Via, paying_wallet, quote
+from assent._client.channels.payments.intake import CHANNEL_INTAKE
+from assent._client.channels.payments.orders import channel_order
+from assent._client.channels.receivable import theft_warning
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
-from assent._client.payments.channel_intake import CHANNEL_INTAKE
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.order import Order
 from assent._client.payments.paging import page_of_payments, payment_with_id
 from assent._client.payments.results import PaymentInfo
-from assent._client.receivable import theft_warning
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet

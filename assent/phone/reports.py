@@ -18,8 +18,8 @@ from assent._client.payments.repeats import find_named
 from assent._client.payments.results import PaymentInfo, payment_info, payment_result
 from assent._client.payments.standing import check_not_failed, is_sent, still_open
 from assent._client.price import current_price
+from assent._client.signing.verdicts import NodeVerdict
 from assent._client.state import SyncedWallet
-from assent._client.verdicts import NodeVerdict
 from cluster.errors import ClusterError, one_line
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.messages.codec import encode

@@ -7,8 +7,8 @@ from collections.abc import Callable, Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from assent._client.addresses import hand_out_address
-from assent._client.lanes import lane_for_newcomer
+from assent._client.addresses.addresses import hand_out_address
+from assent._client.addresses.lanes import lane_for_newcomer
 from assent._client.payments.authority import Authority
 from assent._client.payments.other_clients import look_at_other_clients
 from assent._client.records import wallets_of_client

@@ -10,9 +10,9 @@ from collections.abc import Callable
 
 from assent._client.channels.capacity import CapacityWatch
 from assent._client.channels.health import free_coins_sats, health_of, without_host
+from assent._client.channels.invoices.receiving import InvoiceWatch
 from assent._client.channels.news_line import NewsLine, news_line
-from assent._client.channels.payment_driver import PaymentDriver
-from assent._client.channels.receiving import InvoiceWatch
+from assent._client.channels.payments.driver import PaymentDriver
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payments.authority import Authority
 from assent._client.records import wallets_of_client

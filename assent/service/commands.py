@@ -13,7 +13,7 @@ from pathlib import Path
 
 from assent._client.service_config import read_service_config
 from assent._device.locating import find_datadir
-from assent._device.program import handed_seed
+from assent._device.processes.program import handed_seed
 from assent.errors import ClusterError, ConfigError, StateError
 from assent.service.event_logging import EventLog
 from assent.service.serving import serve

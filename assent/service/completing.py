@@ -6,7 +6,7 @@ import time
 from dataclasses import replace
 from threading import Thread
 
-from assent._client.lane_request import fetch_lanes
+from assent._client.addresses.lane_request import fetch_lanes
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.wallet_import import complete_wallets

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection
 from concurrent.futures import Future
 from functools import partial
 
-from assent._client.boards import barred_parties
+from assent._client.members.boards import barred_parties
 from assent.events import Progress
 from assent.phone.channels import channels_shown
 from assent.phone.lightning import answer_dashboard

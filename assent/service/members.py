@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from msgspec import json
 
-from assent._client.boards import catch_up, known_members, node_beside, store_members_file
+from assent._client.members.boards import catch_up, known_members, node_beside, store_members_file
 from assent._client.records import wallets_of_client
 from assent._client.service_config import NotifyConfig, ServiceConfig
 from assent._client.session import ClientSession

@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from typing import TypeVar
 
 from assent._client.records import wallets_of_client
-from assent._client.signing import record_if_ended, submit
-from assent._client.signing_errors import outcome_error
+from assent._client.signing.errors import outcome_error
+from assent._client.signing.signing import record_if_ended, submit
+from assent._client.signing.verdicts import NodeVerdict, Verdicts, last_answers
 from assent._client.stamps import file_stamp
-from assent._client.verdicts import NodeVerdict, Verdicts, last_answers
 from assent.events import Progress
 from assent.service.events import ServiceTrouble
 from assent.service.tasks import TaskThread

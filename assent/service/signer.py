@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 
-from assent._client.closing import record_closed
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payments.drafting import as_usage_error
@@ -16,6 +15,7 @@ from assent._client.payments.requesting import (
     store_verdicts,
     without_unproven_refusal,
 )
+from assent._client.signing.closing import record_closed
 from assent._client.state import SyncedWallet
 from assent.service.requests import OpenRequests, RequestNews
 from cluster.protocol.requests.subject import Subject

@@ -7,7 +7,7 @@ from typing import Annotated, Any
 
 from msgspec import Meta
 
-from assent._client.export import Period, period_of
+from assent._client.books.export import Period, period_of
 from assent.ui.history import Direction
 from cluster.errors import UsageError
 from cluster.features.phone.device.wallet_acts import AboutWallet, Count, Long, PageAct, Short, WalletAct

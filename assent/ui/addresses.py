@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import suppress
 from dataclasses import dataclass
 
-from assent._client.addresses import process_address
-from assent._client.boards import known_board
+from assent._client.addresses.addresses import process_address
+from assent._client.members.boards import known_board
 from assent.ui.node_seat import NodeSeat
 from assent.ui.notes import Notes
 from assent.ui.own_service import OwnService

@@ -21,7 +21,7 @@ from msgspec import Struct, to_builtins
 from msgspec.structs import replace
 
 from assent._client.books.cells import csv_line, escape, is_inert
-from assent._client.export import Period
+from assent._client.books.export import Period
 from assent.ui.services import Service, ask
 from cluster.errors import ClusterError, PeerError
 from cluster.protocol.requests.wallet_payloads import (

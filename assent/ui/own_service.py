@@ -10,8 +10,8 @@ from dataclasses import dataclass, field
 
 from assent._calls import UnlockedKeys
 from assent._client import holdings
-from assent._client.addresses import NewAddress, new_address
-from assent._client.channel_overview import channel_wallet_ids, viewer_has_no_channels
+from assent._client.addresses.addresses import NewAddress, new_address
+from assent._client.channels.overview import channel_wallet_ids, viewer_has_no_channels
 from assent._client.client_device import reject_viewer
 from assent._client.coordinator import require_coordinator
 from assent._client.payments.authority import Authority

@@ -8,10 +8,10 @@ from typing import Literal, Protocol
 
 from msgspec import Struct, to_builtins
 
-from assent._client.boards import known_members
+from assent._client.addresses.lane_request import fetch_lanes
 from assent._client.cluster_status import NodeReport, cluster_status
 from assent._client.coordinator import require_coordinator
-from assent._client.lane_request import fetch_lanes
+from assent._client.members.boards import known_members
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent.events import ignore

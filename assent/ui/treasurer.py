@@ -15,7 +15,7 @@ from msgspec import to_builtins
 from msgspec.structs import replace
 
 from assent._calls import UnlockedKeys
-from assent._client import approver
+from assent._client.approver import approver
 from assent._client.cluster_status import node_report
 from assent._client.freezes import freeze_as_approver
 from assent.events import Progress, ignore

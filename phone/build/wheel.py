@@ -11,7 +11,7 @@ import sys
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from assent._device.page_files import publish_page
+from assent._device.phone.page_files import publish_page
 from cluster.errors import ClusterError
 from phone.build.inputs import ROOT, BuildError, run, unpack
 

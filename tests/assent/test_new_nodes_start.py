@@ -8,9 +8,9 @@ import pytest
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN, NodeWorld
 
-from assent._device.joining.ready import built_in_policy_texts
 from assent._device.members.starting_policies import PolicySource
-from assent._device.renewal import Retirement, retirement_of
+from assent._device.policies.ready import built_in_policy_texts
+from assent._device.renewal.renewal import Retirement, retirement_of
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.set_ups import ready_policy
 from cluster.features.pairing.signer import starting_policy

@@ -28,7 +28,7 @@ from worlds.vss_double import blob, item, number
 from worlds.waiting import polls
 from worlds.world import World
 
-from assent._client.psbt_text import decode_psbt
+from assent._client.psbt.text import decode_psbt
 from cluster.errors import StateError, WrongPassphrase
 from cluster.io.settings.files import profile_of_text
 from cluster.io.settings.strict_yaml import SettingsError

@@ -23,6 +23,10 @@ FORBIDDEN = {
         "assent/cli/pay",
         "import assent.service.serving",
     ),
+    "The client's core imports nothing of channels": (
+        "assent/_client/price/cache",
+        "import assent._client.channels.peers",
+    ),
     "Nothing imports the shim cluster.cli": ("assent/cli/sign", "import cluster.cli"),
     "Only the HTTP server imports Starlette and uvicorn": ("assent/http/routes", "import uvicorn"),
     "Only the wallet service starts the HTTP server": ("assent/cli/device_run", "import assent.http.server"),

@@ -16,8 +16,8 @@ from contextlib import suppress
 from websockets.exceptions import WebSocketException
 from websockets.sync.client import ClientConnection, connect
 
-from assent._device import program
 from assent._device.joining import driver, join
+from assent._device.processes import program
 from cluster.errors import PeerError
 from cluster.features.pairing.protocol.gateway import PairingSeal, answer_to
 from cluster.io.transport import SIGNATURE_BYTES, Frame, check_size

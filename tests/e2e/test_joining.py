@@ -13,7 +13,7 @@ from e2e.joined import FRIEND, SyncedWallet, root_of
 from e2e.terminals import PROGRAM, Terminal
 from e2e.tour import free_port
 
-from assent._client.addresses import last_address
+from assent._client.addresses.addresses import last_address
 from cluster.io.storage.datadir import DataDir
 from cluster.process.control_socket import process_at
 

@@ -17,7 +17,7 @@ from e2e.tour import free_port
 from e2e.warm import WarmCluster
 from worlds.spends import STRANGER, payment
 
-from assent._client.boards import known_members
+from assent._client.members.boards import known_members
 from assent._device.members.voters import NodeVoter
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.io.storage.datadir import DataDir

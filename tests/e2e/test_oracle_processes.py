@@ -18,7 +18,7 @@ from worlds.core_double import COOKIE, CoreDouble
 from worlds.ports import free_port
 from worlds.waiting import PATIENCE_S, eventually
 
-from assent._device.program import program as assent
+from assent._device.processes.program import program as assent
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.features.oracles.process.attest_thread import NO_BLOCKS
 from cluster.features.pairing.protocol.mainnet import ACKNOWLEDGEMENT
@@ -213,7 +213,7 @@ def test_an_oracle_gives_up_the_files_of_the_members_beside_it(tmp_path: Path) -
         file.touch()
     script = """
 import pathlib, sys
-from assent._device.oracle import OracleSettings, hide_members, place_for_oracle
+from assent._device.oracles.oracle import OracleSettings, hide_members, place_for_oracle
 print(hide_members(place_for_oracle(pathlib.Path(sys.argv[1]), "regtest"), OracleSettings()))
 for file in sys.argv[2:]:
     try:

@@ -13,7 +13,7 @@ from worlds.bitcoin_rules import core_accepts
 from worlds.reshared import ResharedWorld
 from worlds.seeded import seed_of
 
-from assent._client.backup_copies import store_copy
+from assent._client.backups.copies import store_copy
 from assent._device.doctor import _check_backups
 from assent.demo.local_cluster import CLIENT, NETWORK
 from assent.node import Node

@@ -8,7 +8,7 @@ from e2e.joined import QUICK, Devices
 from worlds.ports import free_port
 from worlds.tls_proxy import Authority, TlsProxy
 
-from assent._device.page_files import page_folder
+from assent._device.phone.page_files import page_folder
 from cluster.errors import ConfigError
 
 pytestmark = pytest.mark.slow

@@ -28,7 +28,7 @@ def test_one_payee_and_amount_is_paid_once_by_whichever_way(tmp_path, monkeypatc
         raise NoQuorum("no quorum: cannot reach node1, node2")
 
     with monkeypatch.context() as patch:
-        patch.setattr("assent._client.signing.ask", withheld)
+        patch.setattr("assent._client.signing.signing.ask", withheld)
         pocket(*PAY, "--coins", pocket("coins")["coins"][0]["coin"], fails=6)
     run([*PAY, "--leaf", "blocks", "--wait", "1s", "--datadir", "client", *PASS])  # a refusal is right too
     pocket.node.confirm()

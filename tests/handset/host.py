@@ -9,7 +9,7 @@ from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from assent._device.page_files import page_folder, publish_page
+from assent._device.phone.page_files import page_folder, publish_page
 
 
 class Host(ThreadingHTTPServer):

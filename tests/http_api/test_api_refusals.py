@@ -10,7 +10,7 @@ import pytest
 from worlds.http_api import ApiClient, PaperApi
 from worlds.served import FRIEND
 
-from assent._client.tokens import revoke_token
+from assent._client.tokens.tokens import revoke_token
 from assent.http import limits
 from assent.http.routes import ROUTES
 from cluster.errors import StorageFault

@@ -14,7 +14,7 @@ from worlds.served import FRIEND
 from worlds.waiting import eventually
 
 from assent._client.payments import paging
-from assent._client.tokens import revoke_token
+from assent._client.tokens.tokens import revoke_token
 from assent.http import handlers, intake, threads
 from assent.http.wallets import WalletThread
 from cluster.errors import StateError

@@ -14,7 +14,7 @@ from worlds.paper_money import POLICY, a_home
 from worlds.paper_queue import QueuePocket
 from worlds.waiting import PATIENCE_S
 
-from assent._client.tokens import revoke_token
+from assent._client.tokens.tokens import revoke_token
 from assent.http import app
 
 

@@ -12,7 +12,7 @@ from worlds.pairings import raises_code
 
 from assent._client.payees import Payee, read_payees
 from assent._client.values import intended_payment, payee_of
-from assent._device.allow_payee import parse_payee
+from assent._device.policies.allow_payee import parse_payee
 from cluster.errors import UsageError
 from cluster.features.phone.device.typed import Typed
 from cluster.protocol.inputs.amounts import amount_sats

@@ -11,7 +11,7 @@ import pytest
 from worlds.homely import Home
 from worlds.paper_money import Pocket, a_home
 
-from assent._client.addresses import NewAddress, address_at, address_for_key
+from assent._client.addresses.addresses import NewAddress, address_at, address_for_key
 from assent._client.payment_state.address_keys import key_of_address
 from assent._client.payment_state.ledger import Ledger
 from assent._client.records import wallet_of, wallets_of_client
@@ -122,7 +122,7 @@ def test_a_program_leaves_addresses_for_the_owner_and_the_advice_frees_more(pock
 
 def test_an_imported_wallet_must_be_synced_once(pocket, monkeypatch):
     known, _ = take("known")
-    monkeypatch.setattr("assent._client.addresses._is_imported", lambda _: True)
+    monkeypatch.setattr("assent._client.addresses.addresses._is_imported", lambda _: True)
     lose_wallet_database()
     pocket.earn(1_000, 1_000, 1_000)
     assert refusal("new") == "used-addresses-unknown"

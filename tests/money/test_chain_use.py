@@ -9,7 +9,7 @@ from worlds.core_peer import CorePeer, a_long_chain
 from worlds.ports import free_port
 from worlds.socks import proxy
 
-from assent._client.sync_progress import SyncProgress
+from assent._client.backend.sync_progress import SyncProgress
 from assent.cli.commands import run
 from assent.cli.money.backend_urls import Credentials, backends_of
 from chain.source import Step

@@ -11,8 +11,8 @@ from worlds.channel_client import Purse, lay_down
 from worlds.channel_members import HOST
 from worlds.provider import Provider
 
-from assent._client.channel_money.invoices import InvoiceWish, create_invoices
-from assent._client.channel_money.orders import channel_order
+from assent._client.channels.invoices.invoices import InvoiceWish, create_invoices
+from assent._client.channels.payments.orders import channel_order
 from assent._client.payment_state.event_log import EventLog
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
@@ -20,7 +20,7 @@ from assent._client.payments.counting import count_payments
 from assent._client.payments.listing import find_payment
 from assent._client.payments.order import Order
 from assent._client.payments.request_share import RequestShare
-from assent._client.tokens import TokenOrder, create_token
+from assent._client.tokens.tokens import TokenOrder, create_token
 from assent.events import ignore
 from assent.service.channels import drive_channels
 from assent.service.delivery.notices import event_notice
@@ -244,7 +244,7 @@ def test_nothing_that_the_host_merely_says_ends_a_payment(purse, cluster):
 def test_a_request_that_came_too_late_is_made_again_for_the_same_payment(purse, cluster, monkeypatch):
     purse("pay", cluster.peer_invoice(5_000)[0])
     text, preimage = cluster.peer_invoice(5_000)
-    monkeypatch.setattr("assent._client.channels.payment_requests._HEIGHTS_AHEAD", 2)
+    monkeypatch.setattr("assent._client.channels.payments.requests._HEIGHTS_AHEAD", 2)
     cluster.lie = lambda news: replace(news, height=0)
     failed = purse("pay", text, fails=4)
     assert (standing(failed), "came too late" in failed["error"]["text"]) == (("failed", True), True)
@@ -292,7 +292,7 @@ def test_a_held_payment_says_once_what_it_waits_for_and_ctrl_c_names_it(purse, c
     name = purse("pay", text, "--wait", "0s", fails=5)["payment"]["id"][:12]
     assert purse.said.count(f"waiting for payment {name}: its HTLCs are on their way") == 1
     with monkeypatch.context() as patch:
-        patch.setattr("assent._client.channels.paying._follow", interrupt)
+        patch.setattr("assent._client.channels.payments.settling._follow", interrupt)
         purse.printed("pay", text, fails=130)
     assert f"payment {name} goes on" in purse.said
     cluster.peer.release()
@@ -303,7 +303,7 @@ def test_a_swap_is_offered_and_then_keeps_the_channels_from_paying(purse, cluste
     def away(*_, **__):
         raise NoQuorum("away")
 
-    monkeypatch.setattr("assent._client.signing.ask", away)
+    monkeypatch.setattr("assent._client.signing.signing.ask", away)
     payable = cluster.peer_invoice(20_000_000)[0]
     swap = purse("pay", payable, "--provider", provider.url, fails=6)["payment"]
     assert purse("pay", payable, fails=6)["payment"]["id"] == swap["id"]

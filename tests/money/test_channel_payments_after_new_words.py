@@ -9,7 +9,7 @@ from worlds.members import MemberWorld
 
 from assent._client.payments.listing import find_payment
 from assent._client.payments.renewing import reissue_instructions
-from assent._device.renewed_companions import share_board
+from assent._device.renewal.companions import share_board
 from cluster.process.party import opened, public_file
 from cluster.protocol.roster.public_part import write_public_part
 

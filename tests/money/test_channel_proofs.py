@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 from worlds import channel_log
 
-from assent._client.channels.payment_proofs import Proofs, result_records
+from assent._client.channels.payments.proofs import Proofs, result_records
 from assent._client.payment_state.by_channel import ByChannel
 from assent._client.payment_state.invoices import channel_status, is_channel_final
 from cluster.features.channels.protocol.payments import News, PaymentNews, Progress

@@ -13,10 +13,10 @@ from worlds.btcd import MINER
 from worlds.homely import Home
 from worlds.paper_money import Pocket, a_home
 
-from assent._client.export import csv_lines
+from assent._client.books.export import csv_lines
 from assent._client.payment_state.event_log import EventLog
+from assent._client.signing.verdicts import NodeVerdict
 from assent._client.state import SyncedWallet, open_wallet
-from assent._client.verdicts import NodeVerdict
 from assent.cli.commands import run
 from assent.cli.known_wallet import known_wallet
 from assent.events import ignore
@@ -235,7 +235,7 @@ def test_the_file_is_never_overwritten_unasked_and_never_half_written(pocket, mo
     def fill_the_disk(row, balance_sats):
         raise OSError(28, "No space left on device")
 
-    monkeypatch.setattr("assent._client.export._cells", fill_the_disk)
+    monkeypatch.setattr("assent._client.books.export._cells", fill_the_disk)
     assert pocket("export", "--out", "out/books.csv", "--force", fails=3)["error"]["code"] == "write-failed"
     assert [file.read_bytes() for file in Path("out").iterdir()] == [written]
 

@@ -19,7 +19,9 @@ def test_new_and_repeated_invoices_warn_and_a_phone_gets_none(tmp_path, monkeypa
     assert purse(*create, "before")["warnings"] == []
     link = SimpleNamespace(edits=SimpleNamespace(stolen=[node.identity]))
     history = SimpleNamespace(epochs={b"": link}, shares={}, nodes={node.identity: node})
-    monkeypatch.setattr("assent._client.receivable.stored_history", lambda party: history, raising=False)
+    monkeypatch.setattr(
+        "assent._client.channels.receivable.stored_history", lambda party: history, raising=False
+    )
     for key in ("before", "after"):
         made = purse(*create, key)
         assert [warning["code"] for warning in made["warnings"]] == ["theft"]

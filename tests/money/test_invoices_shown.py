@@ -21,7 +21,7 @@ from worlds.policed import PolicedWorld
 from worlds.shown_channels import ScriptedHost
 
 import assent
-from assent._client.invoice_wish import InvoiceWish
+from assent._client.channels.invoices.wish import InvoiceWish
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
@@ -132,7 +132,7 @@ def test_a_program_is_warned_of_an_invoice_that_cannot_be_paid_now(pocket, host,
         assert warned("asleep", 1_000) == ["members-asleep"]
         host.status = replace(host.status, awake=(0, 1, 2))
         with monkeypatch.context() as patch:  # the figures that a running service has stored are out of date
-            patch.setattr("assent._client.channels.invoicing.has_service", lambda wallet: True)
+            patch.setattr("assent._client.channels.invoices.invoicing.has_service", lambda wallet: True)
             assert (warned("fine", 1_000), warned("large", 10**9)) == ([], ["too-little-capacity"])
         host.status = replace(host.status, channels=(replace(host.hosted, is_connected=False),))
         assert warned("away", 1_000) == ["peer-away"]

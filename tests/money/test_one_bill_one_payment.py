@@ -207,7 +207,7 @@ def test_a_key_does_not_pass_for_the_hash_of_another_invoice(purse, monkeypatch)
         assert purse(*create, key, fails=2)["error"]["code"] == "invalid-key"
     assert purse(*create, "ab" * 32)["payment_hash"] == purse("invoice", "status", "ab" * 32)["payment_hash"]
     with monkeypatch.context() as patch:  # as release 13 stored it
-        patch.setattr("assent._client.channel_money.invoices._check_hide_no_hash", lambda *_: None)
+        patch.setattr("assent._client.channels.invoices.invoices._check_hide_no_hash", lambda *_: None)
         decoy = purse(*create, hashed)
     assert purse(*create, hashed)["invoice"] == decoy["invoice"]
     assert purse("invoice", "status", hashed)["key"] == "order-1"

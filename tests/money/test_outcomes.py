@@ -9,11 +9,11 @@ from worlds.btcd import MINER
 from worlds.paper_money import Pocket, a_home
 from worlds.spends import RESCUE, STRANGER
 
-from assent._client import signing
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.driver import Driver
 from assent._client.payments.plan import StalePlan
+from assent._client.signing import signing
 from assent.cli.commands import run
 from assent.events import ignore
 from chain.source import ChainFault, ChainTx

@@ -247,7 +247,7 @@ def test_a_coin_that_another_client_is_spending_goes_apart(pocket, monkeypatch):
 
     pocket.earn(COIN, COIN, COIN)
     monkeypatch.setattr("assent._client.payments.command.PaymentCommand._look_at_others", look)
-    for module in ("assent._client.rescue_coins", "assent._client.payments.coins"):
+    for module in ("assent._client.rescue.coins", "assent._client.payments.coins"):
         monkeypatch.setattr(f"{module}.taken_coins", lambda wallet: dict.fromkeys(wallet.others, "bob"))
     ask(pocket, fails=0)
     assert [len(tx.spends) for tx in sweeps(pocket)] == [2, 1]

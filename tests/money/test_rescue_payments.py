@@ -7,8 +7,8 @@ from worlds.homely import PASS
 from worlds.paper_money import Pocket, a_home
 from worlds.spends import RESCUE
 
-from assent._client.signing import SigningResult
-from assent._client.verdicts import Verdicts
+from assent._client.signing.signing import SigningResult
+from assent._client.signing.verdicts import Verdicts
 from chain.source import NotTaken
 from taproot import Network, script_to_address
 
@@ -140,7 +140,7 @@ def test_a_client_records_a_rescue_that_it_gathered_without_a_coordinator(pocket
         return SigningResult.of(view, Verdicts(world.roster))
 
     monkeypatch.setattr("assent.cli.rescue.sign_without_coordinator", gather)
-    monkeypatch.setattr("assent._client.rescue.connect_backends", lambda *_: pocket.node)
+    monkeypatch.setattr("assent._client.rescue.rescue.connect_backends", lambda *_: pocket.node)
     if earlier_rate is not None:
         unsigned(pocket, *rescue(earlier_rate))
     result = pocket(*rescue(), "--listen", "tcp://127.0.0.1:7400")

@@ -15,7 +15,7 @@ from worlds.paper_money import Pocket, a_home
 from worlds.world import World
 
 from assent._client.session import ClientSession
-from assent._client.verdicts import NodeVerdict, Verdicts
+from assent._client.signing.verdicts import NodeVerdict, Verdicts
 from chain.source import ChainTx
 from cluster.devices.client_views import SigningView
 from cluster.errors import ClusterError
@@ -85,7 +85,7 @@ class Pair:
 def pair(home: Home, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> Iterator[Pair]:
     made = Pair(Pocket(home, monkeypatch, capsys))
     monkeypatch.setattr(ClientSession, "line", lambda _: made.line())
-    for module in ("assent._client.activity", "assent._client.closing"):
+    for module in ("assent._client.activity", "assent._client.signing.closing"):
         monkeypatch.setattr(f"{module}.now", lambda: home.world.now)
     yield made
     made.laptop_withdraws()

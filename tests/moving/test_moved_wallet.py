@@ -3,7 +3,7 @@
 import pytest
 from moving.test_move_after_changes import MOVE, api_of
 
-from assent._client.addresses import hand_out_address
+from assent._client.addresses.addresses import hand_out_address
 from assent._client.service_config import read_service_config
 from assent._client.state import KnownWallet, open_wallet
 from assent.events import ignore

@@ -3,7 +3,7 @@
 from worlds.members import DAY_MS
 
 from assent._device.monitoring import health
-from assent._device.renewed_companions import share_board
+from assent._device.renewal.companions import share_board
 from cluster.errors import AuthenticationError
 from cluster.process.party import opened
 

@@ -5,7 +5,7 @@ from worlds.btcd import MINER
 from worlds.http_api import ApiClient, new_token
 
 import assent
-from assent._client.rescue_remains import other_wallets
+from assent._client.rescue.remains import other_wallets
 from assent._client.service_config import HttpConfig
 from assent.cli.known_wallet import named_wallet
 from assent.events import ignore

@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from payments.bitcoin import Bitcoin
 from payments.oracle import FINAL, Oracle
 
-from assent._client.export import csv_lines
+from assent._client.books.export import csv_lines
 from assent._client.payment_state.event_log import EventLog, WalletEvent
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.reporting import record_events

@@ -19,7 +19,7 @@ from payments.stand_ins import Setting
 from worlds.world import TestIdentity
 
 from assent._client import holdings
-from assent._client.addresses import hand_out_address
+from assent._client.addresses.addresses import hand_out_address
 from assent._client.fees import Fee
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand

@@ -12,7 +12,7 @@ from payments.computer import Computer
 from assent._client.payments.queued import draft_next
 from assent._client.service_config import ServiceConfig
 from assent._client.session import ClientSession
-from assent._client.signing import record_if_ended, submit
+from assent._client.signing.signing import record_if_ended, submit
 from assent._client.state import SyncedWallet
 from assent.events import ignore
 from assent.service.events import ServiceTrouble

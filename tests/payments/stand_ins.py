@@ -35,14 +35,14 @@ CONFIG = Config("client", "client", "regtest")
 _SMALL_GAP = 40
 
 _CLOCK_READERS = (
-    "assent._client.addresses",
+    "assent._client.addresses.addresses",
     "assent._client.payment_state.ledger",
     "assent._client.payments.broadcasting",
     "assent._client.payments.command",
     "assent._client.payments.queued",
     "assent._client.payments.requesting",
     "assent._client.payments.waiting",
-    "assent._client.signing",
+    "assent._client.signing.signing",
     "assent.service.retrying",
     "assent.service.worker",
     "cluster.process.device_connection",

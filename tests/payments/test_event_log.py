@@ -7,10 +7,10 @@ from msgspec.structs import replace
 from payments.history import ASK, History
 from payments.oracle import FINAL
 
-from assent._client.addresses import address_for_key
+from assent._client.addresses.addresses import address_for_key
 from assent._client.payment_state.event_log import EventApproval, EventDeposit, EventLog, WalletEvent
 from assent._client.payment_state.upkeep import refresh
-from assent._client.verdicts import NodeVerdict
+from assent._client.signing.verdicts import NodeVerdict
 from cluster.errors import ClusterError
 from taproot import RECEIVE, WalletPath
 

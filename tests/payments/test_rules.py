@@ -7,7 +7,6 @@ from types import SimpleNamespace
 import pytest
 from payments.history import ASK, Env, History
 
-from assent._client import signing
 from assent._client.payment_state import ledger, queue
 from assent._client.payment_state.graph import TxGraph
 from assent._client.payment_state.index import PaymentIndex
@@ -18,6 +17,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.broadcasting import Broadcaster
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.drafting import read_payment
+from assent._client.signing import signing
 from assent.service.worker import WalletWorker
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.payments import StopReason

@@ -14,7 +14,7 @@ from worlds.phones import until
 pytestmark = [pytest.mark.slow, pytest.mark.patient]
 
 SHORT_COOLDOWN = """\
-from assent._device.joining import ready
+from assent._device.policies import ready
 texts = dict(ready.built_in_policy_texts())
 texts["solo"] = texts["solo"].replace("cooldown: 48h", "cooldown: 1s")
 ready.built_in_policy_texts = lambda: texts

@@ -13,7 +13,7 @@ import pytest
 from handset.browser import Browser, Phone
 from handset.holding import Held
 
-from assent._device.page_files import page_folder
+from assent._device.phone.page_files import page_folder
 from bench.phone import hosted
 from cluster.errors import ConfigError
 from phone.build.shell import SHELL, carried

@@ -12,7 +12,7 @@ from handset.viewer import Viewer
 from msgspec import to_builtins
 from msgspec.structs import replace
 
-from assent._client.channel_results import ChannelPhase
+from assent._client.channels.results import ChannelPhase
 from assent._client.payment_state.model import InvoiceStage
 from cluster.admin.pending import InvoiceOrdered
 from cluster.errors import Refused

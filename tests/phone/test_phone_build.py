@@ -12,7 +12,7 @@ import pytest
 from in_pyodide.__main__ import Pyodide
 from worlds.pairings import raises_code
 
-from assent._device.page_files import page_folder, publish_page
+from assent._device.phone.page_files import page_folder, publish_page
 from cluster.errors import ConfigError
 from phone.build.inputs import ROOT, BuildError, fetched, unpack
 from phone.build.page import OURS, _write_manifest

@@ -9,7 +9,7 @@ import pytest
 from handset.release_2 import RELEASE_2, HeldAtRelease2, publish_old_page
 from worlds.ports import free_port
 
-from assent._device.page_files import page_folder, publish_page
+from assent._device.phone.page_files import page_folder, publish_page
 
 pytestmark = [
     pytest.mark.slow,

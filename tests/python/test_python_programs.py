@@ -18,7 +18,7 @@ from worlds.served import FRIEND, PASSPHRASE, STRANGER, ServedCluster, ServedWal
 from worlds.waiting import eventually
 
 import assent
-from assent._client.tokens import TokenOrder, create_token
+from assent._client.tokens.tokens import TokenOrder, create_token
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from cluster.protocol.records.tokens import Scope
 

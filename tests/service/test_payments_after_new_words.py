@@ -12,7 +12,7 @@ from worlds.paper_queue import QueuePocket, submission
 from assent._client.payments.authority import Authority
 from assent._client.payments.batches import form_batches
 from assent._client.payments.renewing import reissue_instructions
-from assent._client.tokens import reissue_tokens, revoke_token
+from assent._client.tokens.tokens import reissue_tokens, revoke_token
 from cluster.process.party import opened
 from cluster.protocol.records.payments import RenewedRecord
 

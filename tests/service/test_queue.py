@@ -12,7 +12,7 @@ from worlds.paper_queue import QueuePocket, script_of, submission
 from assent._client.payment_state.model import Status
 from assent._client.payments.accepting import accept, check_owner
 from assent._client.payments.counting import count_payments
-from assent._client.tokens import revoke_token
+from assent._client.tokens.tokens import revoke_token
 from cluster.errors import Refused
 from cluster.protocol.records.payments import QueuedRecord
 from taproot import Network, script_to_address

@@ -23,7 +23,7 @@ from assent._client.payments.starting import PaymentPlanner
 from assent._client.payments.token_changes import change_payment
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
-from assent._client.tokens import revoke_token
+from assent._client.tokens.tokens import revoke_token
 from assent.events import ignore
 from assent.phone.reports import overview
 from cluster.errors import ClusterError

@@ -33,9 +33,9 @@ from assent._client.payments.plan import Plan, commit
 from assent._client.payments.requesting import collect_signatures
 from assent._client.payments.starting import PaymentPlanner
 from assent._client.service_config import ServiceConfig, service_file
+from assent._client.signing.verdicts import NodeVerdict
 from assent._client.state import SyncedWallet
-from assent._client.verdicts import NodeVerdict
-from assent._device.program import started
+from assent._device.processes.program import started
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from assent.events import ignore
 from assent.service.driving import drive_wallet

@@ -31,10 +31,10 @@ def shift(by_ns: int) -> None:
 def main() -> None:
     by_ns, *arguments = sys.argv[1:]
     shift(int(by_ns))
-    import assent._device.program
+    import assent._device.processes.program
     from assent.__main__ import run
 
-    assent._device.program.program = lambda: shifted_program(
+    assent._device.processes.program.program = lambda: shifted_program(
         int(by_ns)
     )  # `assent run` starts further processes
     sys.exit(run(arguments))

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from msgspec import Struct, inspect
 
-from assent._client.verdicts import NodeVerdict
+from assent._client.signing.verdicts import NodeVerdict
 from cluster.protocol.messages import kinds, tails
 from cluster.protocol.records import table
 

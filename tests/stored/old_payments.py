@@ -51,7 +51,7 @@ class OldClient:
         patch.setattr(time, "time_ns", lambda: real_ns() + self.shift_s * 10**9)
         patch.setattr(time, "time", lambda: time.time_ns() / 1e9)
         patch.setattr("assent._client.state.connect_backends", lambda *what: self.node)
-        patch.setattr("assent._client.signing.ask", self._ask)
+        patch.setattr("assent._client.signing.signing.ask", self._ask)
         patch.setattr(ClientSession, "line", _no_coordinator)
 
     def _stored_chain(self):

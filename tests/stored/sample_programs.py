@@ -16,7 +16,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.batches import form_batches
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
-from assent._client.tokens import TokenStore
+from assent._client.tokens.tokens import TokenStore
 from assent.events import ignore
 from cluster.process.party import opened, unseal_seed
 

@@ -10,7 +10,7 @@ from e2e.joined import FRIEND
 from stored.stored_devices import opened
 from worlds.phone_owner import PhoneOwner, SocketWorld
 
-from assent._device.page_files import page_folder
+from assent._device.phone.page_files import page_folder
 from assent.demo.regtest import RegtestChain
 from cluster.errors import ConfigError, WrongPassphrase
 from cluster.protocol.machine.step import Now

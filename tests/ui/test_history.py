@@ -13,7 +13,7 @@ from hypothesis import given, strategies
 from worlds.waiting import PATIENCE_S
 
 from assent._client.books.cells import csv_line, escape
-from assent._client.export import COLUMNS, Period
+from assent._client.books.export import COLUMNS, Period
 from assent.ui.history import PAGE, History, balance_points, entries_of, export_books
 from cluster.errors import PeerError
 from cluster.protocol.requests.wallet_payloads import BooksPart, GetBooks, PaymentList

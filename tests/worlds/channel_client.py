@@ -18,11 +18,11 @@ from worlds.homely import PASS
 from worlds.paper_money import PaperNode
 from worlds.wire import Envelope
 
-from assent._client.channel_money.orders import channel_order
 from assent._client.channels.news_line import news_line
+from assent._client.channels.payments.intake import CHANNEL_INTAKE
+from assent._client.channels.payments.orders import channel_order
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
-from assent._client.payments.channel_intake import CHANNEL_INTAKE
 from assent._client.payments.order import Order
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession

@@ -13,7 +13,7 @@ from worlds.paper_chain import PaperChain
 from worlds.world import World
 
 from assent._client.session import ClientSession
-from assent._client.verdicts import Verdicts
+from assent._client.signing.verdicts import Verdicts
 from assent.cli.commands import run
 from chain.source import ChainFault, ChainTx, NoEvidence, NotTaken
 from cluster.devices.asked import ClientRequest
@@ -122,7 +122,7 @@ class Pocket:
         self.fault: Exception | None = None
         self.asked, self.said = 0, ""
         patch.setattr("assent._client.state.connect_backends", lambda *what: self.node)
-        patch.setattr("assent._client.signing.ask", self._ask)
+        patch.setattr("assent._client.signing.signing.ask", self._ask)
         patch.setattr("assent._client.lightning.payment._LOOK_EVERY_S", 0.05)
         patch.setattr("assent._client.payments.waiting.LOOK_EVERY_S", 0.01)
 

@@ -18,7 +18,7 @@ from assent._client.records import wallets_of_client
 from assent._client.service_config import service_file
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, SyncedWallet, open_wallet
-from assent._client.tokens import TokenOrder, create_token
+from assent._client.tokens.tokens import TokenOrder, create_token
 from assent.events import ignore
 from cluster.errors import ClusterError
 from cluster.process.party import opened

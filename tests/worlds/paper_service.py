@@ -14,10 +14,10 @@ from worlds.paper_money import Pocket
 from worlds.wire import Envelope
 from worlds.world import World
 
-from assent._client import signing
 from assent._client.records import wallets_of_client
 from assent._client.service_config import read_service_config
 from assent._client.session import ClientSession
+from assent._client.signing import signing
 from assent._client.state import KnownWallet, open_wallet
 from assent.events import Event, ignore
 from assent.service.events import ServiceTrouble

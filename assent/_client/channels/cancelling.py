@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Callable
 from contextlib import suppress
 
-from assent._client.channel_results import ChannelPhase
 from assent._client.channels.events import ChannelCancelled
 from assent._client.channels.funding import funding_of, withdraw
 from assent._client.channels.host_link import HostLink, host_link
-from assent._client.closing import close_requests
+from assent._client.channels.results import ChannelPhase
 from assent._client.payment_state.upkeep import refresh
 from assent._client.session import ClientSession
+from assent._client.signing.closing import close_requests
 from assent._client.state import SyncedWallet
 from cluster.errors import ClusterError
 from cluster.features.channels.protocol.requests import CancelChannel, Request, Status

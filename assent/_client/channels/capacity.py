@@ -11,9 +11,9 @@ from assent._client.channels.host_link import HostLink
 from assent._client.channels.listing import read_status
 from assent._client.channels.movable import movable
 from assent._client.channels.news_line import NewsLine
-from assent._client.receivable import keep_warnings
+from assent._client.channels.receivable import keep_warnings
+from assent._client.channels.stored_capacity import store_capacity
 from assent._client.state import SyncedWallet
-from assent._client.stored_capacity import store_capacity
 from cluster.devices.host_call import HostCall
 from cluster.errors import ClusterError
 from cluster.features.channels.protocol.group import group_of

@@ -8,7 +8,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from assent._client.channel_results import Channel, ChannelPhase, short_id
 from assent._client.channels.cancelling import UNFUNDED, cancel_stopped, close_stopped_requests
 from assent._client.channels.events import CancellingPlanned, ClosingPlanned, ClosingUncertified
 from assent._client.channels.following import Follower
@@ -16,6 +15,7 @@ from assent._client.channels.funding import channel_of, funding_of, withdraw
 from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, refusal_error
 from assent._client.channels.host_search import known_host
 from assent._client.channels.listing import find_channel
+from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.fees import Fee, choose_rate
 from assent._client.payments.requesting import collect_signatures
 from assent._client.session import ClientSession

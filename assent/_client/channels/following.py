@@ -6,9 +6,9 @@ import time
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from assent._client.channel_results import Channel, ChannelPhase, short_id
 from assent._client.channels.events import ChannelProgressed
 from assent._client.channels.host_link import HostLink
+from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent.events import Progress
 from cluster.errors import PeerError
 from cluster.features.channels.protocol.requests import Status

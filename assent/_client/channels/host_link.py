@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 
-from assent._client.channel_results import Channel
 from assent._client.channels.host_search import HostSearch, host_of, note_appointment
 from assent._client.channels.listing import ChannelList, channel_list, knows_members, read_status
+from assent._client.channels.results import Channel
 from assent._client.records import wallet_of
 from assent._client.session import ClientSession
 from assent._client.wallets import require_complete

@@ -12,9 +12,9 @@ from typing import Protocol, TypeVar
 from msgspec import Struct
 from msgspec.structs import replace
 
-from assent._client.channel_results import Channel, ChannelEnding, ChannelMember, ChannelPhase
-from assent._client.channel_warnings import ChannelWarning
 from assent._client.channels.movable import ENDING, lacks_coins, movable
+from assent._client.channels.results import Channel, ChannelEnding, ChannelMember, ChannelPhase
+from assent._client.channels.warnings import ChannelWarning
 from cluster.errors import Misbehaviour, UsageError, one_line
 from cluster.features.channels.protocol.group import group_of
 from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status

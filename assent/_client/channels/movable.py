@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from assent._client.channel_warnings import UNCOVERED_MSAT, ChannelWarning, ChannelWarningCode, too_few_coins
+from assent._client.channels.warnings import UNCOVERED_MSAT, ChannelWarning, ChannelWarningCode, too_few_coins
 from cluster.features.channels.protocol.requests import HostedChannel, Phase, Status
 from lightning.log.closing_duty import book_warning
 from lightning.log.queries import receivable_msat, spendable_msat

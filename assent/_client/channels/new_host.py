@@ -11,7 +11,7 @@ from msgspec import Struct
 from assent._client.channels.books import restore_books
 from assent._client.channels.host_link import HostLink, host_link, refusal_error
 from assent._client.channels.host_search import known_change, known_host
-from assent._client.channels.receiving import ask_about_all
+from assent._client.channels.invoices.receiving import ask_about_all
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
 from assent.events import Event, Level

@@ -7,7 +7,6 @@ import time
 from contextlib import suppress
 from dataclasses import dataclass
 
-from assent._client.channel_results import Channel, ChannelPhase, short_id
 from assent._client.channels.cancelling import cancel_stopped, close_stopped_requests, tidy_up
 from assent._client.channels.events import ChannelProgressed, ChannelVerified, OpeningPlanned, OpeningResumed
 from assent._client.channels.following import Follower
@@ -16,6 +15,7 @@ from assent._client.channels.host_link import HOST_AWAY, HostLink, host_link, re
 from assent._client.channels.host_reliance import warn_if_host_needed
 from assent._client.channels.mainnet import check_opening
 from assent._client.channels.peers import Peer
+from assent._client.channels.results import Channel, ChannelPhase, short_id
 from assent._client.channels.verifying import check_fundable
 from assent._client.fees import Fee, choose_rate
 from assent._client.payment_state.model import Payment

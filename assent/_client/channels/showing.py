@@ -6,10 +6,10 @@ from msgspec import msgpack
 
 from assent._client.channels.host_link import ANSWER_S, HostLink, channel_wallet
 from assent._client.channels.listing import ChannelList
+from assent._client.channels.stored_capacity import store_capacity
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
-from assent._client.stored_capacity import store_capacity
 from assent.events import ignore
 from cluster.errors import StateError, UsageError
 from cluster.io.storage.datadir import DataDir

@@ -7,7 +7,7 @@ from typing import ClassVar
 
 from msgspec import Struct
 
-from assent._client.addresses import NewAddress, keyed_address
+from assent._client.addresses.addresses import NewAddress, keyed_address
 from assent._client.keygen import make_wallet
 from assent._client.moving.given_up import check_none_unsent, paid_to_given_up
 from assent._client.moving.policies import check_policies

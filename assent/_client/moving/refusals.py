@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from assent._client.payment_state.refused_coins import COIN_FROZEN
-from assent._client.signing_events import with_codes
+from assent._client.signing.events import with_codes
 from cluster.errors import ClusterError, Refused, Waiting
 
 __all__ = ["Refusal"]

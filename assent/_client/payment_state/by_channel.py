@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from assent._client.verdicts import NodeVerdict
+from assent._client.signing.verdicts import NodeVerdict
 from cluster.protocol.records.payments import ChannelOrderRecord, ChannelRequestRecord, ChannelResultRecord
 
 __all__ = ["SENDING", "UNDECIDED", "ByChannel"]

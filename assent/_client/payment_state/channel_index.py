@@ -8,7 +8,7 @@ from typing import Any, NamedTuple
 from msgspec import msgpack
 
 from assent._client.payment_state.by_channel import ByChannel
-from assent._client.verdicts import NodeVerdict
+from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.payments import (

@@ -12,7 +12,7 @@ from assent._client.payment_state.channel_index import ChannelIndex, InvoiceInde
 from assent._client.payment_state.model import Attempt, OpenRequest, Payment, Queued
 from assent._client.payment_state.queue import PaymentQueue, Stage
 from assent._client.payment_state.tables import TABLES
-from assent._client.verdicts import NodeVerdict
+from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.records.payments import (

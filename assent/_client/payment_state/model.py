@@ -8,7 +8,7 @@ from enum import StrEnum
 from functools import cached_property
 
 from assent._client.payment_state.by_channel import ByChannel
-from assent._client.verdicts import NodeVerdict
+from assent._client.signing.verdicts import NodeVerdict
 from cluster.protocol.messages.offline import ROUND_TRIP_MS
 from cluster.protocol.records.payments import (
     AttemptRecord,

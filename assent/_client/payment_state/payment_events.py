@@ -12,7 +12,7 @@ from assent._client.payment_state.duplicates import reported_stop
 from assent._client.payment_state.event_log import Change, EventApproval, EventPayment, EventType
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import InvoiceStage, Payment, Status
-from assent._client.verdicts import NodeVerdict, has_judged
+from assent._client.signing.verdicts import NodeVerdict, has_judged
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.records.payments import StopReason
 

@@ -23,8 +23,8 @@ from assent._client.payments.wording import (
     node_text,
     shown_txid,
 )
+from assent._client.signing.verdicts import NodeVerdict
 from assent._client.state import SyncedWallet
-from assent._client.verdicts import NodeVerdict
 from cluster.io.walletdb.states import OnChain
 from cluster.protocol.records.payments import Origin, PaymentKind, Role, StopReason
 from cluster.protocol.requests.subject import request_number

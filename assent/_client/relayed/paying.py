@@ -18,7 +18,7 @@ from assent._client.payments.results import Outcome, PaymentResult, outcome_of
 from assent._client.relayed.cancelling import check_relayed_cancel
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.views import info_of, result_of
-from assent._client.signing_events import (
+from assent._client.signing.events import (
     ApprovalAwaited,
     NodeDelays,
     NodeRefused,
@@ -26,7 +26,7 @@ from assent._client.signing_events import (
     NumberNeeded,
     RequestIdentified,
 )
-from assent._client.verdicts import wait_left
+from assent._client.signing.verdicts import wait_left
 from assent.events import Event, Level, Progress
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, error_of, one_line
 from cluster.protocol.inputs.destinations import with_invoice

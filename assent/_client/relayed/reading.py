@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from assent._client.addresses import NewAddress, process_address
+from assent._client.addresses.addresses import NewAddress, process_address
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, UnfinishedPayment
 from assent._client.payments.results import PaymentInfo
 from assent._client.relayed.connection import ServiceConnection

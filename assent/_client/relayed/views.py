@@ -8,7 +8,7 @@ from msgspec import ValidationError, convert
 from msgspec.structs import replace
 
 from assent._client.payments.results import Outcome, PaymentInfo, PaymentResult
-from assent._client.verdicts import NodeVerdict
+from assent._client.signing.verdicts import NodeVerdict
 from cluster.errors import PeerError, one_line
 from cluster.io.walletdb.states import OnChain
 from cluster.protocol.requests.wallet_payloads import PaymentShown, Standing, VerdictShown

@@ -8,9 +8,9 @@ from typing import ClassVar, Literal
 
 from assent._device.airgap.signer import AirGappedSigner
 from assent._device.joining.air_gapped import participant_file
-from assent._device.joining.progress import Progress as PairingProgress
-from assent._device.joining.progress import delete_progress, load_progress
-from assent._device.profile_files import profile_of
+from assent._device.policies.profile_files import profile_of
+from assent._device.setup_progress import Progress as PairingProgress
+from assent._device.setup_progress import delete_progress, load_progress
 from assent.events import Event, Level, Progress
 from cluster.errors import ConfigError, one_line
 from cluster.features.airgap.device.attend import RunOptions, process_bundle

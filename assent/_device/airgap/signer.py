@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import ClassVar
 
-from assent._client.backups import read_backup_file
+from assent._client.backups.backups import read_backup_file
 from assent.events import Event, Level, Progress, ignore
 from cluster.admin.facts import called
 from cluster.admin.node_facts import backup_file_of

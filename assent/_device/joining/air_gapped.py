@@ -21,7 +21,7 @@ from assent._device.joining.device import Device
 from assent._device.joining.events import NameInUse, OwnCode, PlanRejected, RoundTripDone, event_of
 from assent._device.joining.owner import Owner, compare_codes
 from assent._device.joining.prepare import back_up_seed, begin_setup, device_name, open_device, setup_datadir
-from assent._device.joining.progress import Progress, store_progress
+from assent._device.setup_progress import Progress, store_progress
 from assent.events import Progress as Report
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.features.airgap.device.envelope import ServerEnvelope

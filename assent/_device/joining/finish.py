@@ -8,13 +8,13 @@ from dataclasses import dataclass
 from pathlib import Path
 from threading import Thread
 
-from assent._client.backups import read_backup_file
+from assent._client.backups.backups import read_backup_file
 from assent._client.keygen import make_wallet
 from assent._client.records import wallets_of_client
 from assent._client.session import ClientSession
 from assent._device.joining.device import Device
 from assent._device.joining.events import AwaitingKeygen, GeneratingKey, StartingProcesses
-from assent._device.processes import in_background
+from assent._device.processes.processes import in_background
 from assent.events import Progress
 from assent.node import Node
 from cluster.admin.pending import WalletProposed

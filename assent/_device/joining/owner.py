@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import Protocol
 
-from assent._device.joining.ready import built_in_policy_texts
+from assent._device.policies.ready import built_in_policy_texts
 from cluster.features.pairing.protocol.approval_table import Row, approval_table
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.pairing import Compare, Pairing

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from assent._device.joining.driver import REPLY_S, connect, local_endpoint
 from assent._device.joining.events import AwaitingProposal
-from assent._device.joining.progress import Invited, load_progress
+from assent._device.setup_progress import Invited, load_progress
 from assent.events import Progress
 from assent.node import Coordinator
 from cluster.errors import ClusterError, PeerError, StateError, UsageError, Waiting

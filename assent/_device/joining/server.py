@@ -11,11 +11,11 @@ from threading import Lock
 
 from msgspec.structs import replace
 
-from assent._device.joining.progress import Invited, load_progress, store_progress
-from assent._device.joining.ready import built_in_policy_texts
-from assent._device.joining.rescue_address import load_rescue
-from assent._device.processes import is_ready
-from assent._device.program import program
+from assent._device.policies.ready import built_in_policy_texts
+from assent._device.policies.rescue_address import load_rescue
+from assent._device.processes.processes import is_ready
+from assent._device.processes.program import program
+from assent._device.setup_progress import Invited, load_progress, store_progress
 from cluster.errors import StateError
 from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.pairing_server import ExpectedDevices, PairingServer
@@ -103,7 +103,7 @@ def _phone_gateway(
     config = read_config(datadir).door
     if config is None:
         return nullcontext()
-    from assent._device.gateway import gateway_address
+    from assent._device.phone.gateway import gateway_address
     from cluster.features.phone.gateway.pairing import PairingEndpoint
 
     return gateway_address(config, datadir.network).open(

@@ -16,7 +16,11 @@ from assent._device.joining.driver import Driver, begin_pairing, connect, local_
 from assent._device.joining.finish import PairedWallet, finish_wallet
 from assent._device.joining.owner import Count, Invite, Owner
 from assent._device.joining.prepare import back_up_seed, begin_setup, device_name, open_device, setup_datadir
-from assent._device.joining.progress import (
+from assent._device.joining.server import server_process
+from assent._device.phone.link import link_of
+from assent._device.policies.ready import built_in_policy_texts
+from assent._device.policies.rescue_address import delete_rescue, load_rescue, parse_rescue, store_rescue
+from assent._device.setup_progress import (
     PROGRESS_VERSION,
     Invited,
     Progress,
@@ -24,10 +28,6 @@ from assent._device.joining.progress import (
     load_progress,
     store_progress,
 )
-from assent._device.joining.ready import built_in_policy_texts
-from assent._device.joining.rescue_address import delete_rescue, load_rescue, parse_rescue, store_rescue
-from assent._device.joining.server import server_process
-from assent._device.phone_link import link_of
 from assent.events import Progress as Report
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.invitation import SECRET_BYTES, Invitation

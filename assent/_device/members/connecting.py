@@ -5,7 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
-from assent._client.boards import known_board
+from assent._client.members.boards import known_board
 from assent._device.pending import require_member
 from assent.node import Node
 from cluster.errors import ConfigError, PeerError

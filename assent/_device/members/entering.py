@@ -13,7 +13,7 @@ from assent._device.members.codes import CodeReader, compare
 from assent._device.members.line import Line, listening, relayed
 from assent._device.members.new_device import EnterOptions, NewDevice
 from assent._device.members.starting_policies import profile_in
-from assent._device.processes import in_background, stop_device
+from assent._device.processes.processes import in_background, stop_device
 from assent.events import Event, Progress
 from cluster.errors import PeerError, Refused
 from cluster.features.pairing.process.pending import load_pending

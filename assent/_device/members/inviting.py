@@ -17,7 +17,7 @@ from assent._device.members.carried import carried
 from assent._device.members.codes import CodeReader, compare
 from assent._device.members.line import Line, calling, relayed
 from assent._device.members.voters import Voter
-from assent._device.phone_link import link_of
+from assent._device.phone.link import link_of
 from assent.node import Node
 from cluster.errors import ClusterError, ConfigError, PeerError, UsageError
 from cluster.features.pairing.process.carrier import name_carrier

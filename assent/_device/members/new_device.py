@@ -76,7 +76,7 @@ class NewDevice:
             )
         self._gateway = None if options.gateway is None else options.gateway(datadir.network)
         if self._gateway is not None:
-            from assent._device.gateway import gateway_address
+            from assent._device.phone.gateway import gateway_address
 
             gateway_address(self._gateway, datadir.network)  # the gateway starts only once the change counts
         self._words: tuple[str, ...] = ()

@@ -13,7 +13,7 @@ from assent._device.members.node_changes import Cluster
 from assent._device.members.starting_policies import Choice, PolicySource, own_policies
 from assent._device.members.vacancies import check_names, listen_endpoint
 from assent._device.members.voters import NodeVoter, Voter
-from assent._device.renewal import check_renewable
+from assent._device.renewal.renewal import check_renewable
 from cluster.admin.member_checks import member_named
 from cluster.errors import UsageError
 from cluster.features.pairing.protocol.admission.messages import Seat

@@ -16,9 +16,9 @@ from itertools import product
 
 from msgspec.structs import replace
 
-from assent._device.joining.ready import built_in_policy_texts
-from assent._device.policies import difference_lines
-from assent._device.profile_files import profile_of
+from assent._device.policies.policies import difference_lines
+from assent._device.policies.profile_files import profile_of
+from assent._device.policies.ready import built_in_policy_texts
 from assent.node import Node
 from cluster.admin.pending import Difference
 from cluster.errors import ClusterError, ConfigError, UsageError, one_line

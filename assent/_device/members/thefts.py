@@ -9,8 +9,8 @@ from msgspec import Struct
 from assent._client.freezes import freeze_as_approver, freeze_as_owner
 from assent._device.members.devices import node_named
 from assent._device.members.voters import ApproverVoter, NodeVoter, Voter
-from assent._device.policies import active_texts
-from assent._device.profile_files import profile_of
+from assent._device.policies.policies import active_texts
+from assent._device.policies.profile_files import profile_of
 from assent.node import Node
 from cluster.admin.status_replies import Receipt
 from cluster.errors import ClusterError

@@ -8,9 +8,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from typing import Protocol
 
-from assent._client.approver import LOOK_S, approver_connection
+from assent._client.approver.approver import LOOK_S, approver_connection
 from assent._device.locating import RETIRED
-from assent._device.renewal import retirement
+from assent._device.renewal.renewal import retirement
 from assent.events import Progress
 from assent.node import Node, Signer
 from cluster.admin.member_checks import check_proposal

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from assent._client.backup_swaps import give_client, swaps_of_file
-from assent._client.backups import birthdays
+from assent._client.backups.backups import birthdays
+from assent._client.backups.swaps import give_client, swaps_of_file
 from assent._device.datadir import make_datadir, unused_datadir
 from assent._device.recover.common import (
     Prompts,

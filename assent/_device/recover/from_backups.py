@@ -8,8 +8,8 @@ from dataclasses import replace
 from functools import partial
 from pathlib import Path
 
-from assent._client.backup_swaps import records_of_swaps, swaps_of_file
-from assent._client.backups import birthdays, report_shares
+from assent._client.backups.backups import birthdays, report_shares
+from assent._client.backups.swaps import records_of_swaps, swaps_of_file
 from assent._device.anchors import anchor_beside, anchor_command, anchored, new_anchor, report_anchor
 from assent._device.datadir import make_datadir, unused_datadir
 from assent._device.recover.common import (
@@ -125,7 +125,7 @@ def _wallet_records(
     for path, wallet in zip(backup_files, wallets, strict=True):
         records += records_of_swaps(swaps_of_file(progress, path), wallet, at_ms)
         if is_channel_wallet(wallet.charter):
-            from assent._device.recover.channels import channel_records
+            from assent._device.channels.recover import channel_records
 
             records += channel_records(path, wallet, at_ms, progress)
     return records

@@ -14,7 +14,7 @@ from pathlib import Path
 from msgspec import Struct
 from msgspec.structs import replace
 
-from assent._device.processes import log_file, parties_of
+from assent._device.processes.processes import log_file, parties_of
 from assent._device.system_services.launchd import plist_text
 from assent._device.system_services.needs import Needs, device_needs, metrics_needs
 from assent._device.system_services.systemd import system_unit, user_unit

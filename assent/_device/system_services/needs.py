@@ -9,9 +9,9 @@ from pathlib import Path
 from msgspec import Struct
 
 from assent._client.service_config import ServiceConfig, read_service_config
-from assent._device.processes import parties_of
-from assent._device.program import program
-from assent._device.retiring import is_renewing
+from assent._device.processes.processes import parties_of
+from assent._device.processes.program import program
+from assent._device.renewal.retiring import is_renewing
 from cluster.io.state_store.config import DirectoryLocation, VssLocation
 from cluster.io.storage.datadir import DataDir
 from cluster.io.walletdb.backend_config import CoreBackend

@@ -6,7 +6,7 @@ import click
 
 from assent._client.channels.closing import Closing, close_channel
 from assent._client.values import duration_s
-from assent._device.channel_exit import own_channel
+from assent._device.channels.exit import own_channel
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel.options import LIMITS, id_argument, known_channel_wallet, wallet_option
 from assent.cli.channel.views import print_channel

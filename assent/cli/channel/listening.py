@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent._device.member_listening import DEFAULT_PORT, set_member_listening
+from assent._device.channels.member_listening import DEFAULT_PORT, set_member_listening
 from assent.cli.call import Call, common
 from assent.cli.channel.options import LIMITS
 from assent.events import Level

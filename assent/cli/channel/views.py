@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from assent._client.channel_results import Channel, ChannelEnding, ChannelPhase, short_id
 from assent._client.channels.events import blocks_words
 from assent._client.channels.listing import ChannelList
+from assent._client.channels.results import Channel, ChannelEnding, ChannelPhase, short_id
 from assent.cli.output import Output
 from cluster.features.channels.protocol.reports import LOST_RECORDS
 from policy.profile.wording import sats

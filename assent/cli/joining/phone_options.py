@@ -13,7 +13,7 @@ from typing import Any
 
 import click
 
-from assent._device.page_files import page_folder
+from assent._device.phone.page_files import page_folder
 from assent.cli.output import Output
 from cluster.errors import UsageError
 from cluster.process.gateway_config import (

@@ -12,7 +12,7 @@ from typing import TypeVar
 
 import click
 
-from assent._device.phone_checks.this_machine import free_port, tailscale_name
+from assent._device.phone.checks.this_machine import free_port, tailscale_name
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.errors import ConfigError, UsageError

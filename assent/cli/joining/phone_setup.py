@@ -7,9 +7,9 @@ import sys
 import click
 
 from assent._device.members.inviting import phone_gateway
-from assent._device.phone_access import GatewayState, gateway_state
-from assent._device.phone_checks.connecting import RESTART
-from assent._device.phone_checks.running import Check, run_checks
+from assent._device.phone.access import GatewayState, gateway_state
+from assent._device.phone.checks.connecting import RESTART
+from assent._device.phone.checks.running import Check, run_checks
 from assent.cli.call import Call
 from assent.cli.joining.phone_questions import Questions
 from assent.cli.output import Output

@@ -9,7 +9,7 @@ from collections.abc import Callable, Sequence
 import click
 
 from assent._device.joining.owner import Count, Invite, PlanReview
-from assent._device.joining.rescue_address import NO_RESCUE
+from assent._device.policies.rescue_address import NO_RESCUE
 from assent.cli.call import Call
 from assent.cli.joining.screen import code_lines, custom_policy_lines, invite_lines, plan_lines, warning_lines
 from assent.cli.mainnet import typed_acknowledgement

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import click
 from msgspec.structs import asdict
 
-from assent._client.channel_money.invoices import (
+from assent._client.channels.invoices.invoices import (
     InvoiceStatus,
     InvoiceWish,
     OwnInvoice,

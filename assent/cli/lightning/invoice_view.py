@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import UTC, datetime
 
-from assent._client.channel_money.invoices import OwnInvoice
+from assent._client.channels.invoices.invoices import OwnInvoice
 from assent._client.lightning.invoices import InvoiceInfo
 from assent._client.payments.wording import date_of, msats
 from assent.cli.money.table import table

@@ -7,9 +7,9 @@ from dataclasses import dataclass, replace
 
 from msgspec.structs import asdict
 
-from assent._client.channel_money.choosing import Via, has_channel_wallet, paying_wallet, quote
-from assent._client.channel_money.orders import channel_order
-from assent._client.channel_money.paying import pay_by_channel
+from assent._client.channels.payments.choosing import Via, has_channel_wallet, paying_wallet, quote
+from assent._client.channels.payments.orders import channel_order
+from assent._client.channels.payments.paying import pay_by_channel
 from assent._client.dry_run import Preview, preview_plan
 from assent._client.lightning.invoices import parse_invoice
 from assent._client.lightning.payment import InvoicePayment, pay_invoice

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import click
 
-from assent._client.boards import catch_up, known_board, known_members
-from assent._client.finished_steps import without_finished_steps
+from assent._client.members.boards import catch_up, known_board, known_members
+from assent._client.members.finished_steps import without_finished_steps
 from assent._device.approvals import hex_prefix
 from assent._device.members.devices import node_named
 from assent._device.members.files import export_members, import_members
@@ -16,7 +16,7 @@ from assent._device.members.node_changes import Cluster, exit_of, removal_of
 from assent._device.members.reviewing import companions, own_fingerprint, review, successors
 from assent._device.members.suspending import running_node, suspend_members
 from assent._device.members.voters import check_changeable, signer_of
-from assent._device.retiring import is_renewing
+from assent._device.renewal.retiring import is_renewing
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.client import as_client
 from assent.cli.member.add import add
@@ -34,13 +34,7 @@ from assent.cli.member.screens import (
     warn_of_older_releases,
 )
 from assent.cli.member.theft import answer_theft
-from assent.cli.member.voting import (
-    acknowledge,
-    as_voter,
-    compare_fingerprint,
-    propose,
-    report_outcome,
-)
+from assent.cli.member.voting import acknowledge, as_voter, compare_fingerprint, propose, report_outcome
 from assent.cli.output import words_table
 from assent.cli.owner import confirm, unlock_node
 from assent.events import Level

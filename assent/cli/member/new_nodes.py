@@ -14,7 +14,7 @@ from assent._device.members.node_vacancies import NodeOptions, Offer
 from assent._device.members.reviewing import review
 from assent._device.members.starting_policies import check_needs_no_clock, policy_lines
 from assent._device.members.voters import DELIVERY_S, Voter
-from assent._device.profile_files import read_profile_files
+from assent._device.policies.profile_files import read_profile_files
 from assent.cli.call import Call
 from assent.cli.joining.phone_setup import gateway_for_newcomer
 from assent.cli.member.invitation import TerminalHost, next_steps

@@ -5,10 +5,10 @@ from __future__ import annotations
 import dataclasses
 from collections.abc import Sequence
 
-from assent._client.boards import known_board
-from assent._device import renewal
+from assent._client.members.boards import known_board
 from assent._device.locating import SUCCESSOR
-from assent._device.processes import in_background, stop_device
+from assent._device.processes.processes import in_background, stop_device
+from assent._device.renewal import renewal
 from assent._device.system_services.installing import is_installed
 from assent.cli.call import Call
 from assent.cli.joining.terminal_owner import TerminalOwner

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from assent._client.boards import known_board
+from assent._client.members.boards import known_board
 from assent._device.members.devices import node_named
 from assent._device.members.node_changes import exit_of
 from assent._device.members.node_vacancies import Offer, node_replacement, renewed_node

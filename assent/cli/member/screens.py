@@ -6,7 +6,7 @@ import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
-from assent._client.member_news import older_releases, unacknowledged_names
+from assent._client.members.news import older_releases, unacknowledged_names
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown

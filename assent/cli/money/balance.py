@@ -12,10 +12,10 @@ import click
 from msgspec.structs import asdict
 
 from assent._client import holdings
+from assent._client.channels.stored_capacity import Capacity
 from assent._client.holdings import Balance, Freshness, History, HistoryEntry, Utxo
 from assent._client.payment_state.channel_history import LightningEntry
 from assent._client.payments.wording import msats
-from assent._client.stored_capacity import Capacity
 from assent.cli.call import Call, common
 from assent.cli.channel_wallets import capacities
 from assent.cli.money.options import is_relayed, wallet_option, watching

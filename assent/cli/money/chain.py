@@ -8,7 +8,7 @@ from pathlib import Path
 
 import click
 
-from assent._client.backend import BackendReport, check_backend, use_backend
+from assent._client.backend.backend import BackendReport, check_backend, use_backend
 from assent.cli.call import Call, common
 from assent.cli.money.backend_urls import Credentials, backends_of, proxy_of
 from assent.events import Level

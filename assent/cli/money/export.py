@@ -9,7 +9,7 @@ from pathlib import Path
 
 import click
 
-from assent._client.export import check_target, csv_lines, period_of, write_csv
+from assent._client.books.export import check_target, csv_lines, period_of, write_csv
 from assent.cli.call import Call, common
 from assent.cli.money.options import wallet_option, watching
 from assent.events import Level

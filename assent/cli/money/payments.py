@@ -11,8 +11,8 @@ from assent._client.payment_state.model import FINAL_DEPTH, OPEN, InvoiceStage, 
 from assent._client.payments.listing import find_payment, list_payments
 from assent._client.payments.results import AttemptInfo, PaymentInfo
 from assent._client.payments.wording import date_of, msats
-from assent._client.signing_events import with_codes
-from assent._client.verdicts import NodeVerdict, decided, wait_left
+from assent._client.signing.events import with_codes
+from assent._client.signing.verdicts import NodeVerdict, decided, wait_left
 from assent.cli.call import Call, common
 from assent.cli.channel_wallets import wallets_with_payments
 from assent.cli.client import client_datadir

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent._client.addresses import NewAddress, keyed_address, new_address
+from assent._client.addresses.addresses import NewAddress, keyed_address, new_address
 from assent._client.labels import set_label
 from assent.cli.call import Call, common
 from assent.cli.client import client_datadir

@@ -5,8 +5,8 @@ from __future__ import annotations
 from assent._client.dry_run import Forecast, Preview
 from assent._client.payment_state.model import Status
 from assent._client.payments.results import PaymentResult
-from assent._client.signing_events import with_codes
-from assent._client.verdicts import decided
+from assent._client.signing.events import with_codes
+from assent._client.signing.verdicts import decided
 from assent.cli.output import Output
 from assent.events import Level
 from cluster.protocol.messages.kinds import Decision

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from assent._client.bundles import SignedByOffline
-from assent._client.offline_payments import find_wanted
+from assent._client.airgap.bundles import SignedByOffline
+from assent._client.airgap.payments import find_wanted
 from assent._client.payments.plan import following
 from assent.cli.call import Call
 from assent.cli.money.paying import paying

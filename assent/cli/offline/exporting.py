@@ -7,8 +7,8 @@ from collections.abc import Iterator
 
 import click
 
-from assent._client.bundle_statements import CarriedStatements
-from assent._client.bundles import ExportedBundle, export_bundle
+from assent._client.airgap.bundles import ExportedBundle, export_bundle
+from assent._client.airgap.statements import CarriedStatements
 from assent._device.approvals import hex_prefix
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline import pairing_relay
@@ -87,7 +87,7 @@ def check_request_wanted(call: Call, request_prefix: str) -> bool:
 
     Return True if that payment has already been broadcast.
     """
-    from assent._client.offline_payments import find_wanted
+    from assent._client.airgap.payments import find_wanted
 
     attempt = find_wanted(call.locate("client"), request_prefix)
     return attempt is not None and attempt.was_broadcast

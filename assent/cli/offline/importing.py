@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import click
 
-from assent._client.bundles import ExportedBundle, answered_request, import_answer, next_keygen_bundle
+from assent._client.airgap.bundles import ExportedBundle, answered_request, import_answer, next_keygen_bundle
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline import pairing_relay
 from assent.cli.offline.exporting import check_request_wanted, give_bundle

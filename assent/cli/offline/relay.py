@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from assent._client.bundle_relay import Relay
+from assent._client.airgap.relay import Relay
 from assent.cli.call import Call
 from assent.cli.client import as_client
 from cluster.errors import ConfigError

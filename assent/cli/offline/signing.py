@@ -8,8 +8,8 @@ from pathlib import Path
 import click
 
 from assent._device.airgap.answering import answer_bundle, policy_proposal
-from assent._device.policies import warn_of_pitfalls
-from assent._device.profile_files import read_profile_files
+from assent._device.policies.policies import warn_of_pitfalls
+from assent._device.policies.profile_files import read_profile_files
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline.participant import take_invitation, take_part
 from assent.cli.offline.prompts import OwnerPrompts

@@ -5,8 +5,8 @@ from __future__ import annotations
 import click
 
 from assent._client.values import duration_s
-from assent._device.allow_payee import allow_payee, parse_payee, plan_allow
-from assent._device.policies import change_waits
+from assent._device.policies.allow_payee import allow_payee, parse_payee, plan_allow
+from assent._device.policies.policies import change_waits
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import confirm, owner_signer
 from assent.cli.policy.options import policy_wallet_option

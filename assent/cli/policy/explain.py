@@ -10,10 +10,10 @@ from pathlib import Path
 import click
 from msgspec import to_builtins
 
-from assent._client.member_news import members_if_known
+from assent._client.members.news import members_if_known
 from assent._device.approvals import hex_prefix, only_match
-from assent._device.policies import active_texts, simulate
-from assent._device.profile_files import profile_of, read_profile_files
+from assent._device.policies.policies import active_texts, simulate
+from assent._device.policies.profile_files import profile_of, read_profile_files
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import owner_signer
 from assent.cli.policy.options import base_option, policy_wallet_option

@@ -7,14 +7,14 @@ from pathlib import Path
 
 import click
 
-from assent._device.policies import (
+from assent._device.policies.policies import (
     active_policy,
     change_waits,
     compare_with_active,
     difference_lines,
     set_policy,
 )
-from assent._device.profile_files import profile_of, read_profile_files
+from assent._device.policies.profile_files import profile_of, read_profile_files
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import unlock_node
 from assent.cli.policy.allow import policy_allow

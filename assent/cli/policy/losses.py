@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
-from assent._device.profile_files import wall_ms
+from assent._device.policies.profile_files import wall_ms
 from assent.cli.call import Call
 from assent.node import Node
 from cluster.errors import ClusterError, StateError, UsageError

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from assent._device.builtin_policies import fill_in
+from assent._device.policies.builtin import fill_in
 from assent._device.shipped import shipped
 from assent.cli.call import NETWORKS, Call, common
 from assent.events import Level

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._client.policy_changes import (
+from assent._client.approver.policy_changes import (
     check_change_reply,
     describe_change,
     find_change,

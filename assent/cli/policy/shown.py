@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from assent._device.policies import difference_lines
+from assent._device.policies.policies import difference_lines
 from assent.cli.call import Call
 from assent.cli.owner import confirm
 from cluster.admin.pending import ChangeShown

@@ -13,7 +13,7 @@ from cluster.errors import ClusterError
 from policy.profile.profile import Profile
 
 if TYPE_CHECKING:
-    from assent._client.token_use import PayingTokens
+    from assent._client.tokens.use import PayingTokens
     from policy.exposure.losses import Loss
     from policy.exposure.survey import Survey
     from policy.exposure.tokens import TokenSurvey
@@ -92,7 +92,7 @@ def token_report(
 
 def _own_tokens(call: Call, network: str) -> PayingTokens | None:
     """Return the tokens of this device's client that can pay. This never fails, because the report can do without."""
-    from assent._client.token_use import paying_tokens
+    from assent._client.tokens.use import paying_tokens
     from assent._device.locating import find_datadir
 
     try:

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import click
 
-from assent._device.policies import change_waits, difference_lines
-from assent._device.policy_upgrade import PolicyUpgrade, plan_upgrade, propose_upgrade, write_upgrade
+from assent._device.policies.policies import change_waits, difference_lines
+from assent._device.policies.upgrade import PolicyUpgrade, plan_upgrade, propose_upgrade, write_upgrade
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import confirm, owner_signer
 from assent.cli.policy.options import policy_wallet_option

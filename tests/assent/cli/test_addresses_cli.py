@@ -12,7 +12,7 @@ from btclib_wallet.psbt import Psbt
 from worlds.homely import AT_NODE, PASS, Home
 from worlds.spends import STRANGER
 
-from assent._client.derivations import with_derivations
+from assent._client.psbt.derivations import with_derivations
 from assent.cli.call import Call
 from assent.cli.commands import run
 from assent.cli.output import Output

@@ -12,7 +12,7 @@ from worlds.channel_keys import make_channel_wallet
 from worlds.homely import PASS, Home
 from worlds.paper_money import POLICY, a_home
 
-from assent._client.backups import export_backup
+from assent._client.backups.backups import export_backup
 from assent._client.channels.listing import dealing_key
 from assent._client.channels.peers import parse_peer
 from assent._client.channels.setup import choose_threshold

@@ -2,7 +2,7 @@
 
 import pytest
 
-from assent._client.channel_results import Channel, ChannelEnding, ChannelPhase
+from assent._client.channels.results import Channel, ChannelEnding, ChannelPhase
 from assent.cli.channel.views import _channel_lines, _rows
 
 

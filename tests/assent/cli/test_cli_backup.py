@@ -15,7 +15,7 @@ import pytest
 from msgspec.structs import replace
 from worlds.homely import PASS, Home
 
-from assent._client import backup_copies
+from assent._client.backups import copies as backup_copies
 from assent._device.anchors import anchor_beside
 from assent._device.doctor import _check_backups
 from assent.cli.commands import run

@@ -3,7 +3,7 @@
 import pytest
 from worlds.oracles import TENTH, OracleWorld, chain_section
 
-from assent._device.policies import warn_of_pitfalls
+from assent._device.policies.policies import warn_of_pitfalls
 from assent.cli.approvals import _request_rows
 from assent.cli.commands import run
 from cluster.admin.node_handler import NodeHandler

@@ -8,7 +8,7 @@ from worlds.spends import payment
 from worlds.wire import honest
 from worlds.world import ScriptedJudge, World
 
-from assent._client.signing import ask
+from assent._client.signing.signing import ask
 from assent.cli.output import Output
 from cluster.devices.device import REPEAT_MS
 from cluster.errors import Waiting

@@ -17,7 +17,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 from worlds.world import World
 
-from assent._client.backups import read_backup_file
+from assent._client.backups.backups import read_backup_file
 from assent.log import Log
 from cluster.process.config import Config
 from cluster.protocol.keys.seed import Seed

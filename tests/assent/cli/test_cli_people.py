@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from worlds.company import Company
 
-from assent._client.verdicts import Verdicts
+from assent._client.signing.verdicts import Verdicts
 from cluster.devices.client_views import NodeView
 from cluster.protocol.messages.kinds import Decision, Verdict
 

@@ -6,10 +6,10 @@ import pytest
 from msgspec.structs import replace
 from worlds.world import World
 
-from assent._client.phones import known_phones
-from assent._client.signing_errors import outcome_error
-from assent._client.signing_events import ApprovalAwaited, NodesAwaited
-from assent._client.verdicts import Verdicts, report_news
+from assent._client.signing.errors import outcome_error
+from assent._client.signing.events import ApprovalAwaited, NodesAwaited
+from assent._client.signing.phones import known_phones
+from assent._client.signing.verdicts import Verdicts, report_news
 from assent._device.approvals import not_yet_approved
 from assent.cli.output import Output
 from assent.events import Level

@@ -7,8 +7,8 @@ from worlds.outside import Outsiderly
 from worlds.spends import STRANGER, payment
 from worlds.world import World
 
-from assent._client.cosigners import _quorum
-from assent._client.psbt_inspection import inspect_with_wallets
+from assent._client.psbt.cosigners import _quorum
+from assent._client.psbt.inspection import inspect_with_wallets
 from assent.cli.psbt import _lines
 from assent.cli.wallet_list import _row
 from cluster.admin.wallet_facts import wallet_facts

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from assent.__main__ import run
-from assent._device.json_log import json_stderr
-from assent._device.processes import ServiceEnded
-from assent._device.run_log import first_error
-from assent._device.supervisor import DeviceExit
+from assent._device.processes.json_log import json_stderr
+from assent._device.processes.processes import ServiceEnded
+from assent._device.processes.run_log import first_error
+from assent._device.processes.supervisor import DeviceExit
 from assent.cli import device_run
 from assent.log import FORMAT_VARIABLE, Log
 

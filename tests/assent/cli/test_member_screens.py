@@ -11,8 +11,8 @@ from worlds.members import HOUR_MS
 from worlds.nodes import OPEN, started
 from worlds.seeded import SeededNodeWorld
 
-from assent._client.backups import report_epoch, report_shares
-from assent._client.member_news import member_news
+from assent._client.backups.backups import report_epoch, report_shares
+from assent._client.members.news import member_news
 from assent._device.members.node_changes import refreshment
 from assent._device.members.thefts import Secured
 from assent.cli import freeze, status

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 from click.testing import CliRunner
 
-from assent._client.verdicts import Verdicts, report_news
+from assent._client.signing.verdicts import Verdicts, report_news
 from assent.cli.offline.pairing_relay import file_for
 from assent.cli.offline.prompts import OwnerPrompts
 from cluster.devices.client_views import NodeView

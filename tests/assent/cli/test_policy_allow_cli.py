@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 from worlds.homely import AT_NODE, PASS, Home
 
-from assent._device.joining.ready import built_in_policy_texts
+from assent._device.policies.ready import built_in_policy_texts
 from assent.cli.commands import run
 from cluster.io.settings.payees import with_payee
 from cluster.signer.judge.profiles import Texts
@@ -39,8 +39,8 @@ change: {{nodes: [node0, role1], cooldown: 24h}}
 @pytest.fixture
 def home(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Home:
     monkeypatch.chdir(tmp_path)
-    monkeypatch.setattr("assent._device.allow_payee.POLL_S", 0.05)
-    monkeypatch.setattr("assent._device.allow_payee.LINGER_S", 0.1)
+    monkeypatch.setattr("assent._device.policies.allow_payee.POLL_S", 0.05)
+    monkeypatch.setattr("assent._device.policies.allow_payee.LINGER_S", 0.1)
     made = Home.make(tmp_path, POLICY)
     made.world.run(ms=10_000)
     return made

@@ -9,7 +9,7 @@ import pytest
 from worlds.homely import AT_NODE, PASS, Home
 
 from assent._device.doctor import ProblemCode, find_problems
-from assent._device.policy_upgrade import UpgradeAvailable
+from assent._device.policies.upgrade import UpgradeAvailable
 from assent.cli.commands import run
 from assent.node import Node
 from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES

@@ -18,7 +18,7 @@ from assent._client.payments.order import Order, output_of
 from assent._client.payments.queued import draft_next
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.state import KnownWallet, synced_wallet
-from assent._client.tokens import TokenStore
+from assent._client.tokens.tokens import TokenStore
 from assent.cli.commands import run
 from assent.events import ignore
 from cluster.io.storage.datadir import DataDir

@@ -13,9 +13,9 @@ import pytest
 from worlds.codes import has_code
 from worlds.renewing import RenewingWorld
 
-from assent._client.boards import known_board, known_members
+from assent._client.members.boards import known_board, known_members
 from assent._device.locating import RETIRED
-from assent._device.renewal import delete_retired
+from assent._device.renewal.renewal import delete_retired
 from cluster.admin.member_views import members_shown
 from cluster.errors import ClusterError, StateError
 from cluster.io.storage.datadir import DataDir

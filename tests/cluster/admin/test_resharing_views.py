@@ -11,7 +11,7 @@ from worlds.controlled import call, cluster_at, propose, shown
 from worlds.members import DAY_MS
 from worlds.nodes import OPEN, started
 
-from assent._client.member_news import member_news
+from assent._client.members.news import member_news
 from assent._device.members.node_changes import refreshment, removal_of
 from assent.cli.member import commands
 from assent.cli.member.screens import members_text

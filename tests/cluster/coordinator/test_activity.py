@@ -8,7 +8,7 @@ from worlds.older_release import run_older
 from worlds.spends import payment
 from worlds.world import ScriptedJudge, World
 
-from assent._client.verdicts import Verdicts
+from assent._client.signing.verdicts import Verdicts
 from cluster.coordinator import activity
 from cluster.devices.activity import ActivitySearch, read_activity
 from cluster.devices.client_views import SigningView

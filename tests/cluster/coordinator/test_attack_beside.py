@@ -20,9 +20,9 @@ from worlds.spends import STRANGER, payment
 from worlds.wire import Envelope, Hook, honest
 from worlds.world import ScriptedJudge, World
 
-from assent._client import approver, policy_changes
-from assent._client.signing_errors import outcome_error
-from assent._client.verdicts import Verdicts
+from assent._client.approver import approver, policy_changes
+from assent._client.signing.errors import outcome_error
+from assent._client.signing.verdicts import Verdicts
 from assent.events import ignore
 from cluster.devices.client_views import DrillView, SigningView
 from cluster.devices.failover import STALLED_MS

@@ -4,9 +4,9 @@ import pytest
 from worlds.air_gapped import DAY_MS, body, forged
 from worlds.couples import ANN, BOB, HOUR_MS, SPARE, CoupleWorld
 
-from assent._client.signing_errors import outcome_error
-from assent._client.signing_events import SignersAwaited
-from assent._client.verdicts import Verdicts
+from assent._client.signing.errors import outcome_error
+from assent._client.signing.events import SignersAwaited
+from assent._client.signing.verdicts import Verdicts
 from cluster.errors import ClusterError, UsageError, Waiting
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.kinds import Kind

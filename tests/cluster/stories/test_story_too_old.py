@@ -5,7 +5,7 @@ from worlds.older_release import run_older
 from worlds.spends import payment
 from worlds.world import World
 
-from assent._client.member_news import member_news
+from assent._client.members.news import member_news
 from cluster.admin.member_views import members_shown
 from cluster.protocol.messages.hello import too_old_text
 

@@ -9,15 +9,15 @@ from payments.wallets.oracle import Bill, Oracle
 from worlds.paper_queue import script_of
 from worlds.spends import RESCUE
 
-from assent._client.channel_money.invoices import InvoiceWish, create_invoice, find_invoice
-from assent._client.channel_money.orders import channel_order
+from assent._client.channels.invoices.invoices import InvoiceWish, create_invoice, find_invoice
+from assent._client.channels.payments.intake import CHANNEL_INTAKE
+from assent._client.channels.payments.orders import channel_order
 from assent._client.fees import Fee
 from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
-from assent._client.payments.channel_intake import CHANNEL_INTAKE
 from assent._client.payments.listing import list_payments
 from assent._client.payments.order import Order, output_of
-from assent._client.tokens import TokenOrder, create_token
+from assent._client.tokens.tokens import TokenOrder, create_token
 from cluster.errors import ClusterError
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.payments import Origin, PaymentKind

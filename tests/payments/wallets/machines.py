@@ -16,7 +16,7 @@ from assent._client.records import wallet_of, wallets_of_client
 from assent._client.service_config import ServiceConfig
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet, open_wallet
-from assent._device.renewed_companions import _change_keys, share_board
+from assent._device.renewal.companions import _change_keys, share_board
 from assent.cli.commands import run
 from assent.events import ignore
 from assent.service.channels import ChannelWorker

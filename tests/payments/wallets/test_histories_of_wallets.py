@@ -25,10 +25,10 @@ FAULTS = {
         "4",
         317,
         {
-            "assent._client.rescue_coins.RescueCoins._gives_way": lambda coins, payment: (
+            "assent._client.rescue.coins.RescueCoins._gives_way": lambda coins, payment: (
                 payment.record.kind == "rescue"
             ),
-            "assent._client.rescue_coins.RescueCoins._falling": property(
+            "assent._client.rescue.coins.RescueCoins._falling": property(
                 lambda coins: coins._outbid, lambda *_: None
             ),
             "assent._client.payment_state.machine.PaymentState._outlives_stop": lambda *_: False,

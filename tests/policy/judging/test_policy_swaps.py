@@ -21,7 +21,7 @@ from profiles.harness import (
 from profiles.shipped import NAMES, shipped
 from worlds.values import replace
 
-from assent._device.allow_payee import parse_payee
+from assent._device.policies.allow_payee import parse_payee
 from cluster.io.settings.files import profile_of_texts
 from cluster.signer.judge.profiles import Texts
 from policy.budget.clock import ClockReading

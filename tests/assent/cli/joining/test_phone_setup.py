@@ -17,13 +17,13 @@ from worlds.certificates import certificate
 from worlds.ports import free_port
 from worlds.tls_proxy import Authority, TlsProxy, static_host
 
-from assent._device import gateway as gateway_module
-from assent._device.gateway import gateway_address
 from assent._device.joining.owner import Invite
-from assent._device.page_files import publish_page
-from assent._device.phone_access import GatewayState
-from assent._device.phone_checks import hosted_page, this_machine
-from assent._device.phone_checks.running import run_checks
+from assent._device.phone import gateway as gateway_module
+from assent._device.phone.access import GatewayState
+from assent._device.phone.checks import hosted_page, this_machine
+from assent._device.phone.checks.running import run_checks
+from assent._device.phone.gateway import gateway_address
+from assent._device.phone.page_files import publish_page
 from assent.cli.call import Call
 from assent.cli.commands import run
 from assent.cli.joining import phone_options, phone_setup

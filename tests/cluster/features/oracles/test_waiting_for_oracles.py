@@ -3,8 +3,8 @@
 import pytest
 from worlds.oracles import DEEP, TENTH, OracleWorld
 
-from assent._client.signing_events import ApprovalAwaited, NodeDelays, RemedyKnown, approval_advice
-from assent._client.verdicts import Verdicts, decided, has_judged
+from assent._client.signing.events import ApprovalAwaited, NodeDelays, RemedyKnown, approval_advice
+from assent._client.signing.verdicts import Verdicts, decided, has_judged
 from assent.cli.request_rows import status_rows
 from cluster.admin.draft_facts import needs_of
 from cluster.admin.policy_tools import _verdict

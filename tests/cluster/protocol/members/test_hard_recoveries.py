@@ -13,7 +13,7 @@ from worlds.reshared import POLICY, ResharedWorld
 from worlds.seeded import SeededNodeWorld, datadir_in, recovered
 from worlds.spends import RESCUE, sweep
 
-from assent._client.backups import BackupShares, report_epoch
+from assent._client.backups.backups import BackupShares, report_epoch
 from assent._device.recover.epochs import known_epochs
 from cluster.errors import ClusterError
 from cluster.process.backup_files import refresh_backups

@@ -12,7 +12,7 @@ from worlds.codes import has_code
 from worlds.outside import Outsiderly
 from worlds.world import World
 
-from assent._client.cosigners import _finish_from_psbt, _spend
+from assent._client.psbt.cosigners import _finish_from_psbt, _spend
 from assent.demo.regtest import RegtestChain
 from cluster.errors import ChainError, NoQuorum, UsageError
 from cluster.protocol.requests.bad_request import BadRequest

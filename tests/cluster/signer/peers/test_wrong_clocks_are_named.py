@@ -6,7 +6,7 @@ import pytest
 from worlds.spends import payment
 from worlds.wrong_clocks import WrongClocks
 
-from assent._client.verdicts import Verdicts
+from assent._client.signing.verdicts import Verdicts
 from cluster.protocol.machine.clock_skew import MESSAGE_LIFE_MS, diagnose_skew, format_skew
 
 DAY_MS = 86_400_000
@@ -47,7 +47,7 @@ def test_a_node_is_told_and_so_are_the_others(
     alarms = [notice.code for notice in world.seats["node0"].told]
     assert alarms.count("clock-wrong") == 1
 
-    monkeypatch.setattr("assent._client.verdicts.now", lambda: world.now)
+    monkeypatch.setattr("assent._client.signing.verdicts.now", lambda: world.now)
     view = world.request(wallet, payment(wallet))
     world.run(ms=3_000)
     verdicts = Verdicts(world.roster)

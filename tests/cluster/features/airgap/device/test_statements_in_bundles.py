@@ -13,7 +13,7 @@ from worlds.oracles import DEEP, TENTH, chain_section, oracle_key, oracle_secret
 from worlds.policed import FRIENDS
 from worlds.spends import STRANGER, payment
 
-from assent._client.bundles import export_bundle
+from assent._client.airgap.bundles import export_bundle
 from assent.cli.offline import exporting
 from cluster.errors import UsageError
 from cluster.features.airgap.coordinator.handler import OfflineHandler

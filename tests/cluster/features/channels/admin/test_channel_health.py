@@ -21,11 +21,12 @@ from worlds.control_sockets import answering
 from worlds.oracle_members import SMALL, OracleCluster
 from worlds.prometheus import REPOSITORY, promtool, values_in
 
-from assent._client.backup_copies import _marker
+from assent._client.backups.copies import _marker
 from assent._client.channels.health import health_of, without_host
 from assent._client.channels.movable import movable
 from assent._client.service_config import NotifyConfig
-from assent._device import channel_checks, doctor
+from assent._device import doctor
+from assent._device.channels import checks as channel_checks
 from assent._device.monitoring import metrics_text
 from assent._device.problems import ProblemCode
 from assent.cli.commands import run

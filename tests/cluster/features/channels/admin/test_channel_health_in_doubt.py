@@ -14,7 +14,7 @@ from worlds.channels import Cluster
 from worlds.nested import fresh
 
 from assent._client.channels.health import health_of, without_host
-from assent._device.channel_checks import channel_problems
+from assent._device.channels.checks import channel_problems
 from assent.events import ignore
 from assent.service import channels, members, status
 from assent.service.events import ChannelsChecked

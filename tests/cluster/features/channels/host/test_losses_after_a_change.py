@@ -7,8 +7,8 @@ from worlds.channel_changes import dealt
 from worlds.channel_hosts import Hosts
 from worlds.channel_members import HOST
 
-from assent._client.channel_results import ChannelMember
 from assent._client.channels.listing import ChannelList
+from assent._client.channels.results import ChannelMember
 from assent._device.members.entering import Applicant
 from assent.cli.channel.views import print_list
 from assent.cli.joining import entering

@@ -18,8 +18,8 @@ from worlds.certificates import certificate
 from worlds.codes import has_code
 from worlds.waiting import PATIENCE_S
 
-from assent._device.gateway import gateway_address
-from assent._device.page_files import page_folder, publish_page
+from assent._device.phone.gateway import gateway_address
+from assent._device.phone.page_files import page_folder, publish_page
 from cluster.errors import ConfigError, StateError
 from cluster.features.phone.gateway.page import Page
 from cluster.features.phone.gateway.server import MAX_BYTES_IN_FLIGHT, Answer, GatewayServer, Tls

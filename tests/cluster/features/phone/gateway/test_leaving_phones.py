@@ -9,7 +9,7 @@ from worlds.nodes import OPEN, NodeWorld
 from worlds.phones import open_gateway
 from worlds.ports import free_port
 
-from assent._device.gateway import PUSH_FILE, open_phones
+from assent._device.phone.gateway import PUSH_FILE, open_phones
 from cluster.features.pairing.protocol.gateway import DONE, answer_to
 from cluster.features.phone.gateway.phone_backups import PhoneBackups
 from cluster.features.phone.gateway.push import Push

@@ -8,7 +8,7 @@ import pytest
 from worlds.certificates import certificate
 from worlds.ports import free_port
 
-from assent._device.gateway import gateway_address
+from assent._device.phone.gateway import gateway_address
 from assent.cli.joining.phone_options import PhoneOptions
 from cluster.process.gateway_config import GatewayConfig
 

@@ -1,0 +1,1 @@
+"""Receiving addresses, and the lanes from which each client hands them out."""

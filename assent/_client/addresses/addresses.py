@@ -1,0 +1,332 @@
+"""Hand out receiving addresses, each only once.
+
+A client takes its next address from its own indexes (see `Lane`), above all that it has handed out and all
+that the chain shows as paid. It also records which addresses other software has used, so that the wallet
+looks for payments beyond them.
+"""
+
+from __future__ import annotations
+
+import time
+
+from msgspec import Struct
+
+from assent._client.addresses.lanes import receiving_lane, start_lane, stored_history
+from assent._client.payment_state.address_keys import index_of_key
+from assent._client.records import wallet_of, wallets_of_client
+from assent._client.state import KnownWallet, SyncedWallet, open_wallet, synced_wallet
+from assent._client.wallets import require_complete, running_wallet
+from assent.events import Progress
+from cluster.admin.facts import address_window
+from cluster.admin.replies import AddressWindow
+from cluster.devices.client_wallets import NO_REQUEST, Proposed
+from cluster.errors import ChainError, UsageError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.walletdb.database import WalletDb
+from cluster.io.walletdb.labels import MAX_LABEL_CHARS
+from cluster.process.device_connection import check_member
+from cluster.process.party import Party, opened
+from cluster.protocol.members.thefts import deposit_warning
+from cluster.protocol.records.journal import AddressRecord, UsedRecord
+from cluster.protocol.records.payments import MAX_KEY_CHARS, AddressKeyRecord
+from taproot import RECEIVE, PublicWallet, WalletPath
+
+__all__ = [
+    "NewAddress",
+    "address_at",
+    "address_for_key",
+    "hand_out_address",
+    "keyed_address",
+    "last_address",
+    "mark_used",
+    "new_address",
+    "process_address",
+]
+
+_GAP_ADVICE = (
+    "known keys still work; for new ones, pay any amount to an address from `assent receive` and wait for one "
+    "confirmation; if your program did not ask for so many, revoke its token"
+)
+
+
+class NewAddress(Struct, frozen=True):
+    """A receiving address that has just been handed out.
+
+    `warning` is "" if the wallet was synced with the chain first. Otherwise it says what is not known.
+    `theft` is "" unless a stolen node has a share, and then says not to pay into the wallet.
+    """
+
+    address: str
+    index: int
+    warning: str = ""
+    theft: str = ""
+
+
+def hand_out_address(
+    party: Party, wallet: SyncedWallet, *, strict: bool = True, for_device: bool = False
+) -> NewAddress:
+    """Record and return the client's next receiving address. Call this right after a sync of `wallet`.
+
+    The client's data directory is locked for the duration, and unlocked afterwards. With `for_device`, the last tenth
+    of the gap limit is not used, so that a stolen device cannot leave this client without addresses.
+
+    Raises:
+        ChainError: the sync failed, and the wallet was recovered or imported, so any address may have been paid.
+            Without `strict`, this is only a warning.
+        UsageError: the wallet has been moved, or the address would be beyond the gap limit.
+        AuthenticationError: this device has been removed.
+        StateError: an owner has not confirmed a backup of the wallet yet.
+    """
+    try:
+        entry = wallets_of_client(party).of_wallet(wallet.known.wallet.wallet_id)
+        _check_may_hand_out(party, entry)
+        # A stored height alone proves little: the first scan may have stopped halfway.
+        is_unknown = _is_imported(entry) and (wallet.book.height < 0 or not entry.next_address)
+        if strict and wallet.trouble and is_unknown:
+            raise ChainError(
+                "this wallet was recovered or imported, and only the chain shows which of its addresses were "
+                f"paid: {wallet.trouble}",
+                code="used-addresses-unknown",
+            )
+        if for_device:
+            _check_some_are_left(party, entry, wallet.book, "run `assent receive` on the first device")
+        return _hand_out(party, entry, wallet.book, wallet.trouble)
+    finally:
+        party.leave()
+
+
+def new_address(
+    progress: Progress, datadir: DataDir, name: str, *, sync: bool = True, strict: bool = True
+) -> NewAddress:
+    """Sync the client's wallet `name`, and then act as `hand_out_address`. Without `sync`, use what is stored."""
+    with opened(datadir, "client") as party:
+        entry = wallet_of(wallets_of_client(party), name)
+        _check_may_hand_out(party, entry)
+        with WalletDb.opened(datadir, require_complete(entry.wallet)) as book:
+            if not sync:
+                return _hand_out(party, entry, book, "the wallet was not synced")
+            if _may_skip_sync(party, entry, book):
+                return _hand_out(party, entry, book, "`assent balance` syncs it")
+        with synced_wallet(progress, datadir, KnownWallet.of(entry), party) as wallet:
+            return hand_out_address(party, wallet, strict=strict)
+
+
+def address_for_key(
+    party: Party, wallet: SyncedWallet, key: str, label: str = "", *, for_program: bool = True
+) -> tuple[NewAddress, bool]:
+    """Return the receiving address that has this key, and True if this call handed it out. This uses no network.
+
+    `wallet` must have been opened with `party`. The address gets `label` unless it has one. With `for_program`, the
+    last tenth of the gap limit is not used, so that a stolen token cannot leave this client without addresses.
+
+    Raises:
+        ChainError: the wallet was recovered or imported and never synced, so any address may have been paid.
+        UsageError: the key or the label is invalid, or a new address would be a moved wallet's or beyond the gap limit.
+        AuthenticationError: this device has been removed.
+        StateError: an owner has not confirmed a backup of the wallet yet.
+    """
+    _check_key_and_label(key, label)
+    _check_not_removed(party)
+    with wallet.ledger.locked():
+        known = _known_address(party, wallet, key)
+        new = known or _hand_out_for_key(party, wallet, key, for_program=for_program)
+    if label and not wallet.labels.get("addr", new.address):
+        wallet.labels.put("addr", new.address, label)
+    return new, known is None
+
+
+def keyed_address(
+    progress: Progress,
+    datadir: DataDir,
+    name: str,
+    key: str,
+    label: str = "",
+    *,
+    sync: bool = True,
+    for_program: bool = False,
+) -> tuple[NewAddress, bool]:
+    """Act as `address_for_key` for the client's wallet `name`. With `sync`, sync it if the key is new."""
+    _check_key_and_label(key, label)
+    with opened(datadir, "client") as party:
+        entry = wallet_of(wallets_of_client(party), name)
+        require_complete(entry.wallet)
+        with open_wallet(progress, datadir, KnownWallet.of(entry), party) as wallet:
+            if not sync:
+                wallet.trouble = "the wallet was not synced"
+            elif index_of_key(wallet.book, key) is None and not _may_skip_sync(party, entry, wallet.book):
+                wallet.sync()
+            return address_for_key(party, wallet, key, label, for_program=for_program)
+
+
+def last_address(datadir: DataDir, name: str) -> tuple[str, int] | None:
+    """Return the last address that the client handed out, with its index, or None if there is none."""
+    with opened(datadir, "client") as party:
+        entry = wallet_of(wallets_of_client(party), name)
+        _check_not_removed(party)
+    public, index = require_complete(entry.wallet).public, entry.next_address - 1
+    return (public.address(WalletPath(RECEIVE, index)), index) if index >= 0 else None
+
+
+def address_at(datadir: DataDir, name: str, index: int) -> str:
+    """Return the receiving address at `index` of a client's wallet. New addresses will be above it."""
+    with opened(datadir, "client") as party:
+        entry = wallet_of(wallets_of_client(party), name)
+        _check_not_removed(party)
+        if index >= entry.next_address:
+            _check_may_hand_out(party, entry)
+        with WalletDb.opened(datadir, require_complete(entry.wallet)) as book:
+            return _record(party, entry, book, index)
+
+
+def process_address(datadir: DataDir, name: str, index: int | None) -> tuple[str, int]:
+    """Return a receiving address and its index from a running node or coordinator (default: the first unused)."""
+    summary, _, wallet = running_wallet(datadir, name)
+    index = summary.next_receive if index is None else index
+    return _address_within_gap(wallet.public, index, summary.next_receive), index
+
+
+def mark_used(datadir: DataDir, name: str, next_receive: int, next_change: int) -> AddressWindow:
+    """Mark all receive addresses below `next_receive` and all change addresses below `next_change` as used.
+
+    Return the range of addresses that the client's wallet `name` now scans. A later client or viewer that has no
+    indexes of its own yet gets them, from `next_receive` on.
+    """
+    with opened(datadir, "client") as party:
+        entry = wallet_of(wallets_of_client(party), name)
+        wallet = require_complete(entry.wallet)
+        try:
+            wallet = wallet.with_claimed_use(next_receive, next_change)
+        except ValueError as error:
+            raise UsageError(str(error)) from None
+        record = UsedRecord(time.time_ns() // 1_000_000, *wallet.next_indexes)
+        party.append_records(record, wallet_id=wallet.wallet_id)
+        if next_receive:
+            start_lane(party, entry, next_receive, record.at_ms)
+    with WalletDb.opened(datadir, wallet) as book, book.writing():
+        book.scans.recheck_handed_out()  # other software may have handed them out long ago
+    return address_window(wallet)
+
+
+def _check_not_removed(party: Party) -> None:
+    if party.board is not None:
+        check_member(party)
+
+
+def _check_may_hand_out(party: Party, entry: Proposed) -> None:
+    _check_not_removed(party)
+    if entry.is_moved:
+        successor = wallets_of_client(party).by_id.get(entry.successors[-1])
+        instead = "its successor" if successor is None else f"wallet {successor.charter.name}"
+        raise UsageError(
+            f"wallet {entry.charter.name} has been moved, and hands out no new address; use {instead}",
+            code="wallet-moved",
+        )
+
+
+def _is_imported(entry: Proposed) -> bool:
+    """Return True if the wallet existed before this client's record log knew of it."""
+    return entry.request == NO_REQUEST
+
+
+def _may_skip_sync(party: Party, entry: Proposed, book: WalletDb) -> bool:
+    # A first sync with public peers downloads every header, which a new wallet need not wait for.
+    return book.height < 0 and not party.config.chain and not _is_imported(entry)
+
+
+def _check_key_and_label(key: str, label: str) -> None:
+    if not (0 < len(key) <= MAX_KEY_CHARS and key.isprintable()):
+        raise UsageError(f"a key must have 1 to {MAX_KEY_CHARS} printable characters", code="invalid-key")
+    if len(label) > MAX_LABEL_CHARS or not label.isprintable():
+        raise UsageError(
+            f"a label must have at most {MAX_LABEL_CHARS} printable characters", code="invalid-label"
+        )
+
+
+def _known_address(party: Party, wallet: SyncedWallet, key: str) -> NewAddress | None:
+    if (index := index_of_key(wallet.book, key)) is None:
+        return None
+    theft = _theft(party, wallets_of_client(party).of_wallet(wallet.ledger.wallet_id))
+    return NewAddress(wallet.book.wallet.address(WalletPath(RECEIVE, index)), index, theft=theft)
+
+
+def _hand_out_for_key(party: Party, wallet: SyncedWallet, key: str, *, for_program: bool) -> NewAddress:
+    entry, book = wallets_of_client(party).of_wallet(wallet.ledger.wallet_id), wallet.book
+    _check_may_hand_out(party, entry)
+    never_synced = wallet.ledger.synced_s is None
+    if never_synced and _is_imported(entry):
+        raise ChainError(
+            "this wallet was recovered or imported, and only the chain shows which of its addresses were paid; "
+            "sync it with `assent balance` first",
+            code="used-addresses-unknown",
+        )
+    if for_program:
+        _check_some_are_left(party, entry, book, _GAP_ADVICE)
+    complete, index, now_ms = (
+        require_complete(entry.wallet),
+        _next_index(party, entry, book),
+        wallet.ledger.now_ms(),
+    )
+    address = _address_within_gap(complete.public, index, _gap_start(entry, book))
+    wallet.ledger.append([AddressRecord(now_ms, index), AddressKeyRecord(now_ms, key, index)])
+    why_unsynced = wallet.trouble or ("`assent balance` syncs it" if never_synced else "")
+    return NewAddress(address, index, _warning(book, why_unsynced), _theft(party, entry))
+
+
+def _next_index(party: Party, entry: Proposed, book: WalletDb) -> int:
+    unused = max(entry.next_address, require_complete(entry.wallet).next_receive, book.next_index(RECEIVE))
+    return receiving_lane(party, entry).first(unused)
+
+
+def _check_some_are_left(party: Party, entry: Proposed, book: WalletDb, advice: str) -> None:
+    wallet = require_complete(entry.wallet)
+    unpaid, limit = _next_index(party, entry, book) - _gap_start(entry, book), wallet.public.gap_limit
+    if unpaid >= limit - limit // 10:
+        raise UsageError(
+            f"{unpaid:_} addresses in a row are unpaid, which is close to the gap limit of {limit:_}; {advice}",
+            code="index-beyond-gap",
+        )
+
+
+def _hand_out(party: Party, entry: Proposed, book: WalletDb, why_unsynced: str) -> NewAddress:
+    index = _next_index(party, entry, book)
+    address = _record(party, entry, book, index)
+    return NewAddress(address, index, _warning(book, why_unsynced), _theft(party, entry))
+
+
+def _theft(party: Party, entry: Proposed) -> str:
+    return "" if party.board is None else deposit_warning(stored_history(party), entry.charter)
+
+
+def _warning(book: WalletDb, why_unsynced: str) -> str:
+    if not why_unsynced:
+        return ""
+    when = f" after block {book.height}" if book.height >= 0 else ", because the wallet was never synced"
+    return f"cannot tell whether this address was paid{when} ({why_unsynced})"
+
+
+def _record(party: Party, entry: Proposed, book: WalletDb, index: int) -> str:
+    """Record that the address at `index` is handed out, and return it."""
+    wallet = require_complete(entry.wallet)
+    address = _address_within_gap(wallet.public, index, _gap_start(entry, book))
+    if index >= entry.next_address:
+        party.append_records(AddressRecord(time.time_ns() // 1_000_000, index), wallet_id=wallet.wallet_id)
+    return address
+
+
+def _gap_start(entry: Proposed, book: WalletDb) -> int:
+    used = require_complete(entry.wallet).next_receive
+    if entry.lane is not None and used == entry.lane.start:
+        used = 0  # a lane's start lies above unpaid addresses, and no other device scans from there
+    # An unconfirmed payment does not count: if it is replaced, a recovery would stop before the later addresses.
+    return max(used, book.next_confirmed_index(RECEIVE))
+
+
+def _address_within_gap(public: PublicWallet, index: int, next_receive: int) -> str:
+    end = public.gap_end(RECEIVE, next_receive=next_receive)
+    if index >= end:
+        raise UsageError(
+            f"index {index} is beyond the gap limit: the wallet scans below index {end}, {public.gap_limit:_} "
+            f"addresses past the last used one; if more were used, run `assent address --used {end}`",
+            code="index-beyond-gap",
+        )
+    return public.address(WalletPath(RECEIVE, index))

@@ -1,0 +1,99 @@
+"""Ask the first device which addresses a client or viewer that was added later may hand out."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+from typing import ClassVar
+
+from assent._client.addresses.lanes import LANE_ADVICE, without_lane
+from assent._client.session import ClientSession
+from assent.events import Event, Level
+from cluster.devices.client_wallets import Proposed
+from cluster.devices.service_call import ServiceCall
+from cluster.errors import ClusterError, PeerError, StateError, one_line
+from cluster.process.device_connection import now
+from cluster.process.party import Party
+from cluster.protocol.members.lanes import MAX_COUNT, is_first_client
+from cluster.protocol.records.journal import UsedRecord, WalletCreationTime
+from cluster.protocol.records.log import Body
+from cluster.protocol.records.members import LaneRecord
+from cluster.protocol.requests.phone_requests import PhoneRequest, Result, open_result, write_phone_request
+from cluster.protocol.requests.wallet_payloads import Failed, GetLane, LaneGiven
+
+__all__ = ["LaneMissing", "fetch_lanes"]
+
+_ANSWER_S = 20.0
+
+
+class LaneMissing(Event, frozen=True):
+    """The first device has not told this one which addresses of a wallet it may hand out."""
+
+    level: ClassVar[Level] = Level.WARNING
+    wallet: str
+    reason: str
+
+    def describe(self) -> str:
+        """Return a warning with the reason."""
+        return f"this device cannot hand out addresses of wallet {self.wallet} yet: {self.reason}"
+
+
+def fetch_lanes(client: ClientSession) -> bool:
+    """Ask the first device for the indexes that are missing. Report each failure, and return True if there is none."""
+    is_complete = True
+    for entry in without_lane(client.party):
+        try:
+            _store(client.party, entry, _ask(client, entry.charter.wallet_id))
+        except ClusterError as error:
+            client.progress(LaneMissing(entry.charter.name, str(error)))
+            is_complete = False
+    return is_complete
+
+
+def _ask(client: ClientSession, wallet_id: bytes) -> LaneGiven:
+
+    party, request = client.party, PhoneRequest(wallet_id, os.urandom(16), GetLane())
+    signed = write_phone_request(request, client.keys.identity(), party.need_roster())
+    with client.line() as connection:
+        call, step = connection.client.call_service(signed, now(), os.urandom(32))
+        connection.send(step)
+        connection.wait(lambda: call.is_over or _answer(party, call) is not None, _ANSWER_S)
+    return _given(party, call)
+
+
+def _answer(party: Party, call: ServiceCall) -> Result | None:
+    """Return the answer that the first client has signed for this request, or None."""
+
+    board = party.need_board()
+    for reply in call.replies.values():
+        with suppress(PeerError):
+            signer, result = open_result(reply.answer, call.request, board.roster)
+            if is_first_client(board.history, signer):
+                return result
+    return None
+
+
+def _given(party: Party, call: ServiceCall) -> LaneGiven:
+
+    answer = _answer(party, call)
+    if isinstance(answer, Failed):
+        raise StateError(one_line(answer.text), code="no-address-lane")
+    if not isinstance(answer, LaneGiven) or not answer.slot < answer.count <= MAX_COUNT:
+        raise PeerError(
+            f"the first device's wallet service did not answer; {LANE_ADVICE}", code="no-address-lane"
+        )
+    return answer
+
+
+def _store(party: Party, entry: Proposed, given: LaneGiven) -> None:
+
+    assert entry.wallet is not None  # only finished wallets are listed
+    try:
+        used = entry.wallet.with_claimed_use(given.next_receive, given.next_change).next_indexes
+    except ValueError:  # too far ahead to believe; the chain shows which addresses are used
+        used = entry.wallet.next_indexes
+    at_ms = now().wall_ms
+    records: list[Body] = [LaneRecord(at_ms, given.slot, given.count, given.start), UsedRecord(at_ms, *used)]
+    if given.made_ms and not entry.made_ms:
+        records.append(WalletCreationTime(at_ms, given.made_ms))
+    party.append_records(*records, wallet_id=entry.charter.wallet_id)

@@ -1,0 +1,1 @@
+"""The workflows of an approver, who approves payments and policy changes but holds no share."""

@@ -1,0 +1,160 @@
+"""Let an approver list the policy changes that nodes have proposed, and consent to or cancel them.
+
+The proposing node signs both its old and its new profile. The approver's device computes the differences
+itself.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from assent._client.approver.approver import LOOK_S, ListIncomplete, find_shown
+from assent._client.approver.shown_ids import store_shown
+from assent.events import Progress
+from cluster.admin.pending import ChangeShown
+from cluster.admin.policies import change_facts
+from cluster.devices.person_changes import ChangeView
+from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
+from cluster.process.device_connection import PersonConnection, now
+from cluster.protocol.messages.states import ChangeState
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.roster.roster import Roster
+
+__all__ = [
+    "AnnouncedChanges",
+    "UnreadableChange",
+    "check_change_reply",
+    "describe_change",
+    "find_change",
+    "list_changes",
+    "reply_to_change",
+]
+
+RECEIPT_S = 15.0
+"""Seconds to wait for the announcing node to confirm a consent or a cancellation."""
+
+
+class UnreadableChange(Struct, frozen=True):
+    """The id of a policy change that a coordinator lists but that is invalid, with an error code."""
+
+    id: str
+    code: str
+
+
+class AnnouncedChanges(Struct, frozen=True):
+    """The policy changes that the coordinators list."""
+
+    changes: list[ChangeShown]
+    unread: list[UnreadableChange]
+
+
+def list_changes(connection: PersonConnection, roster: Roster, progress: Progress) -> AnnouncedChanges:
+    """Fetch the announced changes from every coordinator. Raise PeerError if no coordinator replies."""
+    listing, views, faults = connection.person.changes, dict[bytes, ChangeView](), dict[bytes, str]()
+    for _ in connection.rounds():
+        _fetch(connection, None, progress)
+        views |= listing.views
+        faults |= listing.unread
+    _require_list(connection)
+    store_shown(connection.datadir, views)
+    return AnnouncedChanges(
+        [describe_change(view, connection, roster) for view in views.values()],
+        [
+            UnreadableChange(change_id.hex(), code)
+            for change_id, code in faults.items()
+            if change_id not in views
+        ],
+    )
+
+
+def find_change(connection: PersonConnection, prefix: str, progress: Progress) -> ChangeView:
+    """Fetch the change whose id starts with the hex `prefix`, from the first coordinator that sends it.
+
+    Raises:
+        UsageError: the prefix matches no change, or several.
+        Refused: the change cannot be parsed or verified.
+        PeerError: no coordinator replies.
+    """
+    listing = connection.person.changes
+
+    def fetch(ids: set[bytes]) -> Iterable[bytes]:
+        _fetch(connection, ids, progress)
+        return [entry.change_id for entry in listing.listed or ()]
+
+    view, codes = find_shown(connection, prefix, fetch, listing)
+    if view is not None:
+        return view
+    _require_list(connection)
+    if not codes:
+        raise UsageError(
+            f"no change {prefix} is announced; `assent policy changes` lists the ids", code="unknown-id"
+        )
+    if len(codes) > 1:
+        raise UsageError(f"several ids start with {prefix}; give more digits", code="ambiguous-id")
+    raise Refused(f"cannot read the change ({codes[0]}), so no reply was sent", code="change-unreadable")
+
+
+def describe_change(view: ChangeView, connection: PersonConnection, roster: Roster) -> ChangeShown:
+    """Return the details of an announced policy change that `assent policy changes` shows to an approver."""
+    terms = view.terms
+    wallet = connection.person.wallets.get(terms.wallet_id)
+    name = terms.wallet_id.hex()[:16] if wallet is None else wallet.charter.name
+    scope = None if terms.wallet_id == NO_WALLET else name
+    return replace(
+        change_facts(terms, view.reading.diff, roster, wallet=scope, state=view.state),
+        lines=list(view.lines(roster.name_of(terms.node))),
+        announced_until_ms=view.until_ms,
+        heard=view.heard,
+        can=connection.person.changes.rights(view),
+    )
+
+
+def reply_to_change(connection: PersonConnection, view: ChangeView, *, consent: bool) -> None:
+    """Send an approver's signed reply to a proposed policy change: a consent, or else a cancellation.
+
+    Then wait briefly for the node that proposed the change to acknowledge the reply.
+    """
+    try:
+        step = connection.person.answer_change(view.terms.id, consent, now(), os.urandom(32))
+    except ValueError as error:
+        raise StateError(str(error), code="reply-not-allowed") from None
+    connection.send(step)
+    connection.wait(lambda: view.heard, RECEIPT_S)
+
+
+def check_change_reply(view: ChangeView, roster: Roster, *, consent: bool) -> None:
+    """Raise an error unless an approver's consent to a policy change, or its cancellation, took effect.
+
+    Raises:
+        Waiting: the node that proposed the change has not acknowledged the reply.
+        StateError: the reply came too late, and the change ended another way.
+    """
+    if not view.heard:
+        raise Waiting(
+            f"{roster.name_of(view.terms.node)} has not confirmed your reply; the coordinator forwards it once that "
+            "node is online (`assent run` there); run this command again to check",
+            code="reply-undelivered",
+        )
+    if view.ended and view.ended != (ChangeState.IN_FORCE if consent else ChangeState.CANCELLED):
+        raise StateError(f"too late: the change is already {view.ended}", code="reply-too-late")
+
+
+def _fetch(connection: PersonConnection, ids: set[bytes] | None, progress: Progress) -> None:
+    """Download the current coordinator's list of policy changes, and the wallets that they apply to.
+
+    Full details are downloaded for the changes in `ids`, or for all changes if `ids` is None.
+    """
+    person = connection.person
+    connection.send(person.look(set(), now(), os.urandom(32)))
+    connection.send(person.refresh_changes(ids, now(), os.urandom(32)))
+    if not connection.wait(lambda: person.changes.is_loaded and person.is_loaded, LOOK_S):
+        progress(ListIncomplete(person.trouble))
+
+
+def _require_list(connection: PersonConnection) -> None:
+    if not connection.person.changes.has_listed:
+        raise PeerError(connection.silence, code="coordinator-unreachable")

@@ -1,0 +1,1 @@
+"""The chain backend: choosing it, explaining its failures, and reporting a sync's progress."""

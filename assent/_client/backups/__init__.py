@@ -1,0 +1,1 @@
+"""Exporting a wallet's backup, and verifying and tracking its copies."""

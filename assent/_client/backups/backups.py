@@ -1,0 +1,358 @@
+"""Export a wallet's backup, and verify a copy of it."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from assent._client.backups.copies import store_copy
+from assent._client.backups.swaps import clients_swaps, give_client, swaps_of_file
+from assent._client.records import wallet_of, wallets_of_client
+from assent.events import Event, Level, Progress
+from assent.node import Node, process_of
+from cluster.devices.client_wallets import ClientWallets, Proposed
+from cluster.devices.taking import import_records
+from cluster.errors import ConfigError, UsageError
+from cluster.io.settings.user_files import read_user_file
+from cluster.io.storage.datadir import DataDir
+from cluster.process.config import read_config
+from cluster.process.party import Party, opened
+from cluster.protocol.members.copies import copied_links, history_of, open_backup, sharing_in, with_history
+from cluster.protocol.members.effective import chain_of
+from cluster.protocol.members.exchange import Offer, accept
+from cluster.protocol.members.history import History, acknowledgements_last, id_of
+from cluster.protocol.members.holders import LIMIT
+from cluster.protocol.members.share_chain import ShareChain, is_share_link
+from cluster.protocol.records.journal import WalletCreationTime
+from cluster.protocol.records.log import Body, Record
+from cluster.protocol.records.table import note
+from cluster.protocol.roster.roster import match_words
+from cluster.protocol.wallets.backup import (
+    MAX_FILE_BYTES,
+    Backup,
+    BackupError,
+    Sharing,
+    backup_of,
+    made_ms_in,
+    write_backup,
+)
+from cluster.protocol.wallets.backup_channels import channels_in
+from cluster.protocol.wallets.wallet import Wallet
+
+__all__ = [
+    "BackupShares",
+    "CopyHasOldShares",
+    "CopyHasRivalShares",
+    "CopyIncomplete",
+    "CopyOutdated",
+    "ExportedBackup",
+    "VerifiedCopy",
+    "birthdays",
+    "check_copy",
+    "clients_backup",
+    "export_backup",
+    "read_backup_file",
+    "report_epoch",
+    "report_shares",
+    "verify_copy",
+]
+
+
+class CopyIncomplete(Event, frozen=True):
+    """An intact copy of a backup was made before every owner had acknowledged the wallet."""
+
+    level = Level.WARNING
+    file: str
+
+    def describe(self) -> str:
+        """Return the advice to make the copy again."""
+        return (
+            f"{self.file} restores the shares, but lacks the owners' acknowledgements; once the wallet shows "
+            "addresses, make a new copy with `assent backup show`"
+        )
+
+
+class CopyOutdated(Event, frozen=True):
+    """An intact copy of a backup lacks a change of members that this device knows."""
+
+    level = Level.WARNING
+    file: str
+    epoch: int
+    current_epoch: int
+
+    def describe(self) -> str:
+        """Return the advice to make the copy again."""
+        return (
+            f"{self.file} restores the shares, but lacks a change of members (it has epoch {self.epoch}, and this "
+            f"device {self.current_epoch}); make a new copy with `assent backup show`"
+        )
+
+
+class CopyLacksChannels(Event, frozen=True):
+    """An intact copy of a channel wallet's backup lacks a note that this member has."""
+
+    level = Level.WARNING
+    file: str
+
+    def describe(self) -> str:
+        """Return the advice to make the copy again."""
+        return (
+            f"{self.file} restores the shares, but cannot recover all present channels; make a new copy on this "
+            "node with `assent backup show`"
+        )
+
+
+class CopyHasOldShares(Event, frozen=True):
+    """An intact copy of a backup was made before the wallet's present shares were dealt."""
+
+    level = Level.WARNING
+    file: str
+    share_epoch: int
+    current_share_epoch: int
+
+    def describe(self) -> str:
+        """Return the advice to make the copy again."""
+        return (
+            f"{self.file} restores only earlier shares (it has share epoch {self.share_epoch}, and this device "
+            f"{self.current_share_epoch}), and none of a node that joined since; make a new copy with "
+            "`assent backup show`"
+        )
+
+
+class CopyHasRivalShares(Event, frozen=True):
+    """An intact copy of a backup leads to shares that do not follow from this device's."""
+
+    level = Level.WARNING
+    file: str
+
+    def describe(self) -> str:
+        """Return the advice to make the copy again."""
+        return (
+            f"{self.file} restores the shares of a rival change of nodes, not those that count on this device; once "
+            "`assent member list` shows the change as done, make a new copy with `assent backup show`"
+        )
+
+
+class BackupShares(Event, frozen=True):
+    """The shares that a backup restores, after a change of nodes. `is_outdated` if later ones have been dealt."""
+
+    wallet: str
+    shares: Sharing
+    is_outdated: bool = False
+
+    def describe(self) -> str:
+        """Return the share epoch with its holders, and the limit of replacing nodes."""
+        shares = self.shares
+        state = (
+            "final" if shares.final else "a change of nodes is unfinished, so make a new copy once it is done"
+        )
+        return (
+            f"This backup of wallet {self.wallet} has share epoch {shares.epoch}: {shares.threshold} of "
+            f"{', '.join(shares.holders)} ({'outdated' if self.is_outdated else state}).\n{LIMIT}"
+        )
+
+
+def report_shares(
+    wallet: str, copied: Sharing | None, progress: Progress, current: Sharing | None = None
+) -> None:
+    """Report the shares in a backup, unless no change of nodes concerns its wallet. `current` has this device's."""
+    if copied is None:
+        return
+    current = current or copied
+    if copied.epoch == current.epoch:
+        copied = replace(copied, final=copied.final and current.final)
+    if max(copied.epoch, current.epoch) > 1 or not copied.final:
+        progress(BackupShares(wallet, copied, copied.epoch < current.epoch))
+
+
+@dataclass(frozen=True, slots=True)
+class ExportedBackup:
+    """A wallet's backup, ready to write to a file. `stage` says how far the wallet's creation has got."""
+
+    name: str
+    stage: str
+    content: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class VerifiedCopy:
+    """The result of successfully verifying a wallet's backup file.
+
+    Attributes:
+        local_name: the wallet's name on this device. It differs from the charter's if that name was
+            taken.
+        stage: on a node, how far the wallet's creation has got. Elsewhere it is always `verified`.
+        is_confirmed: True on a node, which signs a statement that its owner has a backup. False
+            elsewhere.
+        epoch: the roster epoch in which the copy was made.
+        shares: the shares that the copy restores, or None if the nodes had never changed.
+    """
+
+    wallet: Wallet
+    local_name: str
+    stage: str
+    is_confirmed: bool
+    fingerprint: tuple[str, ...]
+    epoch: int
+    shares: Sharing | None = None
+
+
+def export_backup(datadir: DataDir, name: str) -> ExportedBackup:
+    """Return a wallet's backup from a client's records, or from the running node or coordinator."""
+    if not read_config(datadir).is_client_or_viewer:
+        reply = process_of(datadir).backup(name)
+        return ExportedBackup(reply.wallet, reply.stage, reply.file.encode())
+    with opened(datadir, "client") as party:
+        book = wallets_of_client(party)
+        if not name and len(book.unnamed) > 1:
+            raise UsageError(
+                f"there are several wallets ({', '.join(book.wallets)})",
+                code="ambiguous-wallet",
+            )
+        entry = wallet_of(book, name)
+        swaps = [] if entry.wallet is None else clients_swaps(entry.wallet, datadir)
+        content = write_backup(clients_backup(party, book, entry), entry.made_ms, swaps)
+        return ExportedBackup(
+            next(key for key, known in book.wallets.items() if known is entry), entry.stage, content
+        )
+
+
+def verify_copy(datadir: DataDir, path: Path, progress: Progress) -> VerifiedCopy:
+    """Check that the backup file at `path` matches the wallet on this device.
+
+    On a node, success also tells the other nodes that this node's owner has a backup. On a client, success also
+    imports the file's Lightning swaps, and the wallet itself if it is new there.
+
+    Raises ConfigError if the file is damaged or does not match.
+    """
+    copy, wallet = read_backup_file(path)
+    swaps = swaps_of_file(progress, path)
+    role, name, stage = read_config(datadir).role, wallet.charter.name, "verified"
+    if role in {"client", "viewer"}:
+        name = _import_wallet(datadir, path, copy, wallet, progress)
+        give_client(swaps, wallet, datadir)
+    else:
+        original, _ = open_backup(content := export_backup(datadir, name).content)
+        check_copy(path, copy, original)
+        if set(channels_in(content)[0]) - set(channels_in(read_user_file(path, max_bytes=MAX_FILE_BYTES))[0]):
+            progress(CopyLacksChannels(str(path)))
+        report_epoch(path, copy, history_of(original), progress)
+    if role == "node":
+        stage = Node(datadir).confirm_copy(wallet.wallet_id, wallet.acknowledgement).stage
+        store_copy(
+            datadir, wallet.wallet_id.hex(), path, is_complete=wallet.may_receive, holders=wallet.holders
+        )
+    if not wallet.may_receive:
+        progress(CopyIncomplete(str(path)))
+    words, epoch = match_words("wallet", copy.recovery_data), copy.epoch
+    return VerifiedCopy(wallet, name, stage, role == "node", words, epoch, copy.sharing)
+
+
+def read_backup_file(path: Path) -> tuple[Backup, Wallet]:
+    """Read a backup file, or a file with the texts of a backup's QR codes. Raise ConfigError if it is invalid."""
+    try:
+        return open_backup(read_user_file(path, max_bytes=MAX_FILE_BYTES))
+    except BackupError as error:
+        raise ConfigError(f"{path}: {error}", code="invalid-backup") from None
+
+
+def birthdays(paths: Sequence[Path], wallets: Sequence[Wallet], at_ms: int) -> list[Record]:
+    """Read each wallet's creation time from its backup file, and return those times as database records.
+
+    `paths[i]` is the backup of `wallets[i]`. A file that has no creation time is skipped.
+    """
+    created = [made_ms_in(read_user_file(path, max_bytes=MAX_FILE_BYTES)) for path in paths]
+    return [
+        note(WalletCreationTime(at_ms, created_ms), wallet.wallet_id)
+        for created_ms, wallet in zip(created, wallets, strict=True)
+        if created_ms
+    ]
+
+
+def clients_backup(party: Party, book: ClientWallets, entry: Proposed) -> Backup:
+    """Build the backup of a wallet from a client's records. Its key generation must have finished."""
+    assert entry.wallet is not None
+    history = party.need_board().history
+    return with_history(
+        backup_of(party.roster_exact, entry.wallet, entry.exact, entry.acks, book.by_id.values()), history
+    )
+
+
+def check_copy(path: Path, copy: Backup, original: Backup) -> None:
+    """Raise ConfigError unless `copy`, a wallet backup read from `path`, matches this device's `original`.
+
+    A backup can include the nodes' signed statements that they verified their own backups. These are ignored,
+    because a valid copy may have been made before they were signed. So are roster links: a copy of any
+    epoch restores the wallet.
+    """
+    charter = copy.read_charter()
+    if charter.wallet_id != original.read_charter().wallet_id:
+        raise ConfigError(
+            f"{path} is a backup of another wallet ({charter.name})", code="backup-wrong-wallet"
+        )
+    if replace(copy.with_links(()), acks=()) != replace(original.with_links(()), acks=()):
+        raise ConfigError(
+            f"{path} differs from this device's backup; make a new copy with "
+            f"`assent backup show --wallet {charter.name}`",
+            code="backup-differs",
+        )
+
+
+def report_epoch(path: Path, copy: Backup, own: History, progress: Progress) -> None:
+    """Report which shares a copy restores, and warn if it lacks one of this device's links."""
+    copied, first = history_of(copy), copy.read_charter()
+    shares, current = sharing_in(copied, first), sharing_in(own, first)
+    report_shares(first.name, shares, progress, current)
+    if shares.epoch < current.epoch:
+        progress(CopyHasOldShares(str(path), shares.epoch, current.epoch))
+    elif not _follows(chain_of(copied, first), chain_of(own, first)):
+        progress(CopyHasRivalShares(str(path)))
+    elif any(not is_share_link(link) and id_of(link) not in copied.links for link in copied_links(own)):
+        progress(CopyOutdated(str(path), copied.current.number, own.current.number))
+
+
+def _follows(copied: ShareChain | None, own: ShareChain | None) -> bool:
+    if own is None or own.current.parent is None:
+        return True
+    return copied is not None and copied.current.follows(own.current)
+
+
+def _import_wallet(datadir: DataDir, path: Path, copy: Backup, wallet: Wallet, progress: Progress) -> str:
+    """Add the wallet and the roster links that this client lacks, and return the wallet's name on this client."""
+    with opened(datadir, "client") as party:
+        party.need_roster()
+        book = wallets_of_client(party)
+        for entry in book.wallets.values():
+            if entry.charter.wallet_id == wallet.wallet_id:
+                check_copy(path, copy, clients_backup(party, book, entry))
+        if copy.roster != party.roster_exact:
+            raise ConfigError(
+                f"wallet {wallet.charter.name} belongs to another roster than this client",
+                code="backup-wrong-roster",
+            )
+        try:
+            at_ms = time.time_ns() // 1_000_000
+            records = import_records([(copy, wallet)], book, at_ms, lambda _: (0, 0))
+            if wallet.wallet_id not in book.by_id:
+                records += birthdays([path], [wallet], at_ms)
+            party.store.append(records)
+        except BackupError as error:
+            raise ConfigError(str(error), code="invalid-backup") from None
+        _import_links(party, copy, at_ms)
+        report_epoch(path, copy, party.need_board().history, progress)
+        entries = wallets_of_client(party).wallets.items()
+        return next(name for name, entry in entries if entry.charter.wallet_id == wallet.wallet_id)
+
+
+def _import_links(party: Party, copy: Backup, at_ms: int) -> None:
+    board = party.need_board()
+
+    def store(entry: Body) -> None:
+        party.append_records(entry)
+        board.apply(entry)
+
+    accept(board, Offer(acknowledgements_last(copy.links)), at_ms, store)

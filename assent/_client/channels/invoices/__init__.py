@@ -1,0 +1,1 @@
+"""A channel wallet's own invoices: making them, and learning which are paid."""

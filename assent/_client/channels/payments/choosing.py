@@ -1,0 +1,174 @@
+"""Chooses between a channel and a swap for an invoice, and between the two halves of a link."""
+
+from __future__ import annotations
+
+import time
+from enum import StrEnum
+
+from msgspec import Struct
+
+from assent._client.channels.overview import channel_wallet_ids
+from assent._client.channels.payments.events import AddressChosen, SwapOffered
+from assent._client.channels.payments.intake import (
+    check_channel_wallet,
+    check_not_expired,
+    fee_cap_msat,
+    invoice_of,
+    repeated_payment,
+)
+from assent._client.channels.payments.orders import channel_order
+from assent._client.payments.all_wallets import all_wallets
+from assent._client.payments.bills import Match
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.following import synced_earlier
+from assent._client.payments.once import check_unpaid
+from assent._client.payments.order import Order
+from assent._client.payments.wording import node_text
+from assent._client.records import wallet_of
+from assent._client.session import ClientSession
+from assent._client.state import KnownWallet, SyncedWallet
+from cluster.errors import ClusterError, ConfigError, Misbehaviour, NoQuorum, PeerError, Refused
+from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.wallets.wallet import Wallet
+
+__all__ = ["ChannelQuote", "Via", "has_channel_wallet", "paying_wallet", "prefers_invoice", "quote"]
+
+
+class Via(StrEnum):
+    """How an invoice is paid. The values appear in output that scripts parse."""
+
+    CHANNEL = "channel"
+    SWAP = "swap"
+
+
+class ChannelQuote(Struct, frozen=True):
+    """What a payment through channels would cost now. The host estimates `fee_msat`; members enforce the cap."""
+
+    wallet: str
+    payee: str
+    description: str
+    amount_msat: int
+    fee_msat: int
+    max_fee_msat: int
+    parts: int
+
+
+def quote(command: PaymentCommand, order: Order) -> ChannelQuote:
+    """Ask the host what an order of `channel_order` would cost. Raise ClusterError if channels cannot pay it now."""
+    check_channel_wallet(command.wallet)
+    with all_wallets(command.wallet.ledger) as wallets:
+        if (repeated := repeated_payment(wallets, order)) is not None:
+            command.payment_id = repeated.payment.id
+        check_unpaid(wallets, order)
+    return _quote(command.unlock(), command.wallet.known.wallet, order)
+
+
+def has_channel_wallet(wallet: SyncedWallet) -> bool:
+    """Return True if this wallet's client has any channel wallet."""
+    return bool(channel_wallet_ids(wallet.ledger.client_wallets()))
+
+
+def paying_wallet(command: PaymentCommand, order: Order, *, is_named: bool, via: Via | None) -> str | None:
+    """Return the name of the channel wallet that pays an invoice, or None if `command.wallet` pays it by a swap.
+
+    `is_named` means that the user has chosen that wallet, so that no other may pay. Without `via`, a repeat goes the
+    way of its payment, and a new payment through channels if their host has a route. If it has none, the reason is
+    reported and a swap is chosen; or it is raised, if the wallet has no swap provider or the order caps the fee.
+    """
+    if via is Via.SWAP:
+        return None
+    wallet, own = command.wallet, command.wallet.known.wallet.charter.name
+    book = wallet.ledger.client_wallets()
+    names = [name for name in channel_wallet_ids(book) if name == own or not is_named]
+    must_use_channel = via is Via.CHANNEL or order.max_fee_msat is not None
+    if not names and must_use_channel:
+        raise _no_channel_wallet(own if is_named else "")
+    if not names:
+        return None
+    earlier = synced_earlier(wallet, order)
+    if earlier is not None and earlier.payment.channel is not None:
+        if earlier.wallet in names or earlier.match is Match.KEY:
+            return earlier.wallet
+    elif earlier is not None and not must_use_channel:
+        return None
+    if earlier is not None or invoice_of(order).expires_s <= time.time():
+        with all_wallets(wallet.ledger) as wallets:  # what is known of an invoice comes before its expiry
+            check_unpaid(wallets, order)
+    if must_use_channel and len(names) == 1:
+        return names[0]
+    able, reason = _first_able(
+        command, order, [KnownWallet.of(wallet_of(book, name)).wallet for name in names]
+    )
+    if reason is not None and (must_use_channel or not wallet.swaps.last_provider()):
+        raise reason
+    if reason is not None:
+        wallet.progress(SwapOffered(str(reason)))
+    return able
+
+
+def prefers_invoice(command: PaymentCommand, order: Order, *, is_named: bool) -> Via | None:
+    """Return the way to pay the invoice of the one link that an order pays, or None to pay its address.
+
+    A repeat goes the way of its payment. A new payment goes through channels if they can pay the same amount, have
+    not failed at it before, and if the order has no option for a transaction.
+    """
+    if order.kind is not PaymentKind.PAY or len(order.outputs) != 1 or not order.links:
+        return None
+    wallet, [link] = command.wallet, order.links
+    is_plain = not (order.again or order.leaf or order.offline or order.coins or order.replaces)
+    if not is_plain or link.sats != link.invoice.amount_sats:
+        return None
+    by_channel = channel_order(order, link.invoice.text, wallet.book.wallet.network)
+    book, own = wallet.ledger.client_wallets(), wallet.known.wallet.charter.name
+    names = [name for name in channel_wallet_ids(book) if name == own or not is_named]
+    if (earlier := synced_earlier(wallet, by_channel)) is not None:
+        if earlier.payment.channel is not None:
+            return Via.CHANNEL if earlier.wallet in names else None
+        is_swap = earlier.payment.record.kind is PaymentKind.INVOICE
+        return Via.SWAP if is_swap and earlier.stands else None
+    if not names or order.fee.rate_kvb or link.invoice.expires_s <= time.time():
+        return None
+    with all_wallets(wallet.ledger) as wallets:
+        has_failed = any(any(wallets[name].index.stopped(by_channel.fingerprint)) for name in names)
+    if has_failed:
+        wallet.progress(
+            AddressChosen("an earlier payment of this invoice has failed (--via channel tries again)")
+        )
+        return None
+    _, reason = _first_able(command, by_channel, [KnownWallet.of(wallet_of(book, n)).wallet for n in names])
+    if reason is None:
+        return Via.CHANNEL
+    wallet.progress(AddressChosen(str(reason)))
+    return None
+
+
+def _first_able(
+    command: PaymentCommand, order: Order, wallets: list[Wallet]
+) -> tuple[str | None, ClusterError | None]:
+    """Return the first wallet whose host can pay the invoice, or else the first one's reason."""
+    reasons = list[ClusterError]()
+    for wallet in wallets:
+        try:
+            return _quote(command.unlock(), wallet, order).wallet, None
+        except (Refused, PeerError, NoQuorum, Misbehaviour) as error:
+            reasons.append(error)
+    return None, reasons[0]
+
+
+def _quote(client: ClientSession, wallet: Wallet, order: Order) -> ChannelQuote:
+    from assent._client.channels.news_line import news_line
+    from assent._client.channels.payments.settling import ask_quote
+
+    invoice, cap_msat, payee = invoice_of(order), fee_cap_msat(order), node_text(order.outputs[0].script)
+    check_not_expired(invoice)
+    with news_line(client, wallet) as line:
+        quoted = ask_quote(line, invoice, cap_msat)
+    name = wallet.charter.name
+    return ChannelQuote(
+        name, payee, invoice.words, invoice.amount_msat, quoted.fee_msat, cap_msat, quoted.parts
+    )
+
+
+def _no_channel_wallet(named: str) -> ConfigError:
+    problem = f"wallet {named} is not a channel wallet" if named else "this client has no channel wallet"
+    return ConfigError(f"{problem}; `assent channel setup` makes one", code="no-channel-wallet")

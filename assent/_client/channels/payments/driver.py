@@ -1,0 +1,249 @@
+"""Drives payments through channels: makes their requests, repeats them, and stores what the host proves.
+
+Any number of processes may drive the same payment. Each record is decided and stored under the client's lock, and
+before anything is sent for it.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+
+from assent._client.channels.news_line import NewsLine
+from assent._client.channels.payments.proofs import Proofs, result_records, trouble_of
+from assent._client.channels.payments.requests import expiry, next_to_request, request_or_stop
+from assent._client.channels.payments.verdicts import VerdictWatch
+from assent._client.payment_state.by_channel import SENDING, UNDECIDED
+from assent._client.payment_state.channel_index import Requested
+from assent._client.payment_state.model import Payment
+from assent._client.payment_state.reporting import Reporter
+from assent._client.payments.authority import Authority
+from assent._client.payments.errors import trouble_error
+from assent._client.state import SyncedWallet
+from cluster.devices.host_call import HostCall
+from cluster.errors import ClusterError
+from cluster.features.channels.protocol.group import group_of
+from cluster.features.channels.protocol.payments import (
+    MAX_BATCH,
+    AskInvoices,
+    AskQuote,
+    News,
+    PayInvoices,
+    PaymentNews,
+    PayTrouble,
+)
+from cluster.protocol.messages.types import SignedMessage
+from cluster.protocol.records.log import Body
+
+__all__ = ["REPEAT_S", "PaymentDriver"]
+
+REPEAT_S = 4.0
+"""How often the open requests are sent again. The host forgets one that it has not stored after two minutes."""
+
+_ASK_READY_S = 2.0
+_MOST_BYTES = 400_000
+"""The most bytes of requests in one message."""
+
+_ABOUT_ONE_INVOICE = frozenset(PayTrouble) - {PayTrouble.BUSY}
+"""The refusals of a quote that do not stop the host from taking payments, and from proving their failure."""
+
+
+class PaymentDriver:
+    """Drives all of a wallet's payments through channels, or `only` one. Call `step` again and again.
+
+    `holds_back` returns True for a payment that must not get a request yet.
+    """
+
+    def __init__(
+        self,
+        wallet: SyncedWallet,
+        line: NewsLine,
+        authority: Authority,
+        *,
+        only: bytes = b"",
+        holds_back: Callable[[Payment], bool] = lambda payment: False,
+    ) -> None:
+        self._ledger, self._index = wallet.ledger, wallet.ledger.index
+        self._line, self._authority, self._only, self._holds_back = line, authority, only, holds_back
+        self._verdicts = VerdictWatch(wallet, line, reports=bool(only))
+        self._sent: set[tuple[bytes, bool]] = set()
+        self._calls: dict[HostCall, list[Requested]] = {}
+        self._question: HostCall | None = None
+        self._repeat_at = self._ask_at = 0.0
+        self.is_busy = False
+        """True while an answer of the host is expected soon."""
+        self.is_ready = False
+        """True once the host has shown that it takes payments. Only it can end a request, so none is made earlier."""
+        self.obstacle: ClusterError | None = None
+        """Why no request can be made, if the host or its release is the reason."""
+
+    def step(self, arrived: Sequence[News]) -> bool:
+        """Store what has arrived, make the requests that are due, and send them. Return True if a record was added."""
+        has_stored = False
+        if any(news.payments for news in arrived) or self._has_work():
+            with self._ledger.locked():
+                has_stored = self._store_results(arrived)
+                has_stored |= self._store_requests()
+                Reporter(self._ledger).report_channels()
+        if any(news.refused for news in arrived):
+            self._note_refusals()
+        requested = self._requested()
+        self.is_busy = self._question is not None or any(row.progress != UNDECIDED for row in requested)
+        self._send(requested)
+        self._verdicts.step(requested)
+        return has_stored
+
+    def _requested(self) -> list[Requested]:
+        if not self._only:
+            return self._index.channels.requested()
+        # Unlike the service, a command also asks about a payment that has ended without a receipt.
+        payment = self._index.load(self._only)
+        channel = None if payment is None else payment.channel
+        if payment is None or channel is None or channel.request is None or not channel.can_succeed:
+            return []
+        facts = channel.order.token, channel.progress, payment.stop is not None, bool(channel.preimage)
+        return [Requested(payment.id, channel.request.request_id, *facts)]
+
+    def _due(self) -> list[Payment]:
+        """Return the payments that may get a request now."""
+        ids = [self._only] if self._only else next_to_request(self._ledger)
+        loaded = (payment for payment in map(self._index.load, ids) if payment is not None)
+        waiting = (
+            p for p in loaded if p.stop is None and p.channel is not None and p.channel.request is None
+        )
+        return [payment for payment in waiting if not self._holds_back(payment)]
+
+    def _has_work(self) -> bool:
+        if self._index.channels.overdue(self._ledger.now_ms()):
+            return True
+        due = self._due()
+        return bool(due) and self._latest(due[0]) is not None
+
+    # Results.
+
+    def _store_results(self, arrived: Sequence[News]) -> bool:
+        by_request = {row.request_id: row.payment for row in self._requested()}
+        records: dict[bytes, list[Body]] = {}
+        accounts: dict[bytes, tuple[str, str, bytes]] = {}
+        has_stored = False
+        for news in arrived:
+            proofs = Proofs(group_of(self._line.wallet), news)
+            for said in {said.id: said for said in news.payments if said.id in by_request}.values():
+                if said.id in records:  # the next result builds on this one
+                    has_stored |= self._append(records)
+                payment = self._index.load(by_request[said.id])
+                assert payment is not None
+                if proven := result_records(payment, said, proofs, self._ledger.now_ms()):
+                    records[said.id] = proven
+                    accounts.pop(said.id, None)
+                elif (account := _new_account(payment, said)) is not None:
+                    accounts[said.id] = account
+        self._index.channels.store_accounts(accounts.values())
+        return self._append(records) or has_stored
+
+    def _append(self, records: dict[bytes, list[Body]]) -> bool:
+        bodies = [body for proven in records.values() for body in proven]
+        records.clear()
+        if bodies:
+            self._ledger.append(bodies)
+        return bool(bodies)
+
+    # Requests.
+
+    def _store_requests(self) -> bool:
+        now_ms = self._ledger.now_ms()
+        if stops := [expiry(payment_id, now_ms) for payment_id in self._index.channels.overdue(now_ms)]:
+            self._ledger.append(stops)
+        due = self._due()
+        if not due or (latest := self._latest(due[0])) is None:
+            return bool(stops)
+        self._ledger.append(
+            [request_or_stop(self._line, self._authority, p, p.channel, latest) for p in due if p.channel]
+        )
+        return True
+
+    def _latest(self, first: Payment) -> News | None:
+        """Return news from which requests can be made. If there is none, ask the host, and return None."""
+        if self._question is not None:
+            self._read_answer(self._question)
+        if self.is_ready and (fresh := self._line.fresh) is not None and fresh.tip:
+            return fresh
+        if self._question is None and time.monotonic() >= self._ask_at and first.channel is not None:
+            order = first.channel.order
+            asks = AskInvoices(()) if self.is_ready else AskQuote(order.invoice, order.max_fee_msat)
+            self._question, self._ask_at = self._line.send(asks), time.monotonic() + _ASK_READY_S
+        return None
+
+    def _read_answer(self, question: HostCall) -> None:
+        try:
+            news = self._line.answer(question)
+            if news is None and time.monotonic() < self._ask_at + REPEAT_S:
+                return
+            if news is None:
+                raise self._line.silence()
+            if news.refused is not None and news.refused.tag not in _ABOUT_ONE_INVOICE:
+                raise trouble_error(news.refused.tag, trouble_of(news.refused))
+        except ClusterError as error:
+            self.is_ready, self.obstacle = False, error
+            self._index.channels.store_obstacle(str(error))
+        else:
+            self.is_ready, self.obstacle = True, None
+        question.end()
+        self._question = None
+
+    def _send(self, requested: Sequence[Requested]) -> None:
+        """Send the requests that are new or newly withdrawn, and from time to time all."""
+        if time.monotonic() >= self._repeat_at:
+            for call in self._calls:
+                call.end()
+            self._sent, self._calls, self._repeat_at = set(), {}, time.monotonic() + REPEAT_S
+        for is_stopped in (True, False):
+            rows = [
+                r
+                for r in requested
+                if r.is_stopped == is_stopped and (r.request_id, is_stopped) not in self._sent
+            ]
+            self._sent.update((row.request_id, is_stopped) for row in rows)
+            for batch in _batches(self._with_requests(rows)):
+                call = self._line.send(PayInvoices(tuple(batch.values()), are_withdrawn=is_stopped))
+                self._calls[call] = list(batch)
+
+    def _with_requests(self, rows: Sequence[Requested]) -> Iterator[tuple[Requested, SignedMessage]]:
+        for row in rows:
+            if (
+                channel := self._index.channels.load(row.payment)
+            ) is not None and channel.request is not None:
+                yield row, channel.request.request
+
+    def _note_refusals(self) -> None:
+        """Store why the host has refused a whole message. Its payments stay open, since it may still have them."""
+        for call, rows in self._calls.items():
+            with suppress(ClusterError):
+                if (news := self._line.answer(call)) is not None and news.refused is not None:
+                    trouble = trouble_of(news.refused)
+                    self._index.channels.store_trouble([row.payment for row in rows], trouble)
+
+
+def _new_account(payment: Payment, said: PaymentNews) -> tuple[str, str, bytes] | None:
+    """Return the row for `store_accounts`, or None if the host says nothing new about an open request."""
+    channel = payment.channel
+    if channel is None or channel.request is None or channel.result is not None:
+        return None
+    # Progress never goes back, or a host could fill the event log.
+    claimed = (channel.progress, said.progress.value)
+    progress = next((stage for stage in (SENDING, UNDECIDED) if stage in claimed), "")
+    account = progress, trouble_of(said.trouble)
+    return None if account == (channel.progress, channel.trouble) else (*account, payment.id)
+
+
+def _batches(requests: Iterable[tuple[Requested, SignedMessage]]) -> Iterator[dict[Requested, SignedMessage]]:
+    batch, size = dict[Requested, SignedMessage](), 0
+    for row, request in requests:
+        if len(batch) == MAX_BATCH or size + len(request.letter) > _MOST_BYTES:
+            yield batch
+            batch, size = {}, 0
+        batch[row] = request
+        size += len(request.letter)
+    if batch:
+        yield batch

@@ -1,0 +1,170 @@
+"""Asks a host for a quote, and drives one payment through channels while a command waits."""
+
+from __future__ import annotations
+
+import time
+from contextlib import nullcontext
+from typing import ClassVar
+
+from assent._client.channels.capacity import refresh_capacity
+from assent._client.channels.news_line import NewsLine, news_line
+from assent._client.channels.payments.driver import PaymentDriver
+from assent._client.channels.payments.proofs import trouble_of
+from assent._client.payment_state.by_channel import UNDECIDED
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Payment, Status
+from assent._client.payments import standing
+from assent._client.payments.authority import Authority
+from assent._client.payments.command import PaymentCommand
+from assent._client.payments.errors import trouble_error
+from assent._client.payments.plan import Plan
+from assent._client.payments.results import PaymentResult, payment_result
+from assent._client.payments.waiting import has_service
+from assent._client.payments.wording import explain_channel
+from assent._client.state import SyncedWallet
+from assent.events import Event, Level
+from cluster.errors import AuthenticationError, ClusterError, Misbehaviour, PeerError, Waiting
+from cluster.features.channels.protocol.payments import AskQuote, Quote
+from cluster.protocol.records.payments import Role
+from taproot import Invoice
+
+__all__ = ["ask_quote", "settle"]
+
+PROMPT_S = 30.0
+"""How long a payment that waits for nobody gets, even if the caller does not want to wait."""
+
+_VERDICTS_S = 3.0
+"""How long a command stays for the verdicts that say who must approve."""
+
+FEE_S = 3.0
+"""How long a command stays after the receipt for the certificate of the fee."""
+
+_SLOW_S = 3.0
+"""After how long without progress a command says what its payment waits for."""
+
+_LOOK_EVERY_S = 0.25
+
+
+class HtlcsSent(Event, frozen=True):
+    """The host says that the members have approved a payment, and that it is on its way."""
+
+    level: ClassVar[Level] = Level.DETAIL
+
+    def describe(self) -> str:
+        """Return a message that the payment is being sent."""
+        return "approved; sending it through the channels"
+
+
+class StillPending(Event, frozen=True):
+    """A payment that waits for no person takes longer than usual. `reason` is escaped."""
+
+    payment: str
+    reason: str
+
+    def describe(self) -> str:
+        """Return what the payment waits for."""
+        return f"waiting for payment {self.payment}: {self.reason}"
+
+
+def ask_quote(line: NewsLine, invoice: Invoice, max_fee_msat: int) -> Quote:
+    """Return the host's estimate for an invoice. Raise the reason if it says that channels cannot pay it now."""
+    news = line.ask(AskQuote(invoice.text, max_fee_msat))
+    if (refused := news.refused) is not None:
+        raise trouble_error(refused.tag, f"the channels cannot pay this invoice: {trouble_of(refused)}")
+    if news.quote is None:
+        raise Misbehaviour("the host's answer has no quote; check that machine", code="channel-host-invalid")
+    return news.quote
+
+
+def settle(command: PaymentCommand, plan: Plan, quoted: NewsLine | None = None) -> PaymentResult:
+    """Drive a stored payment until it is paid or, if the plan cancels it, until it can no longer succeed.
+
+    `quoted` is a connection on which the host has just given a quote.
+
+    Raises:
+        AlreadyPaid: a cancellation came too late.
+        Waiting: the time is up or the host is away, and the payment can still succeed.
+        ClusterError: the payment has failed.
+    """
+    wallet = command.wallet
+    wallet.locks.release(plan.payment.id)
+    state, payment = _load(wallet, plan)
+    if not state.is_final(payment):
+        _drive(command, plan, quoted)
+        state, payment = _load(wallet, plan)
+    standing.check_not_failed(state, payment, plan.role, b"")
+    if not (state.has_paid(payment) or state.is_final(payment)):
+        pending = standing.still_open(state, payment)
+        raise Waiting(f"{pending}; {command.advice()}", code=pending.code)
+    return payment_result(wallet, state, payment, was_broadcast=plan.was_broadcast, was_signed=False)
+
+
+def _drive(command: PaymentCommand, plan: Plan, quoted: NewsLine | None) -> None:
+    wallet, client = command.wallet, command.unlock()
+    try:
+        with nullcontext(quoted) if quoted else news_line(client, wallet.known.wallet) as line:
+            authority = Authority.of(client, wallet.ledger.wallet_id)
+            driver = PaymentDriver(wallet, line, authority, only=plan.payment.id)
+            driver.is_ready = quoted is not None
+            if _follow(command, plan, line, driver) and not has_service(wallet):
+                refresh_capacity(wallet, line)
+    except (PeerError, AuthenticationError) as error:
+        state, payment = _load(wallet, plan)
+        if not (state.has_paid(payment) or state.is_final(payment)):
+            raise _pending(command, payment, error) from None
+
+
+def _follow(command: PaymentCommand, plan: Plan, line: NewsLine, driver: PaymentDriver) -> bool:
+    """Run the driver until the wait is over. Return True if the payment has its final result."""
+    since: dict[object, float] = {}
+    explained: set[object] = set()
+    while True:
+        driver.step(line.take())
+        state, payment = _load(command.wallet, plan)
+        if state.is_final(payment):
+            return True
+        status, now_s = state.status(payment), time.monotonic()
+        stage = status, payment.channel and payment.channel.progress
+        if status is Status.BROADCAST and stage not in since:
+            command.wallet.progress(HtlcsSent())
+        first_s = since.setdefault(stage, now_s)
+        if now_s - first_s >= _SLOW_S and stage not in explained and (reason := _delay(payment)):
+            explained.add(stage)
+            command.wallet.progress(StillPending(payment.short_id, reason))
+        if status is Status.QUEUED and driver.obstacle is not None and now_s >= command.deadline:
+            raise _pending(command, payment, driver.obstacle)
+        if _is_over(payment, plan.role, now_s - first_s, is_late=now_s >= command.deadline):
+            return False
+        line.wait(_LOOK_EVERY_S)
+
+
+def _delay(payment: Payment) -> str:
+    """Return what an unpaid payment waits for, or "" if the nodes' verdicts say that."""
+    channel = payment.channel
+    if channel is None or (channel.progress == UNDECIDED and payment.stop is None):
+        return ""
+    return explain_channel(channel, payment.stop)
+
+
+def _is_over(payment: Payment, role: Role, unchanged_s: float, *, is_late: bool) -> bool:
+    channel = payment.channel
+    assert channel is not None
+    if channel.preimage or channel.is_unproven:
+        return unchanged_s >= FEE_S
+    if role is Role.PAY and channel.progress == UNDECIDED and payment.stop is None:
+        is_awaited = not channel.verdicts or any(
+            v.reach == "online" and not v.decision for v in channel.verdicts
+        )
+        return is_late and (not is_awaited or unchanged_s >= _VERDICTS_S)
+    return is_late and unchanged_s >= PROMPT_S
+
+
+def _pending(command: PaymentCommand, payment: Payment, cause: ClusterError) -> Waiting:
+    return Waiting(
+        f"payment {payment.short_id} is pending: {cause}; {command.advice()}", code="payment-pending"
+    )
+
+
+def _load(wallet: SyncedWallet, plan: Plan) -> tuple[PaymentState, Payment]:
+    state = wallet.ledger.state_of(plan.payment.id)
+    return state, state.payments[plan.payment.id]

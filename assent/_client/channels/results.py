@@ -1,0 +1,114 @@
+"""The offered types that describe channels. They need neither `lightning` nor `cluster.features.channels.protocol`.
+
+`ChannelPhase` and `ChannelEnding` therefore repeat the values of the host's `Phase` and `Ending`.
+"""
+
+from __future__ import annotations
+
+from enum import StrEnum
+
+from msgspec import Struct
+
+from assent._client.channels.warnings import ChannelWarning
+
+__all__ = ["Channel", "ChannelEnding", "ChannelMember", "ChannelPhase", "ChannelWallet", "short_id"]
+
+
+class ChannelPhase(StrEnum):
+    """Where a channel stands. It is `open` only if the members have certified that its funding is confirmed."""
+
+    NEGOTIATING = "negotiating"
+    NEEDS_FUNDING = "needs-funding"
+    PENDING = "pending"
+    OPEN = "open"
+    CLOSING = "closing"
+    FORCE_CLOSING = "force-closing"
+    CLOSED = "closed"
+    FAILED = "failed"
+
+
+class ChannelEnding(StrEnum):
+    """The kind of transaction that spent a channel's funding coin."""
+
+    MUTUAL = "mutual"
+    OURS = "our-commitment"
+    THEIRS = "their-commitment"
+    REVOKED = "revoked-commitment"
+
+
+class Channel(Struct, frozen=True, kw_only=True):
+    """A Lightning channel, with the fields of `assent channel show --json`.
+
+    With `is_certified`, the members vouch for the peer, the capacity `sats`, the balances, the funding coin and the
+    exit. All else is the host's unverified account.
+
+    Attributes:
+        ours_sats: our balance, before a commitment's fee and anchors; None until the first commitment.
+        has_exit: the members hold a pre-signed commitment, so that they can close without the peer.
+        exit_delay_blocks: how long our coins wait after our forced close.
+        waiting_sats: what is ours in a closed channel, and can be swept from block `sweep_height`.
+        trouble: why the channel failed, or why its close does not proceed; or "".
+    """
+
+    id: str
+    peer: str
+    address: str
+    sats: int
+    we_fund: bool
+    phase: ChannelPhase
+    is_connected: bool
+    is_certified: bool
+    ours_sats: int | None
+    theirs_sats: int | None
+    has_exit: bool
+    exit_delay_blocks: int | None
+    funding_txid: str | None
+    funding_vout: int | None
+    confirmations: int
+    ending: ChannelEnding | None
+    closing_txid: str | None
+    closing_confirmations: int
+    waiting_sats: int
+    sweep_height: int | None
+    returned_sats: int
+    trouble: str
+    trouble_code: str
+
+
+class ChannelMember(Struct, frozen=True):
+    """A member of a channel wallet, as the host sees it."""
+
+    name: str
+    is_awake: bool
+    trouble: str
+
+
+class ChannelWallet(Struct, frozen=True, kw_only=True):
+    """A channel wallet with its channels. Peers reach it as `node_id` at `listens`, unless that is "".
+
+    Attributes:
+        threshold: how many members can close a channel.
+        must_stay_on: how many members must be awake to open or update one.
+        height: the host's view of the chain's tip.
+        trusted: what the coins in channels still depend on.
+        sendable_msat, receivable_msat: the most that the open channels can send, before fees, and receive.
+        warnings: what keeps them from that now, or from receiving more.
+    """
+
+    wallet: str
+    node_id: str
+    listens: str
+    threshold: int
+    must_stay_on: int
+    height: int
+    members: tuple[ChannelMember, ...]
+    channels: tuple[Channel, ...]
+    trusted: str
+    sendable_msat: int = 0
+    receivable_msat: int = 0
+    warnings: tuple[ChannelWarning, ...] = ()
+
+
+def short_id(channel: Channel) -> str:
+    """Return the first digits of a channel's id, as messages show it and as commands accept it."""
+    return channel.id[:12]

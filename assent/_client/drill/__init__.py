@@ -1,0 +1,1 @@
+"""Drills (test signatures), and which nodes have passed one."""

@@ -1,0 +1,98 @@
+"""Says what is unsettled about the members, for `assent status`, `pending`, `doctor` and `member`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import NamedTuple
+
+from assent._client.members.boards import known_members
+from cluster.admin.member_replies import MembersShown
+from cluster.errors import ClusterError
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.messages.hello import UPGRADE_ADVICE
+
+__all__ = ["News", "member_news", "members_if_known", "older_releases", "unacknowledged_names"]
+
+
+class News(NamedTuple):
+    """One unsettled matter: a stable code, what is the case, and what to do."""
+
+    code: str
+    text: str
+    do: str
+
+    def __str__(self) -> str:
+        return f"{self.text}; {self.do}"
+
+
+def unacknowledged_names(shown: MembersShown) -> str:
+    """Name the nodes that have not entered the epoch. One that took over a removed node's name is "the new NAME"."""
+    former = {member.name for member in shown.former}
+    return ", ".join(f"the new {name}" if name in former else name for name in shown.unacknowledged)
+
+
+def members_if_known(datadir: DataDir) -> MembersShown | None:
+    """Return the members, or None if there is no roster yet, or the running process cannot say."""
+    try:
+        return known_members(datadir)
+    except ClusterError:
+        return None
+
+
+def member_news(shown: MembersShown | None) -> Iterator[News]:
+    """Yield the open changes and resharings, suspensions, and what keeps the epoch from being obeyed everywhere."""
+    if shown is None:
+        return
+    if shown.removed:
+        is_needed = any(shown.me in (*r.not_dealt, *r.unacknowledged) for r in shown.resharings)
+        do = "keep it running, and see `assent member list`" if is_needed else "use another device"
+        yield News("device-removed", f"{shown.me} has been removed from the cluster", do)
+        return
+    for change in shown.changes:
+        text = f"change of members {change.id[:16]} by {change.proposer} is open: {'; '.join(change.lines)}"
+        answer = "answer with `assent member approve` or `assent member refuse`"
+        if change.needs_answer or not (change.in_force and change.nodes and change.nodes.keys):
+            yield News(
+                "member-change-open", text, answer if change.needs_answer else "see `assent member list`"
+            )
+    yield from _resharing_news(shown)
+    if shown.suspended:
+        text = f"suspended at this node: {', '.join(shown.suspended_names)}"
+        yield News("member-suspended", text, "`assent member resume` ends that")
+    if shown.unacknowledged:
+        text = (
+            f"no acknowledgement of epoch {shown.epoch} has reached this device from "
+            f"{unacknowledged_names(shown)}, which may still obey removed members"
+        )
+        # A client's copy of the acknowledgements is only as new as its last exchange with a coordinator.
+        advice = (
+            "check with `assent member list`; start or open each node that it still names, "
+            "or take it a file from `assent member export`"
+        )
+        yield News("epoch-unacknowledged", text, advice)
+    yield from older_releases(shown)
+
+
+def _resharing_news(shown: MembersShown) -> Iterator[News]:
+    for resharing in shown.resharings:
+        if resharing.stage not in {"approving", "done"}:
+            is_stuck = resharing.failed or resharing.declined
+            text = f"new shares of wallet {resharing.holders.wallet} are unfinished: {resharing.summary}"
+            do = "; ".join((*resharing.next_steps, "see `assent member list`"))
+            yield News(
+                "resharing-stuck" if is_stuck else "resharing-unfinished", text, f"{do}. {shown.limit}"
+            )
+
+
+def older_releases(shown: MembersShown) -> Iterator[News]:
+    """Yield a warning about the nodes, and one about the coordinators, that run an older release."""
+    if shown.older_nodes:
+        text = (
+            f"node {', '.join(shown.older_nodes)} runs an older release (before 0.12) and is refused: "
+            "it ignores changes of members, and keeps obeying a removed party"
+        )
+        yield News("older-release", text, UPGRADE_ADVICE)
+    if shown.older_coordinators:
+        effect = "it is not used" if shown.can_change else "nothing is signed and members cannot be changed"
+        text = f"coordinator {', '.join(shown.older_coordinators)} runs an older release (before 0.12), so {effect}"
+        yield News("older-release", text, UPGRADE_ADVICE)

@@ -1,0 +1,1 @@
+"""PSBTs that come from or go to other programs: reading, describing, completing and signing them."""

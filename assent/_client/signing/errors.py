@@ -1,0 +1,104 @@
+"""Explain why a request was not signed."""
+
+from __future__ import annotations
+
+from assent._client.signing.remedies import REMEDIES
+from assent._client.signing.verdicts import Verdicts, short_request_id
+from cluster.devices.client_views import SigningView
+from cluster.errors import ClusterError, Misbehaviour, NoQuorum, PeerError, Refused, Waiting
+from cluster.process.device_connection import now
+from cluster.protocol.messages.closing import WITHDRAWN
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.states import StatusState
+from policy.profile.wording import place
+
+__all__ = ["RESUME", "outcome_error"]
+
+RESUME = "run the same command again to resume"
+
+
+def outcome_error(
+    view: SigningView, verdicts: Verdicts, silence: str, *, heard: bool, resume: str = RESUME
+) -> ClusterError:
+    """Return the exception that tells the user why a signing request was not signed.
+
+    Args:
+        silence: the error text to use if neither the coordinator nor any node answered.
+        heard: True if the coordinator answered.
+        resume: what to do about a request that is still open, or "".
+    """
+    if (error := _ended_error(view, verdicts)) is not None:
+        return error
+    if misbehaved := verdicts.reached("misbehaved"):
+        return Misbehaviour(
+            f"{', '.join(misbehaved)} misbehaved by sending an invalid partial signature, and the other nodes are "
+            "too few to sign",
+            code="invalid-partial-signature",
+        )
+    if not heard and not view.nodes:
+        return PeerError(silence, code="coordinator-unreachable")
+    asking = [*verdicts.names(Decision.ASK), *verdicts.named(Decision.WAIT)]
+    advice = [*verdicts.approval_advice(view), *verdicts.remedies(), *filter(None, [resume])]
+    if (awaited := verdicts.signers_awaited()) is not None:
+        return Waiting("; ".join([awaited.describe(), *advice]), code="awaiting-approval")
+    if asking and verdicts.willing() >= verdicts.needed(view):
+        reasons = [count.describe() for count in verdicts.approvals_missing(view)]
+        reasons += (
+            [f"waiting for {', '.join(delaying)}"] if (delaying := verdicts.named(Decision.WAIT)) else []
+        )
+        return Waiting("; ".join([*reasons, *advice]), code="awaiting-approval")
+    groups = (
+        ("refused by ", verdicts.named(Decision.REFUSE)),
+        ("waiting for ", asking),
+        ("cannot reach ", verdicts.reached("unreachable", "version-mismatch")),
+        ("", verdicts.wrong_clocks()),
+    )
+    causes = "; ".join(lead + ", ".join(nodes) for lead, nodes in groups if nodes) or "no signature in time"
+    return NoQuorum("; ".join([f"no quorum for request {short_request_id(view)}: {causes}", *advice]))
+
+
+def _ended_error(view: SigningView, verdicts: Verdicts) -> ClusterError | None:
+    codes = ", ".join(view.codes) or "no code"
+    match view.state:
+        case StatusState.CLOSED | StatusState.REJECTED if WITHDRAWN in view.codes:
+            return Refused("the request was withdrawn by another command", code="request-withdrawn")
+        case StatusState.REFUSED if not view.is_over(now().wall_ms):
+            return Refused(
+                "the coordinator says that the nodes refused, but does not show enough signed refusals",
+                code="refusal-unproven",
+            )
+        case StatusState.REFUSED:
+            refusing = ", ".join(verdicts.named(Decision.REFUSE)) or "too many nodes"
+            return Refused(f"refused by {refusing}{_policy_advice(view)}", code="refused-by-nodes")
+        case StatusState.REJECTED:
+            known = (REMEDIES[code].format(nodes="a node") for code in view.codes if code in REMEDIES)
+            remedies = "".join(f"; {remedy}" for remedy in known)
+            return Refused(
+                f"the coordinator rejected the request ({codes}){remedies}", code="request-rejected"
+            )
+        case StatusState.EXPIRED:
+            return NoQuorum(
+                "the request expired before enough nodes approved; run the command again",
+                code="request-expired",
+            )
+        case StatusState.CLOSED:
+            return NoQuorum(
+                f"the request was closed without a signature ({codes}); run the command again",
+                code="request-closed",
+            )
+        case _:
+            return None
+
+
+def _policy_advice(view: SigningView) -> str:
+    """Return advice for a refusal by policy: the commands that show the reason and that allow a new payee."""
+    refusals = [node.verdict for node in view.nodes.values() if node.verdict is not None and node.refuses]
+    codes = {code for verdict in refusals for code in verdict.codes if code.startswith("policy-")}
+    if not codes:
+        return ""
+    explain = f"; for the reason, run `assent explain {short_request_id(view)}` on a node that refused"
+    payees = [place(output) for output in view.subject.spend.outputs_to_others if output.address]
+    if "policy-destination" not in codes or not payees:
+        return explain
+    payee = payees[0] if len(payees) == 1 else "ADDRESS"
+    return f"{explain}; its owner can allow the payee with `assent policy allow {payee} --name WHO`"

@@ -1,0 +1,218 @@
+"""Get a request signed: reuse the stored signature, or ask the nodes and wait for them."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass
+
+from assent._client.session import ClientSession
+from assent._client.signing.errors import RESUME, outcome_error
+from assent._client.signing.events import RequestResumed, RequestSent, RequestSigned, SignatureReused
+from assent._client.signing.phones import known_phones
+from assent._client.signing.verdicts import Verdicts, report_news
+from assent.events import Progress
+from cluster.devices.asked import ClientRequest, same_request
+from cluster.devices.client_views import ENDED, SigningView
+from cluster.errors import Waiting
+from cluster.process.device_connection import ClientConnection, now
+from cluster.protocol.messages.kinds import Decision, SignerPart
+from cluster.protocol.requests.subject import Signed, Subject
+from policy.judging.tags import awaits_chain
+from taproot import SignedTransaction
+
+__all__ = ["RequestTooShort", "SigningResult", "ask", "obtain_signature", "record_if_ended", "submit"]
+
+_QUIET_S = 5.0
+"""Seconds to delay reporting that a node waits for its owner, while the other nodes may still sign without it."""
+
+
+class RequestTooShort(Exception):
+    """The request would expire before a policy's wait ends, so the caller must send one that lives longer."""
+
+
+@dataclass(frozen=True, slots=True)
+class SigningResult:
+    """The outcome of a signing request that the nodes have signed.
+
+    Attributes:
+        subject: the request that was signed, which may be an identical earlier request.
+        final: the finished transaction, or None while an external co-signer has yet to sign.
+        signed: the signatures in `final`, or None if `final` is None.
+        parts: the nodes' partial signatures, while an external co-signer has yet to sign.
+    """
+
+    subject: Subject
+    verdicts: Verdicts
+    final: SignedTransaction | None = None
+    signed: Signed | None = None
+    parts: tuple[SignerPart, ...] = ()
+
+    @classmethod
+    def of(cls, view: SigningView, verdicts: Verdicts) -> SigningResult:
+        """Return the result of a request that the nodes have answered."""
+        return cls(view.subject, verdicts, view.final, view.signed, view.parts)
+
+    @property
+    def missing_cosigners(self) -> tuple[str, ...]:
+        """The names of the external co-signers that have yet to sign."""
+        charter = self.subject.wallet.charter
+        return tuple(
+            charter.outsiders[part.participant - charter.n].name for part in self.parts if not part.psigs
+        )
+
+
+def obtain_signature(
+    client: ClientSession,
+    subject: Subject,
+    *,
+    timeout_s: int,
+    life_s: int,
+    offline: bool = False,
+    history: Sequence[ClientRequest] | None = None,
+    before_asking: Callable[[], None] | None = None,
+) -> SigningResult:
+    """Get the nodes' signatures for the signing request `subject`.
+
+    Repeating a call never signs twice. Stored signatures are reused, and an identical open request is resumed.
+
+    Args:
+        timeout_s: how long this call waits for the nodes.
+        life_s: how long a new request stays valid.
+        offline: an air-gapped signer is needed, so stop waiting once the online nodes have answered.
+        history: the result of `client.asked_before(subject.spend)`, to avoid reading it again.
+        before_asking: called just before the request is sent. Not called if stored signatures are reused.
+
+    Raises:
+        ClusterError: the request is not signed. `outcome_error` chooses the subclass.
+        BadRequest: a second, independent parser read the PSBT differently. Any signature is then
+            withheld.
+    """
+    history = client.asked_before(subject.spend) if history is None else history
+    earlier = same_request(history, subject, now().wall_ms)
+    if earlier is not None and earlier.signed is not None:
+        client.progress(SignatureReused())
+        final = SignedTransaction(earlier.subject.finalise(earlier.signed), earlier.subject.spend.txid)
+        return SigningResult(earlier.subject, Verdicts(client.party.need_roster()), final, earlier.signed)
+    if earlier is not None and earlier.parts:
+        return SigningResult(earlier.subject, Verdicts(client.party.need_roster()), parts=earlier.parts)
+    if before_asking is not None:
+        before_asking()
+    return SigningResult.of(*ask(client, subject, earlier, timeout_s, life_s, offline=offline))
+
+
+def ask(
+    client: ClientSession,
+    subject: Subject,
+    earlier: ClientRequest | None,
+    timeout_s: int,
+    life_s: int,
+    *,
+    offline: bool = False,
+    until: Callable[[SigningView, Verdicts], bool] = lambda view, verdicts: False,
+    is_too_short: Callable[[SigningView], bool] = lambda view: False,
+    resume: str = RESUME,
+) -> tuple[SigningView, Verdicts]:
+    """Send a signing request to the nodes, wait for their answers, and store the outcome.
+
+    If `earlier` is given, that request is resent instead of a new one. `until` can end the wait early, and `resume`
+    is the last advice in an error. If `is_too_short` returns True, RequestTooShort is raised before anybody is told
+    to approve this request. See `obtain_signature` for the other arguments and the errors.
+    """
+    verdicts = Verdicts(client.party.need_roster(), known_phones(client.party.datadir))
+    quiet_until = time.monotonic() + _QUIET_S
+    with client.line() as connection:
+        view = submit(client.progress, connection, subject, earlier, life_s)
+
+        def is_done() -> bool:
+            if view.open and is_too_short(view):
+                raise RequestTooShort
+            events = verdicts.events(view, defer_waits=time.monotonic() < quiet_until)
+            for event in events if offline else [*events, *verdicts.missing_nodes(view)]:
+                client.progress(event)
+            view.resend_if_lost()
+            # Messages that arrive before the reply to our Hello are old, and the signature may still follow them.
+            is_current = connection.client.cluster.greeted
+            is_enough = is_current and (until(view, verdicts) or (offline and _needs_a_round_trip(view)))
+            return is_enough or not view.open or view.hopeless
+
+        try:
+            connection.wait(is_done, timeout_s)
+        finally:
+            parsers_agree = view.read_again()  # already checked, unless nobody answered
+            record_if_ended(connection, view)
+            if not parsers_agree and view.fault is not None:
+                raise view.fault
+        heard, silence = connection.client.cluster.heard, connection.silence
+    if view.final is not None or view.parts:
+        client.progress(RequestSigned(_approvers(client, view, verdicts)))
+        return view, verdicts
+    report_news(client.progress, verdicts, view)
+    if offline and view.open and _needs_a_round_trip(view):
+        raise _round_trip_error(view, verdicts)
+    raise outcome_error(view, verdicts, silence, heard=heard, resume=resume)
+
+
+def record_if_ended(connection: ClientConnection, view: SigningView) -> bool:
+    """If a request has ended without a signature, record that it must not be resumed, and return True."""
+    has_ended = view.final is None and not view.parts and view.state in ENDED
+    if has_ended:
+        connection.send(connection.client.give_up(view.subject.request_id, now(), os.urandom(32)))
+    return has_ended
+
+
+def _approvers(client: ClientSession, view: SigningView, verdicts: Verdicts) -> tuple[str, ...]:
+    """Return the names of the nodes that approved. A signature can arrive before its signers' verdicts do."""
+    roster, charter = client.party.need_roster(), view.subject.wallet.charter
+    signers = () if view.signed is None else view.signed.signers
+    signing = [
+        roster.name_of(node.identity)
+        for node in charter.members
+        if charter.participant(node.identity) in signers
+    ]
+    return tuple(sorted({*signing, *verdicts.names(Decision.APPROVE)}))
+
+
+def _round_trip_error(view: SigningView, verdicts: Verdicts) -> Waiting:
+    short_id = view.subject.request_id.hex()[:16]
+    asking = ", ".join(verdicts.named(Decision.ASK, Decision.WAIT))
+    first = f"once enough of {asking} have approved with `assent approve {short_id}`, " if asking else ""
+    if (awaited := verdicts.signers_awaited()) is not None:
+        first = f"{awaited.describe()}; to sign without {' and '.join(awaited.nodes)}, approve it, wait, and then "
+    return Waiting(
+        f"waiting for the air-gapped signer: {first}run `assent offline export {short_id}` and take the bundle to it",
+        code="awaiting-round-trip",
+    )
+
+
+def _needs_a_round_trip(view: SigningView) -> bool:
+    """Return True if all reachable nodes have answered and too few approve, so an air-gapped signer is needed."""
+    reachable = [node.verdict for node in view.nodes.values() if node.reach != "unreachable"]
+    if any(verdict is not None and awaits_chain(verdict.codes) for verdict in reachable):
+        return False
+    approving = sum(verdict is not None and verdict.decision is Decision.APPROVE for verdict in reachable)
+    return bool(view.nodes) and None not in reachable and approving < view.subject.route.approvals
+
+
+def submit(
+    progress: Progress,
+    connection: ClientConnection,
+    subject: Subject,
+    earlier: ClientRequest | None,
+    life_s: int,
+) -> SigningView:
+    """Send a signing request to the coordinator, and return the object that tracks its progress.
+
+    If `earlier` is given, that request is queued for resending. Otherwise a new request is stored and then
+    sent.
+    """
+    if earlier is not None:
+        request_id = earlier.subject.request_id
+        connection.client.signing[request_id] = SigningView(earlier)
+        progress(RequestResumed(request_id))
+    else:
+        request_id, step = connection.client.ask_for(subject, now(), os.urandom(32), life_ms=life_s * 1000)
+        connection.send(step)
+        progress(RequestSent(request_id))
+    return connection.client.signing[request_id]

@@ -1,0 +1,385 @@
+"""Track the nodes' verdicts on a request, and report them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from typing import Protocol
+
+from msgspec import Struct, to_builtins
+
+from assent._client.signing.events import (
+    ABSENCES,
+    APPROVER_CODES,
+    IN_THE_APP,
+    ApprovalAwaited,
+    ApprovalGiven,
+    ApprovalsMissing,
+    ClockWrong,
+    NodeAbsent,
+    NodeApproved,
+    NodeDelays,
+    NodeIncompatible,
+    NodeMisbehaved,
+    NodeRefused,
+    NodesAwaited,
+    NumberNeeded,
+    RemedyKnown,
+    RequestIdentified,
+    SignersAwaited,
+    needs_owner,
+    with_codes,
+)
+from assent._client.signing.remedies import CLOCK_REMEDY, REMEDIES, VIEW_REMEDIES
+from assent.events import Event, Progress
+from cluster.devices.client_views import NodeView, SigningView
+from cluster.process.device_connection import now
+from cluster.protocol.machine.clock_skew import format_skew
+from cluster.protocol.messages.kinds import Decision
+from cluster.protocol.messages.states import UNPROVEN
+from cluster.protocol.requests.age_reports import reason_codes, wait_in
+from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
+from cluster.protocol.requests.votes import Votes
+from cluster.protocol.roster.roster import Roster
+from policy.judging.tags import ASK, ASK_NUMBER, awaits_chain
+from policy.profile.wording import remaining
+
+__all__ = [
+    "NodeVerdict",
+    "Verdicts",
+    "decided",
+    "has_judged",
+    "last_answers",
+    "report_news",
+    "short_request_id",
+]
+
+_DECISIONS = {
+    Decision.APPROVE: "approves",
+    Decision.ASK: "asks its owner",
+    Decision.WAIT: "waits",
+    Decision.REFUSE: "refuses",
+}
+
+_HOLDING = (Decision.ASK, Decision.WAIT)
+
+
+class _HasNodes(Protocol):
+    @property
+    def nodes(self) -> dict[bytes, NodeView]:
+        """The latest verdict and reachability of each node, by its identity key."""
+
+
+class NodeVerdict(Struct, frozen=True, omit_defaults=True):
+    """A node's reachability and its verdict on a request. `decision` is None if it gave no verdict.
+
+    With `approver`, it is a person's reply instead: `node` is their name, and `decision` is approve or refuse.
+    """
+
+    node: str
+    reach: str
+    decision: str | None
+    codes: tuple[str, ...]
+    approver: bool = False
+
+
+class Verdicts:
+    """Tracks how each node has answered one signing request, and reports each change only once.
+
+    The verdicts are signed by the nodes. Whether a node is online is only the coordinator's claim.
+    """
+
+    def __init__(self, roster: Roster, phones: Collection[str] = ()) -> None:
+        self._roster = roster
+        self._phones = phones
+        self._nodes: dict[bytes, NodeView] = {}
+        self._votes = Votes()
+        self._statuses: dict[bytes, str] = {}
+        self._held_up: set[str] = set()
+        self._reported: set[Event] = set()
+        self._awaited: tuple[str, ...] = ()
+
+    def news(self, view: _HasNodes) -> list[str]:
+        """Record the nodes' latest answers from `view`, and return a line of text for each node whose status
+        changed.
+        """
+        return [f"{name}: {_status(node)}" for name, node in self._update(view)]
+
+    def events(self, view: SigningView, *, defer_waits: bool = False) -> list[Event]:
+        """Record the nodes' latest answers from `view`, and return a progress event for each change.
+
+        `defer_waits` suppresses "waiting for approval" and similar events while the other nodes might still
+        sign on their own.
+        """
+        self._votes = view.votes
+        deferred = _HOLDING if defer_waits and _may_sign_at_once(view) else ()
+        request_id, changed = view.subject.request_id, self._update(view, deferred)
+        events = [self._node_event(name, node, request_id) for name, node in changed]
+        if deferred:
+            return events
+        codes = {
+            code for node in self._nodes.values() if node.verdict is not None for code in node.verdict.codes
+        }
+        before = [RequestIdentified(request_id)] if self._held_up else []
+        after: list[Event] = [RemedyKnown(remedy) for remedy in self.remedies(is_early=True)]
+        # A node asks for the number only after an approval without it, but `assent approve` prompts for it earlier.
+        if ASK_NUMBER in codes or (ASK in codes and self.names(Decision.ASK)):
+            after.insert(0, NumberNeeded(request_id, is_certain=ASK_NUMBER in codes))
+        if view.open and not all(awaits_chain(each) for _, each in self._deciding(_HOLDING)):
+            after[:0] = self.approvals_missing(view)
+        if view.open and self.have_answered() and (awaited := self.signers_awaited()):
+            # Each renewed verdict gives a slightly different time, which is no news.
+            after += [awaited] if awaited.nodes != self._awaited else []
+            self._awaited = awaited.nodes
+        return [*self._unreported(before), *events, *self._unreported(after)]
+
+    def missing_nodes(self, view: SigningView) -> list[Event]:
+        """Return `[NodesAwaited]` the first time that signing is blocked by unreachable nodes, and otherwise `[]`."""
+        away = self.reached("unreachable")
+        if not away or not view.open:
+            return []
+        usable = sum(node.reach != "unreachable" and not node.refuses for node in self._nodes.values())
+        return self._unreported([NodesAwaited(tuple(away))] if usable < self.needed(view) else [])
+
+    def names(self, *decisions: Decision) -> list[str]:
+        """Return the names of the nodes that made one of these decisions."""
+        return [name for name, _ in self._deciding(decisions)]
+
+    def named(self, *decisions: Decision) -> list[str]:
+        """Return `name (codes)` for each node that made one of these decisions."""
+        return [with_codes(name, codes) for name, codes in self._deciding(decisions)]
+
+    def needed(self, view: SigningView) -> int:
+        """Return how many nodes must approve. Their verdicts can demand more than the wallet's threshold."""
+        given = (node.verdict for node in self._nodes.values())
+        return view.subject.approvals_needed([verdict.need_nodes for verdict in given if verdict is not None])
+
+    def approvals_missing(self, view: SigningView) -> list[ApprovalsMissing]:
+        """Return a list with one `ApprovalsMissing` event if too few nodes have approved, and else an empty list."""
+        given, needed = len(self.names(Decision.APPROVE)), self.needed(view)
+        return [ApprovalsMissing(given, needed)] if given < needed else []
+
+    def have_answered(self) -> bool:
+        """Return True if every reachable node has judged the request."""
+        given = [node.verdict for node in self._nodes.values() if node.reach != "unreachable"]
+        return bool(given) and all(verdict is not None and has_judged(verdict.codes) for verdict in given)
+
+    def signers_awaited(self) -> SignersAwaited | None:
+        """Return the nodes for which a policy still waits, and until when (`quorum.or_after`), or None."""
+        given = {key: node.verdict for key, node in self._nodes.items() if node.verdict is not None}
+        approving = {key: v for key, v in given.items() if v.decision is Decision.APPROVE}
+        ends = [
+            (verdict.expires_at_ms - VERDICT_LIFE_MS + wait.left_ms, verdict.roles)
+            for verdict in (approving or given).values()
+            if (wait := wait_in(verdict.codes)) is not None and wait.left_ms
+        ]
+        until_ms, roles = max(ends, default=(0, ()))
+        named = {node.role: node.name for node in self._roster.nodes}
+        signing = {node.role for node in self._roster.nodes if node.identity in approving}
+        missing = tuple(named.get(role, role) for role in roles if role not in signing)
+        return SignersAwaited(missing, until_ms) if missing else None
+
+    def approval_advice(self, view: SigningView) -> list[str]:
+        """Return instructions that tell the user on which devices `assent approve` must be run for this
+        request.
+
+        There is at most one string for the nodes' owners, and one for the approvers that the policies name.
+        """
+        asking, command = self._deciding([Decision.ASK]), f"run `assent approve {short_request_id(view)}`"
+        by_owner = [name for name, codes in asking if needs_owner(codes)]
+        by_approvers = [name for name, codes in asking if APPROVER_CODES & set(codes)]
+        missing = self.needed(view) - len(self.names(Decision.APPROVE))
+        some = f"{missing} of " if 0 < missing < len(by_owner) else ""
+        advice = [self._owners_advice(by_owner, command, some)] if by_owner else []
+        if by_approvers:
+            advice.append(
+                f"waiting for the approvers in the policy of {', '.join(by_approvers)}: {command} on their devices"
+            )
+        return advice
+
+    def _owners_advice(self, names: list[str], command: str, some: str) -> str:
+        """Say how the owners of `names` approve. `some` is like "1 of " if not all of them must."""
+        phones = ", ".join(name for name in names if name in self._phones)
+        computers = ", ".join(name for name in names if name not in self._phones)
+        if not (phones and computers):
+            return f"{IN_THE_APP if phones else command} on {some}{phones or computers}"
+        if some:
+            return f"{some}{', '.join(names)} must approve: {command} on {computers}, or {IN_THE_APP} on {phones}"
+        return f"{command} on {computers}, and {IN_THE_APP} on {phones}"
+
+    def remedies(self, *, is_early: bool = False) -> list[str]:
+        """Return advice for each problem that the nodes reported and that approving would not fix, such as a
+        gap limit. With `is_early`, leave out a wait for oracles, which usually ends within seconds.
+        Without it, advice on oracles that `events` has already given is cut short.
+        """
+        given = [item for item in self._deciding(tuple(Decision)) if not (is_early and awaits_chain(item[1]))]
+        remedies = REMEDIES | ({UNPROVEN: CLOCK_REMEDY} if self.wrong_clocks() else {})
+        advice = []
+        for code in (*remedies, *VIEW_REMEDIES):
+            if not (nodes := ", ".join(name for name, codes in given if code in codes)):
+                continue
+            if code in remedies:
+                advice.append(remedies[code].format(nodes=nodes))
+                continue
+            doctor = f"run `assent doctor` on {nodes}"
+            whole = f"no fresh view of the chain on {nodes} ({code}): {VIEW_REMEDIES[code]}; {doctor}"
+            is_repeat = not is_early and RemedyKnown(whole) in self._reported
+            advice.append(f"for {code}, {doctor}" if is_repeat else whole)
+        return advice
+
+    def reached(self, *reaches: str) -> list[str]:
+        """Return the names of the nodes whose connection state, such as `unreachable`, is among `reaches`."""
+        return [self._roster.name_of(key) for key, node in self._nodes.items() if node.reach in reaches]
+
+    def wrong_clocks(self) -> list[str]:
+        """Return a line for each online node whose messages are ignored because its clock is wrong."""
+        return [
+            f"{self._roster.name_of(key)}: {problem}"
+            for key, node in self._nodes.items()
+            if (problem := _clock_problem(node)) and node.verdict is None
+        ]
+
+    def willing(self) -> int:
+        """Return how many online nodes have answered without refusing."""
+        return sum(
+            node.reach == "online" and node.verdict is not None and not node.refuses
+            for node in self._nodes.values()
+        )
+
+    def summary(self) -> tuple[NodeVerdict, ...]:
+        """Return the latest state of each node."""
+        return tuple(
+            NodeVerdict(
+                self._roster.name_of(key),
+                node.reach,
+                None if node.verdict is None else Decision(node.verdict.decision).name.lower(),
+                () if node.verdict is None else tuple(node.verdict.codes),
+            )
+            for key, node in self._nodes.items()
+        )
+
+    def replies(self) -> tuple[NodeVerdict, ...]:
+        """Return the latest signed reply of each approver who has given one."""
+        return tuple(
+            NodeVerdict(name, "", "approve" if yes else "refuse", (), approver=True)
+            for name, yes in self._votes.replies().items()
+        )
+
+    def answers(self) -> tuple[NodeVerdict, ...]:
+        """Return the nodes' verdicts and then the approvers' replies, or nothing until the nodes' states are known."""
+        return (*self.summary(), *self.replies()) if self._nodes else ()
+
+    def facts(self) -> list[dict[str, object]]:
+        """Return each node's verdict and reachability as a dictionary for JSON output."""
+        return [to_builtins(verdict) for verdict in self.summary()]
+
+    def _update(self, view: _HasNodes, deferred: Collection[Decision] = ()) -> list[tuple[str, NodeView]]:
+        self._nodes = view.nodes
+        changed = []
+        for key, node in view.nodes.items():
+            if node.verdict is not None and node.verdict.decision in deferred and node.reach != "misbehaved":
+                continue
+            status = _status(node)
+            if status and self._statuses.get(key) != status:
+                self._statuses[key] = status
+                changed.append((self._roster.name_of(key), node))
+        return changed
+
+    def _node_event(self, name: str, node: NodeView, request_id: bytes) -> Event:
+        if node.reach == "misbehaved":
+            return NodeMisbehaved(name)
+        if node.verdict is None:
+            if off_ms := node.clock_off_ms(now().wall_ms):
+                return ClockWrong(name, off_ms)
+            return (NodeIncompatible if node.reach == "version-mismatch" else NodeAbsent)(name, node.reach)
+        decision, codes = node.verdict.decision, reason_codes(node.verdict.codes)
+        if decision is Decision.APPROVE:
+            return ApprovalGiven(name) if name in self._held_up else NodeApproved(name)
+        if decision is Decision.REFUSE:
+            return NodeRefused(name, codes)
+        if not awaits_chain(codes):
+            self._held_up.add(name)
+        if decision is Decision.ASK:
+            return ApprovalAwaited(name, codes, request_id, name in self._phones)
+        return NodeDelays(name, codes, request_id)
+
+    def _deciding(self, decisions: Collection[Decision]) -> list[tuple[str, tuple[str, ...]]]:
+        return [
+            (self._roster.name_of(key), reason_codes(node.verdict.codes))
+            for key, node in self._nodes.items()
+            if node.verdict is not None and node.verdict.decision in decisions
+        ]
+
+    def _unreported(self, events: Collection[Event]) -> list[Event]:
+        new = [event for event in events if event not in self._reported]
+        self._reported.update(new)
+        return new
+
+
+def has_judged(codes: Collection[str]) -> bool:
+    """Return False if a verdict with these codes only says that the node cannot judge the request yet."""
+    return UNPROVEN not in codes and not awaits_chain(codes)
+
+
+def last_answers(roster: Roster, view: SigningView) -> tuple[NodeVerdict, ...]:
+    """Return the verdicts and replies that this process has seen on a signed request, or nothing if it is unsigned."""
+    if view.final is None:
+        return ()
+    verdicts = Verdicts(roster)
+    verdicts.events(view)
+    return (*verdicts.summary(), *verdicts.replies())
+
+
+def report_news(progress: Progress, verdicts: Verdicts, view: SigningView) -> None:
+    """Report everything about a request that changed since the last call."""
+    for event in verdicts.events(view):
+        progress(event)
+
+
+def short_request_id(view: SigningView) -> str:
+    """Return the first digits of a request's id, as `assent approve` takes them."""
+    return view.subject.request_id.hex()[:16]
+
+
+def decided(decision: Decision, codes: Collection[str]) -> str:
+    """Describe a node's decision in words, such as `approves` or `asks its owner`."""
+    if decision is Decision.WAIT and awaits_chain(codes):
+        return "waits for its oracles"
+    if decision is not Decision.ASK or not APPROVER_CODES & set(codes):
+        return _DECISIONS[Decision(decision)]
+    is_theirs = not needs_owner(codes)
+    return "asks the approvers" if is_theirs else "asks its owner and the approvers"
+
+
+def _may_sign_at_once(view: SigningView) -> bool:
+    """Return True if the nodes that approve or have yet to answer are enough for a signature."""
+    ruled_out = sum(
+        node.reach in {"unreachable", "version-mismatch", "misbehaved"}
+        or (
+            node.verdict is not None
+            and node.verdict.decision is not Decision.APPROVE
+            and not awaits_chain(node.verdict.codes)
+        )
+        for node in view.nodes.values()
+    )
+    return len(view.subject.wallet.charter.members) - ruled_out >= view.subject.route.approvals
+
+
+def _status(node: NodeView) -> str:
+    if node.reach == "misbehaved":
+        return "MISBEHAVED (an invalid partial signature), according to the coordinator"
+    if node.verdict is not None:
+        return with_codes(decided(node.verdict.decision, node.verdict.codes), node.verdict.codes)
+    return _clock_problem(node) or ABSENCES.get(node.reach, "")
+
+
+def _clock_problem(node: NodeView) -> str:
+    off_ms = node.clock_off_ms(now().wall_ms)
+    return f"its clock is {format_skew(off_ms)}; correct it on that device" if off_ms else ""
+
+
+def wait_left(codes: Collection[str]) -> str:
+    """Describe how long a verdict with these codes still waits for particular signers, or return ""."""
+    wait = wait_in(codes)
+    if wait is None or not wait.left_ms:
+        return ""
+    return f"signs without the nodes that its policy names in {remaining(wait.left_ms)}, unless one of them rejects it"

@@ -1,0 +1,1 @@
+"""The tokens with which programs use a client's wallet service."""

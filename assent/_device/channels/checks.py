@@ -1,0 +1,44 @@
+"""What `assent doctor` says about channels: the findings of this node, or else of the client's wallet service."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+
+from assent._client.channels.overview import stored_channel_wallets
+from assent._device.monitoring.readings import read_parties
+from assent._device.monitoring.service_status import ServiceStatus
+from assent._device.problems import Problem, ProblemCode, Reminder
+from cluster.admin.channel_replies import ChannelHealth
+from cluster.errors import ClusterError, one_line
+from cluster.io.storage.datadir import DataDir
+
+__all__ = ["channel_problems", "client_problems"]
+
+
+def channel_problems(wallets: Iterable[ChannelHealth]) -> Iterator[Problem]:
+    """Yield each finding as a problem, or as a reminder if nothing needs doing now."""
+    codes = {code.value: code for code in ProblemCode}
+    for health in wallets:
+        for finding in health.findings:
+            kind = Reminder if finding.severity == "info" else Problem
+            code = codes.get(
+                finding.code, ProblemCode.CHANNEL_AT_RISK
+            )  # the process may be of a later release
+            yield kind(code, one_line(f"wallet {health.wallet}: {finding.text}"), one_line(finding.do))
+
+
+def client_problems(client: DataDir) -> Iterator[Problem]:
+    """Yield what the wallet service has learned from the hosts. Asking a host directly would need the passphrase."""
+    try:
+        names = stored_channel_wallets(client)
+        status = read_parties([client], needs_service=False)[0].status if names else None
+    except ClusterError:
+        return
+    known = status.channels if isinstance(status, ServiceStatus) else ()
+    yield from channel_problems(known)
+    for name in sorted(names.keys() - {health.wallet for health in known}):
+        yield Reminder(
+            ProblemCode.CHANNELS_UNCHECKED,
+            f"the channels of wallet {name} were not checked, since no wallet service follows them",
+            "run `assent status` here, or `assent doctor` on a member",
+        )

@@ -1,0 +1,1 @@
+"""Setting up an oracle, and checking the oracles of a node."""

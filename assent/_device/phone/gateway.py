@@ -1,0 +1,98 @@
+"""Start the gateway through which phones connect (`door:` in config.yaml). Imported only when it is needed."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from urllib.parse import urlsplit
+
+from assent._device.phone.page_files import page_folder
+from cluster.errors import ConfigError
+from cluster.features.pairing.protocol.gateway_links import links_answerer
+from cluster.features.phone.gateway.address import GatewayAddress
+from cluster.features.phone.gateway.page import Page
+from cluster.features.phone.gateway.phone_backups import PhoneBackups
+from cluster.features.phone.gateway.phones import Phones
+from cluster.features.phone.gateway.push import Push
+from cluster.features.phone.gateway.push_notifier import PushNotifier
+from cluster.features.phone.gateway.server import Tls
+from cluster.process.coordinator_watches import PhoneServices
+from cluster.process.gateway_config import TEST_NETWORKS, GatewayConfig, listening
+from cluster.process.party import Party
+from cluster.process.service_calls import call_service
+from cluster.protocol.members.board import Board
+from cluster.protocol.members.effective import chain_of
+
+__all__ = ["gateway_address", "open_phones"]
+
+PUSH_FILE = "push.json"
+
+
+def gateway_address(gateway: GatewayConfig, network: str) -> GatewayAddress:
+    """Validate the gateway's configuration and load the files that it names. Raise ConfigError or UsageError."""
+    gateway.check()
+    if gateway.serves_page and network not in TEST_NETWORKS:
+        raise ConfigError(
+            f"the gateway cannot serve the phone app on {network}, because an attacker who controls this machine could "
+            "then steal the phone's share too; run `assent phone publish DIR` and put the files on a web host",
+            code="phone-app-not-allowed",
+        )
+    host, port = listening(gateway.listen)
+    return GatewayAddress(
+        host,
+        port,
+        tls=None
+        if gateway.certificate is None or gateway.key is None
+        else Tls(gateway.certificate, gateway.key),
+        origins=gateway.allowed,
+        page=Page(page_folder()) if gateway.serves_page else None,
+    )
+
+
+@contextmanager
+def open_phones(
+    gateway: GatewayConfig | None,
+    party: Party,
+    trouble: Callable[[str], None],
+    relay: Callable[[bytes], bytes | None],
+) -> Iterator[PhoneServices]:
+    """Run a coordinator's services for phones while the `with` block runs.
+
+    Push notifications always run. The server that phones connect to runs only if `gateway` is given. `trouble`
+    is called with the error text whenever a notification fails. `relay` answers invited phones.
+    """
+    roster = party.need_roster()
+    peers = (*roster.nodes, *roster.clients, *roster.people, *roster.leaving)
+    names = {peer.identity: peer.name for peer in peers}
+    with ExitStack() as stack:
+        push, phones = None, None
+        if gateway is not None:
+            address = gateway_address(gateway, roster.network)
+            push = Push(party.datadir.path / PUSH_FILE, _contact(gateway.page_url), gateway.push_services)
+            parcels, phone_request = PhoneBackups(party.datadir.path), partial(call_service, party.datadir)
+            push.keep_only(names)
+            # A phone's parcel may be the only copy of its seed.
+            parcels.drop_removed(roster, _possible_signers(party.need_board()))
+            links = links_answerer(party.need_board().history, party.part.identity, names)
+            phones = stack.enter_context(
+                Phones(address, party.part.identity, names, push, parcels, phone_request, relay, links)
+            )
+        push_notifier = PushNotifier(names, tell=party.config.tell, push=push, on_trouble=trouble)
+        stack.callback(push_notifier.close)
+        yield PhoneServices(phones, push_notifier.attend)
+
+
+def _contact(page: str) -> str:
+    """Return the VAPID contact URL for push services: the host of the phone app."""
+    host = urlsplit(page).hostname or ""
+    return f"https://{host}" if page.startswith("https:") else "https://localhost"
+
+
+def _possible_signers(board: Board) -> set[bytes]:
+    """Return the nodes whose shares a wallet uses, or may go back to until its newest shares are final."""
+    signers = {member.identity for charter in board.current_charters() for member in charter.members}
+    for chain in filter(None, (chain_of(board.history, first) for first in board.charters.values())):
+        open_epochs = (epoch for epoch in chain.epochs.values() if epoch.follows(chain.final))
+        signers.update(*(epoch.target.holders for epoch in open_epochs))
+    return signers

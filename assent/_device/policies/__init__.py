@@ -1,0 +1,1 @@
+"""A node's policy: reading, setting and upgrading it, and the built-in policies."""

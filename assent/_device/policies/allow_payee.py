@@ -1,0 +1,292 @@
+"""Allow payments to a new payee by adding it to a running node's policy.
+
+Loosening a policy can need the consent of other nodes' owners. So this module also consents to other nodes'
+policy changes, if all they do is add the same payee.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from typing import ClassVar
+
+from msgspec import Struct
+
+from assent._device.policies.policies import PolicyCompared, policy_for
+from assent.events import Event, Level, Progress
+from assent.node import Node, Signer
+from cluster.admin.facts import no_policy
+from cluster.admin.pending import ChangeShown
+from cluster.admin.replies import ChangeTexts
+from cluster.errors import UsageError, one_line
+from cluster.io.settings.files import READERS, profile_of_texts
+from cluster.io.settings.payees import has_payee, payee_lists, with_payee
+from cluster.protocol.inputs.destinations import read_policy_payee
+from cluster.signer.judge.profiles import Texts
+from policy.comparing.diff import Direction, compare
+from taproot import Network
+from taproot.invoices import payee_text
+from taproot.uri import is_link
+
+__all__ = [
+    "AllowPlan",
+    "AwaitingConsents",
+    "Consented",
+    "Payee",
+    "PayeeAllowed",
+    "ReplacesPendingChange",
+    "allow_payee",
+    "own_changes",
+    "parse_payee",
+    "plan_allow",
+]
+
+POLL_S = 2.0
+
+LINGER_S = 6.0
+"""Seconds to keep polling once this node's change has all consents, since a peer may still need this owner's."""
+
+DESCRIPTOR_ADDRESSES = 100
+"""How many addresses are allowed, from index 0, when a payee is given as a descriptor."""
+
+
+class ReplacesPendingChange(Event, frozen=True):
+    """Event: another change to this node's policy was pending, and is being merged with the new payee.
+
+    The waiting period before the change takes effect starts again.
+    """
+
+    level: ClassVar[Level] = Level.WARNING
+
+    def describe(self) -> str:
+        """Return a warning that a pending policy change is replaced, so its waiting period starts again."""
+        return "another change is pending here; a combined change replaces it, and the wait starts again"
+
+
+class Consented(Event, frozen=True):
+    """This owner consented to another node's change that adds the same payee."""
+
+    level: ClassVar[Level] = Level.APPROVAL
+    node: str
+
+    def describe(self) -> str:
+        """Return a message that names the node whose policy change this owner consented to."""
+        return f"consented: {self.node} is adding the same payee"
+
+
+class AwaitingConsents(Event, frozen=True):
+    """This node's policy change still needs the consent of the owners or approvers named in `missing`."""
+
+    missing: tuple[str, ...]
+    payee: str
+
+    def describe(self) -> str:
+        """Return who must consent, and the command that they run."""
+        return f"waiting for {', '.join(self.missing)}; they run: assent policy allow {self.payee}"
+
+
+@dataclass(frozen=True, slots=True)
+class Payee:
+    """A payee that the user wants a node's policy to allow.
+
+    Attributes:
+        typed: the address, Lightning node key or descriptor, as the user typed it.
+        text: the same payee in the syntax of a profile.
+        list_name: the profile's payee list to add it to, or "" to choose automatically.
+        note: the payee's name, which becomes a comment in the profile.
+    """
+
+    typed: str
+    text: str
+    list_name: str
+    note: str
+    scripts: frozenset[bytes]
+
+    def added_to(self, texts: Texts) -> dict[str, Texts]:
+        """Return the possible ways to add this payee to the profile `texts`, as a map from list name to new
+        profile.
+
+        Only payee lists that would then allow a new payment are included. If `list_name` is set, only that list
+        is tried.
+        """
+        old, by_list = profile_of_texts(texts.text, texts.base), dict[str, Texts]()
+        for is_base, text in enumerate((texts.text, texts.base)):
+            for name in payee_lists(text) if text else ():
+                if self.list_name not in {"", name}:
+                    continue
+                new = with_payee(text, name, self.text, self.note)
+                changed = Texts(texts.text, new) if is_base else Texts(new, texts.base)
+                direction = compare(old, profile_of_texts(changed.text, changed.base)).direction
+                if direction in {Direction.LOOSER, Direction.BOTH}:
+                    by_list[name] = changed
+        return by_list
+
+    def is_listed_in(self, texts: Texts) -> bool:
+        """Return True if the profile's lists already contain all of the payee's scripts."""
+        return self.scripts <= profile_of_texts(texts.text, texts.base).listed_scripts
+
+    def is_only_addition(self, change: ChangeTexts) -> bool:
+        """Return True if the only effect of another node's proposed policy change is to add this payee to a
+        list.
+
+        If `list_name` is set, it must be that list.
+        """
+        candidates = self.added_to(Texts(change.old_text, change.old_base)).values()
+        return any(
+            profile_of_texts(texts.text, texts.base).digest.hex() == change.digest for texts in candidates
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class AllowPlan:
+    """A prepared policy change that adds a payee. `texts` is the new profile, or None if the payee is already in it."""
+
+    payee: Payee
+    wallet: str
+    texts: Texts | None
+
+
+class PayeeAllowed(Struct, frozen=True):
+    """The result of adding a payee to a node's policy.
+
+    Attributes:
+        in_force: True if the policy change is already active.
+        change: the policy change if it is still pending, and otherwise None.
+        agreed: the other nodes that are adding the same payee and received this owner's consent.
+    """
+
+    payee: str
+    in_force: bool
+    change: ChangeShown | None
+    agreed: list[str]
+
+
+def parse_payee(typed: str, network: str, list_name: str, note: str) -> Payee:
+    """Parse an address, a `node:KEY` or a descriptor. Raise UsageError if it is not valid on this network."""
+    try:
+        if "(" in typed:
+            scripts = READERS.descriptor(typed, 0, DESCRIPTOR_ADDRESSES - 1, Network(network))
+            text = f'{{descriptor: "{typed}", first: 0, last: {DESCRIPTOR_ADDRESSES - 1}}}'
+        else:
+            script = read_policy_payee(typed, Network(network), "the payee").script
+            scripts, text = (
+                (script,),
+                str(payee_text(script, Network(network))) if is_link(typed) else typed.strip(),
+            )
+    except ValueError as error:
+        raise UsageError(
+            f"{typed[:100]} is not a valid {network} address or descriptor ({error})", code="invalid-address"
+        ) from None
+    return Payee(typed, text, list_name, one_line(note)[:60], frozenset(scripts))
+
+
+def plan_allow(node: Node, payee: Payee, wallet: str, progress: Progress) -> AllowPlan:
+    """Build the profile that would allow `payee` on this node, without applying it.
+
+    If another policy change is pending, the new profile includes it.
+
+    Raises:
+        StateError: the node has no policy.
+        UsageError: no payee list in the policy is suitable, or several are and `payee` names none.
+    """
+    policy = policy_for(wallet, node.policies())
+    if policy is None:
+        raise no_policy()
+    texts, pending = Texts(policy.text, policy.base or ""), own_changes(node.changes(), wallet)
+    if pending:
+        proposed = node.change_texts(pending[0].id)
+        texts = Texts(proposed.text, proposed.base)
+    list_name, new_texts = _choose_list(payee, texts)
+    if pending and new_texts is not None:
+        progress(ReplacesPendingChange())
+    return AllowPlan(replace(payee, list_name=list_name), wallet, new_texts)
+
+
+def allow_payee(
+    node: Node, plan: AllowPlan, signer: Signer, timeout_s: float, progress: Progress
+) -> PayeeAllowed:
+    """Submit the policy change in `plan` to the node, and wait up to `timeout_s` for other owners to consent.
+
+    While waiting, give this owner's consent to any other node that is adding the same payee.
+    """
+    if plan.texts is not None:
+        result = node.set_policy(plan.texts, signer, wallet=plan.wallet)
+        progress(PolicyCompared(result.direction, result.changes))
+    consented = _exchange_consents(node, plan, signer, timeout_s, progress)
+    pending = own_changes(node.changes(), plan.wallet)
+    return PayeeAllowed(plan.payee.typed, not pending, pending[0] if pending else None, consented)
+
+
+def _choose_list(payee: Payee, texts: Texts) -> tuple[str, Texts | None]:
+    lists = {name: text for text in (texts.text, texts.base) if text for name in payee_lists(text)}
+    if not lists:
+        raise UsageError(
+            "this node's policy has no payee list to add to; run this command on the other nodes, "
+            "or set a policy that has a list with `assent policy set FILE`",
+            code="no-payee-list",
+        )
+    if payee.list_name not in {"", *lists}:
+        raise UsageError(
+            f"--list: the policy has no list {payee.list_name}; its lists are {', '.join(lists)}",
+            code="unknown-payee-list",
+        )
+    is_listed, options = payee.is_listed_in(texts), payee.added_to(texts)
+    names = (
+        [name for name, text in lists.items() if has_payee(text, name, payee.text)]
+        if is_listed
+        else [*options]
+    )
+    if len(names) != 1 and not payee.list_name:
+        raise UsageError(
+            f"choose the payee list with --list; candidates: {', '.join(names) or 'none'}",
+            code="ambiguous-payee-list",
+        )
+    name = payee.list_name or names[0]
+    if not is_listed and name not in options:
+        raise UsageError(
+            f"--list: adding a payee to {name} would not allow any new payment; choose another list",
+            code="payee-list-allows-nothing",
+        )
+    return name, None if is_listed else options[name]
+
+
+def own_changes(changes: Sequence[ChangeShown], wallet: str) -> list[ChangeShown]:
+    """Return this node's pending change to the policy of `wallet`, as a list of at most one."""
+    return [change for change in changes if change.own and change.wallet == (wallet or None)]
+
+
+def _exchange_consents(
+    node: Node, plan: AllowPlan, signer: Signer, timeout_s: float, progress: Progress
+) -> list[str]:
+    """Wait up to `timeout_s` for other owners to consent to this node's policy change.
+
+    Meanwhile, consent to other nodes' policy changes that only add the same payee. Return the names of those
+    nodes.
+    """
+    examined: set[str] = set()
+    consented: list[str] = []
+    started = last_missing = time.monotonic()
+    reported = False
+    while time.monotonic() - started < timeout_s:
+        changes = node.changes()
+        for change in changes:
+            if change.own or change.id in examined or "consent" not in (change.can or ()):
+                continue
+            examined.add(change.id)
+            if plan.payee.is_only_addition(node.change_texts(change.id)):
+                node.consent(change.id, signer)
+                consented.append(one_line(change.node))
+                progress(Consented(consented[-1]))
+        missing = [
+            name for change in own_changes(changes, plan.wallet) for name in change.missing_consents or ()
+        ]
+        if missing:
+            last_missing = time.monotonic()
+            if not reported:
+                progress(AwaitingConsents(tuple(missing), plan.payee.typed))
+            reported = True
+        elif time.monotonic() - last_missing > LINGER_S:
+            break
+        time.sleep(POLL_S)
+    return consented

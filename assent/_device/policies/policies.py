@@ -1,0 +1,301 @@
+"""Read, set, compare and simulate a node's policy, whether the node is running or stopped.
+
+A wallet uses the node's default policy unless it has its own. Pass "" as `wallet` to select the default policy.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import closing
+from typing import ClassVar
+
+from assent._device.policies.profile_files import profile_of, profiles_of, wall_ms
+from assent.events import Event, Level, Progress
+from assent.node import Node
+from cluster.admin.facts import no_policy, no_wallet
+from cluster.admin.pending import ChangeShown, Difference, PolicySet
+from cluster.admin.reports import Simulated
+from cluster.admin.status_replies import PolicyShown
+from cluster.errors import ClusterError, StateError, Waiting, one_line
+from cluster.io.storage.archive import Archive
+from cluster.io.storage.datadir import DataDir
+from cluster.process.config import read_config
+from cluster.process.party import Party, active_policies, opened
+from cluster.protocol.keys.seed import Seed
+from cluster.protocol.messages.codec import decode
+from cluster.protocol.records.journal import WalletRecord
+from cluster.protocol.records.log import NO_WALLET
+from cluster.protocol.records.table import read
+from cluster.protocol.wallets.charter import Charter
+from cluster.signer.judge.profiles import ProfileComparison, Profiles, Texts, texts_of
+
+__all__ = [
+    "CooldownRestarted",
+    "PolicyCompared",
+    "PolicyPitfall",
+    "StoredPolicyInvalid",
+    "active_policy",
+    "active_texts",
+    "change_waits",
+    "compare_with_active",
+    "difference_lines",
+    "policy_for",
+    "set_policy",
+    "simulate",
+    "warn_of_pitfalls",
+]
+
+Unlock = Callable[[DataDir], Seed]
+
+
+class PolicyCompared(Event, frozen=True):
+    """A proposed profile was compared with the active policy."""
+
+    direction: str
+    changes: Sequence[Difference]
+
+    def describe(self) -> str:
+        """Return a line that says whether the new profile is looser or tighter, then one for each difference."""
+        return "\n".join(difference_lines(self.direction, self.changes))
+
+
+class PolicyPitfall(Event, frozen=True):
+    """A proposed profile has a rule on the chain that probably does not do what was meant."""
+
+    level: ClassVar[Level] = Level.WARNING
+    text: str
+
+    def describe(self) -> str:
+        """Return the linter's warning, with its line and the suggested fix."""
+        return one_line(self.text)
+
+
+class CooldownRestarted(Event, frozen=True):
+    """A looser profile has replaced the pending change with the id `replaced`."""
+
+    level: ClassVar[Level] = Level.WARNING
+    replaced: str
+
+    def describe(self) -> str:
+        """Say that the earlier change's time and consents are lost, and how to look at a change instead."""
+        return (
+            f"this replaces the pending change {self.replaced[:16]}, so the cooldown and any consents start again; "
+            "`assent policy changes` shows a change without restarting it"
+        )
+
+
+class StoredPolicyInvalid(Event, frozen=True):
+    """Event: a node's stored policy cannot be parsed, so a new profile may replace it even if that is looser."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        """Return a warning that the stored policy cannot be compared with the new profile, with the reason."""
+        return f"cannot compare with the stored policy: {self.reason}"
+
+
+def difference_lines(
+    direction: str, changes: Sequence[Difference], old: str = "the active policy"
+) -> list[str]:
+    """Format the comparison of two policies as a summary line, followed by one line for each difference."""
+    summaries = {"same": "the same", "both": "looser and tighter", "first": "there is none yet"}
+    rows = [f"compared with {old}: {summaries.get(direction, direction)}"]
+    for change in changes:
+        position = f" (line {change.line})" if change.line else ""
+        rows.append(f"  {change.direction}: {one_line(change.text)}{position}")
+    return rows
+
+
+def policy_for(wallet: str, policies: Sequence[PolicyShown]) -> PolicyShown | None:
+    """Return the wallet's own policy, or else the default policy, or None."""
+    by_wallet = {policy.wallet: policy for policy in policies}
+    return by_wallet.get(wallet) or by_wallet.get(None)
+
+
+def active_policy(datadir: DataDir, wallet: str) -> PolicyShown:
+    """Return the node's active policy for `wallet`.
+
+    If the wallet has no policy and there is no default policy, return another wallet's. Raise StateError if the
+    node has no policy at all.
+    """
+    node = Node(datadir)
+    policies = node.policies() if node.is_running() else _stored_policies(datadir)
+    if not policies:
+        raise no_policy()
+    return policy_for(wallet, policies) or policies[0]
+
+
+def active_texts(datadir: DataDir, wallet: str) -> Texts:
+    """Return the profile that covers a wallet, with its payee lists. Raise StateError if there is none."""
+    node = Node(datadir)
+    texts = _texts_at_running_node(node, wallet) if node.is_running() else _stored_texts(datadir, wallet)
+    if texts is None:
+        raise no_policy()
+    return texts
+
+
+def compare_with_active(datadir: DataDir, texts: Texts, wallet: str, progress: Progress) -> ProfileComparison:
+    """Compare a profile with a wallet's active policy. If the node is stopped, compare with its default policy."""
+    node = Node(datadir)
+    if node.is_running():
+        profiles = profiles_of(datadir.network)
+        if (active := _texts_at_running_node(node, wallet)) is not None:
+            profiles.adopt(active, NO_WALLET, at_ms=0, policy_ms=0)
+    else:
+        with opened(datadir, "node") as party:
+            profiles = _stored_profiles(party, NO_WALLET, progress)
+    return profiles.weigh(texts, NO_WALLET)
+
+
+def set_policy(datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, progress: Progress) -> PolicySet:
+    """Propose a profile as the node's policy. A tighter one applies at once; a looser one is left pending.
+
+    If the node is stopped, raises StateError for a profile that is looser or that applies to a single wallet.
+    """
+    node = Node(datadir)
+    warn_of_pitfalls(datadir, texts, progress)
+    if not node.is_running():
+        return _set_at_stopped_node(datadir, texts, wallet, unlock, progress)
+    seed = unlock(datadir)
+    identity = seed.keys(datadir.network).identity()
+    seed.wipe()
+    result = node.set_policy(texts, identity.sign, wallet=wallet)
+    progress(PolicyCompared(result.direction, result.changes))
+    if result.replaced:
+        progress(CooldownRestarted(result.replaced))
+    return result
+
+
+def warn_of_pitfalls(datadir: DataDir, texts: Texts, progress: Progress) -> None:
+    """Report each rule on the chain that bypasses a stricter tier, or that has no source of facts at this node."""
+    from policy.linting.profile import pitfalls  # imported late: a running node does not need the linter
+
+    try:
+        has_backend = bool(read_config(datadir).chain)
+    except ClusterError:  # a running node must take a tighter policy even while its config.yaml is invalid
+        has_backend = True
+    for text in pitfalls(profile_of(texts), has_backend=has_backend):
+        progress(PolicyPitfall(text))
+
+
+def change_waits(change: ChangeShown) -> Waiting:
+    """Return a Waiting error that tells the user why a policy change is not active yet, such as missing consents."""
+    short_id = change.id[:16]
+    missing = "; ".join(change.missing or ())
+    text = f"the new policy is looser, so it waits as change {short_id}; still missing: {missing}"
+    if change.missing_consents:
+        text += f"; to consent, they run `assent policy consent {short_id}`"
+    return Waiting(text, code="policy-change-pending")
+
+
+def simulate(datadir: DataDir, draft: Texts, wallet: str, unlock: Unlock) -> Simulated:
+    """Replay past requests against a draft policy: the last 500 if the node is running, or all if it is stopped."""
+    node = Node(datadir)
+    return (
+        node.simulate(draft, wallet)
+        if node.is_running()
+        else _simulate_from_records(datadir, draft, wallet, unlock)
+    )
+
+
+def _texts_at_running_node(node: Node, wallet: str) -> Texts | None:
+    policy = policy_for(wallet, node.policies())
+    if policy is None:
+        return None
+    base = policy.base or ""
+    # Ask only if the profile can name a payee file.
+    return (
+        Texts(policy.text, base, node.payee_lists())
+        if "file:" in policy.text + base
+        else Texts(policy.text, base)
+    )
+
+
+def _stored_policies(datadir: DataDir) -> list[PolicyShown]:
+    from cluster.admin.policies import stored_policy_facts
+
+    with opened(datadir, "node") as party:
+        return [
+            stored_policy_facts(record, None if wallet_id == NO_WALLET else wallet_id.hex()[:16])
+            for wallet_id, record in active_policies(party).items()
+        ]
+
+
+def _stored_texts(datadir: DataDir, wallet: str) -> Texts | None:
+    with opened(datadir, "node") as party:
+        records = {wallet_id.hex(): record for wallet_id, record in active_policies(party).items()}
+    record = records.get(wallet) or records.get(NO_WALLET.hex())
+    return None if record is None else texts_of(record)
+
+
+def _set_at_stopped_node(
+    datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, progress: Progress
+) -> PolicySet:
+    """Set the policy of a stopped node, unless the new profile is looser than the active one.
+
+    Loosening needs a running node, which times the activation delay and notifies its peers.
+    """
+    with opened(datadir, "node") as party:
+        party.keys(unlock(datadir))
+        wallet_id = _stored_wallet_id(party, wallet)
+        profiles = _stored_profiles(party, wallet_id, progress)
+        replaces_invalid = not profiles.kept and profiles.next_version(wallet_id) > 1
+        if wallet and not replaces_invalid:
+            raise StateError(
+                "--wallet needs a running node; start it with `assent run` and try again", code="not-running"
+            )
+        weighing = profiles.weigh(texts, wallet_id)
+        direction = "first" if weighing.first else weighing.diff.direction.value
+        changes = [] if weighing.first else Difference.all_of(weighing.diff)
+        progress(PolicyCompared(direction, changes))
+        if weighing.loosens:
+            raise StateError(
+                "this profile is looser, so the node must be running to start the cooldown and notify the others; "
+                "start it with `assent run` and try again",
+                code="not-running",
+            )
+        record = profiles.adopt(texts, wallet_id, at_ms=wall_ms(), policy_ms=wall_ms())
+        party.append_records(record, wallet_id=wallet_id)
+    return PolicySet(record.digest.hex(), direction, changes, in_force=True, version=record.version)
+
+
+def _stored_wallet_id(party: Party, name: str) -> bytes:
+    if not name:
+        return NO_WALLET
+    for record in party.standing:
+        entry = read(record)
+        if isinstance(entry, WalletRecord) and decode(entry.charter, Charter).name == name:
+            return record.wallet_id
+    raise no_wallet(name)
+
+
+def _stored_profiles(party: Party, wallet_id: bytes, progress: Progress) -> Profiles:
+    """Load a stopped node's stored policy for `wallet_id`, for comparison with a new profile.
+
+    If the stored policy is invalid, warn and return an empty set, so that any new profile is accepted. The
+    owner needs this to fix a node that cannot start.
+    """
+    profiles = profiles_of(party.datadir.network)
+    record = active_policies(party).get(wallet_id)
+    if record is None:
+        return profiles
+    profiles.apply(record, wallet_id)
+    try:
+        profiles.settle()
+    except ValueError as error:
+        progress(StoredPolicyInvalid(str(error)))
+        profiles = profiles_of(party.datadir.network)
+        profiles.supersede(record)
+    return profiles
+
+
+def _simulate_from_records(datadir: DataDir, draft: Texts, wallet: str, unlock: Unlock) -> Simulated:
+    from cluster.admin.policy_tools import simulated
+    from cluster.main.loading_node import node_of, policy_judge
+
+    with opened(datadir, "node") as party, closing(Archive(party.store)) as archive:
+        keys = party.keys(unlock(datadir))
+        judge = policy_judge(party.need_roster(), party.part.identity, archive)
+        machine = node_of(party, keys, judge, (), None, archive)
+        return simulated(machine, judge, draft, wallet, lambda: party.records)

@@ -1,0 +1,246 @@
+"""Move a node from an earlier release's ready policy to today's, as an ordinary policy change."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass, replace
+from pathlib import Path
+from typing import Literal
+
+from msgspec import Struct, structs
+
+from assent._client.members.boards import present_roster
+from assent._device.policies.allow_payee import own_changes
+from assent._device.policies.own_addresses import wallet_with
+from assent._device.policies.policies import active_texts
+from assent._device.policies.profile_files import profile_of
+from assent._device.policies.ready import built_in_policy_texts
+from assent._device.policies.rescue_address import parse_rescue
+from assent.events import Event, Progress
+from assent.node import Node, Signer
+from cluster.admin.pending import ChangeShown, Difference
+from cluster.errors import ClusterError, Refused, StateError, UsageError
+from cluster.features.pairing.policy_upgrade import Choices, is_outdated, upgrade_of
+from cluster.features.pairing.protocol.set_ups import is_plain_address
+from cluster.io.settings.strict_yaml import SettingsError
+from cluster.io.storage.datadir import DataDir
+from cluster.io.storage.files import write_private
+from cluster.process.config import read_config
+from cluster.process.party import opened
+from cluster.protocol.requests.policy_changes import impossible_consents, rule_of
+from cluster.protocol.roster.roster import Roster
+from cluster.signer.judge.profiles import Texts
+from policy.comparing.diff import compare
+from policy.profile.profile import ChangeRule, Profile
+from policy.profile.wording import duration, shown
+from taproot import Network
+from taproot.scripts import address_to_script
+
+__all__ = [
+    "PolicyUpgrade",
+    "UpgradeAvailable",
+    "UpgradePlan",
+    "plan_upgrade",
+    "propose_upgrade",
+    "report_upgrade",
+    "write_upgrade",
+]
+
+
+class UpgradeAvailable(Event, frozen=True):
+    """Event: a node's policy is the ready policy of an earlier release."""
+
+    def describe(self) -> str:
+        """Return a note that names the command to review the newer policy."""
+        return (
+            "a newer version of this node's ready policy is available; see `assent policy upgrade --dry-run`"
+        )
+
+
+class PolicyUpgrade(Struct, frozen=True):
+    """An upgrade of a node's policy.
+
+    Attributes:
+        state: `current` if there is nothing to change, `available` if it is not proposed, `pending` while it
+            waits as `change`, or `active` if it has just taken effect.
+        recognised: the ready policy from which the node's policy was made, or None if it is the owner's own.
+        direction: how the new policy compares with the active one; `changes` has the differences.
+        kept: the owner's edits that the new policy has too.
+        dropped: what the owner would lose.
+        if_lost: what to do if somebody whose consent the change needs is lost, or None if it needs none.
+        text: the new policy.
+        file: the file to which it was written, if any.
+    """
+
+    state: Literal["current", "available", "pending", "active"]
+    recognised: str | None
+    direction: str
+    changes: list[Difference]
+    kept: list[str]
+    dropped: list[str]
+    has_rescue: bool
+    if_lost: str | None
+    text: str
+    change: ChangeShown | None = None
+    file: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class UpgradePlan:
+    """A prepared upgrade.
+
+    Attributes:
+        replaces_pending: another change is pending. The upgrade includes it, and its wait starts again.
+        missing: the consents that the change needs and that nobody in the roster can give, or "".
+    """
+
+    upgrade: PolicyUpgrade
+    texts: Texts
+    wallet: str
+    replaces_pending: bool
+    missing: str
+
+    def check(self, *, force: bool) -> None:
+        """Raise unless the upgrade may be proposed. `force` accepts the loss of what it drops."""
+        if self.missing:
+            raise StateError(
+                f"this policy cannot be loosened, because of missing consents ({self.missing}); {self.upgrade.if_lost}",
+                code="policy-change-locked",
+            )
+        if self.upgrade.dropped and not force:
+            raise Refused(
+                f"the upgrade would drop {shown('; '.join(self.upgrade.dropped), 300)}; nothing was changed; "
+                "to accept that, give --force",
+                code="upgrade-drops-rules",
+            )
+
+
+def plan_upgrade(datadir: DataDir, wallet: str, choices: Choices) -> UpgradePlan:
+    """Work out the upgrade of a running or stopped node's policy, without changing anything.
+
+    Raises:
+        UsageError: `choices` is invalid or must say more.
+    """
+    node = Node(datadir)
+    if choices.rescue_to:
+        _check_rescue_address(choices.rescue_to, node, wallet)
+    is_running = node.is_running()
+    roster = _policy_roster(present_roster(node) if is_running else _stored_roster(datadir), datadir)
+    active = active_texts(datadir, wallet)
+    pending = next(iter(own_changes(node.changes(), wallet)), None) if is_running else None
+    latest = active if pending is None else _proposed_texts(node, pending, active)
+    found = upgrade_of(latest.text, read_config(datadir).name, roster, built_in_policy_texts(), choices)
+    texts, is_new = replace(latest, text=found.text), found.text != latest.text
+    old = profile_of(active)
+    new = _checked(texts, old, roster)
+    diff = compare(old, new)
+    upgrade = PolicyUpgrade(
+        state="available" if is_new else "current" if pending is None else "pending",
+        recognised=found.recognised or None,
+        direction=diff.direction.value,
+        changes=Difference.all_of(diff),
+        kept=[*found.kept],
+        dropped=[*found.dropped],
+        has_rescue=bool(new.rescue_scripts),
+        if_lost=_if_lost(rule_of(old)),
+        text=found.text,
+        change=None if is_new else pending,
+    )
+    missing = impossible_consents(rule_of(old), roster) if diff.direction.value in {"looser", "both"} else ""
+    return UpgradePlan(upgrade, texts, wallet, is_new and pending is not None, missing)
+
+
+def propose_upgrade(node: Node, plan: UpgradePlan, signer: Signer) -> PolicyUpgrade:
+    """Propose the upgrade to a running node. Call `plan.check` first."""
+    result = node.set_policy(plan.texts, signer, wallet=plan.wallet)
+    return structs.replace(
+        plan.upgrade, state="active" if result.in_force else "pending", change=result.change
+    )
+
+
+def write_upgrade(plan: UpgradePlan, file: Path) -> PolicyUpgrade:
+    """Write the new policy to `file`, unless it is there already. Call `plan.check` first."""
+    data = plan.texts.text.encode()
+    if not file.is_file() or file.read_bytes() != data:
+        write_private(file, data, replace=False)
+    return structs.replace(plan.upgrade, file=str(file))
+
+
+def report_upgrade(node: Node, progress: Progress) -> None:
+    """Report if a running node's default policy is an earlier release's, unless its upgrade is pending."""
+    with suppress(ClusterError):  # the node is stopped, or runs a release without ready policies
+        text = next((policy.text for policy in node.policies() if policy.wallet is None), "")
+        for pending in own_changes(node.changes(), ""):
+            text = node.change_texts(pending.id).text
+        name, roster = read_config(node.datadir).name, _policy_roster(present_roster(node), node.datadir)
+        if text and is_outdated(text, name, roster, built_in_policy_texts()):
+            progress(UpgradeAvailable())
+
+
+def _policy_roster(roster: Roster, datadir: DataDir) -> Roster:
+    """Return the roster for which this node's ready policy was made: the first, unless the node joined later."""
+    name = read_config(datadir).name
+    return roster.first if any(node.name == name for node in roster.first.nodes) else roster
+
+
+def _stored_roster(datadir: DataDir) -> Roster:
+    with opened(datadir, "node") as party:
+        return party.need_roster()
+
+
+def _proposed_texts(node: Node, pending: ChangeShown, active: Texts) -> Texts:
+    proposed = node.change_texts(pending.id)
+    return Texts(proposed.text, proposed.base, active.payees)
+
+
+def _check_rescue_address(address: str, node: Node, wallet: str) -> None:
+    """Raise UsageError unless a sweep to `address` would take the coins out of the wallet, and keep them safe."""
+    network = node.datadir.network
+    try:
+        script = address_to_script(parse_rescue(address, network), Network(network))
+    except (UsageError, ValueError):
+        script = b""
+    if not script or not is_plain_address(address):
+        raise UsageError(
+            f"--rescue-to: {shown(address, 100)} is not a usable {network} address", code="invalid-address"
+        )
+    if owner := wallet_with(script, node, wallet):
+        raise UsageError(
+            f"--rescue-to: that is an address of wallet {owner} itself; take one from a wallet that none of "
+            "these devices can spend from",
+            code="invalid-address",
+        )
+
+
+def _checked(texts: Texts, old: Profile, roster: Roster) -> Profile:
+    """Parse the new policy. Raise UsageError if it is invalid, or newly needs consents that nobody can give."""
+    try:
+        new = profile_of(texts, "the new policy")
+    except SettingsError as error:
+        raise UsageError(
+            f"your edits do not fit the ready policy ({error}); start from `assent policy new`",
+            code="invalid-policy",
+        ) from None
+    if (missing := impossible_consents(rule_of(new), roster)) and not impossible_consents(
+        rule_of(old), roster
+    ):
+        raise UsageError(
+            f"that set-up does not fit this cluster, because of missing consents ({missing}); choose another",
+            code="wrong-set-up",
+        )
+    return new
+
+
+def _if_lost(rule: ChangeRule) -> str | None:
+    advice = []
+    if rule.people.groups:
+        advice.append(
+            "if an approver who must consent is lost, the change is locked until the nodes' owners replace them with "
+            f"`assent member replace NAME --with NEW`, which then takes {duration(rule.contested_delay_ms)}"
+        )
+    if rule.nodes:
+        advice.append(
+            "if a node whose owner must consent is lost, the change is locked until that node is recovered from its "
+            "seed phrase with `assent recover`"
+        )
+    return "; ".join(advice) or None

@@ -1,0 +1,1 @@
+"""Starting, supervising and stopping a device's processes, and their logs."""

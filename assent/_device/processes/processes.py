@@ -1,0 +1,179 @@
+"""Find the processes of one device, start them in the background, and stop them. `supervisor` runs them."""
+
+from __future__ import annotations
+
+import json
+import os
+import signal
+import subprocess
+import time
+from collections.abc import Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Any, ClassVar
+
+from assent._device.processes.program import started
+from assent._device.processes.run_log import errors_in, first_error, lines_after
+from assent._device.renewal.retiring import stop_retired
+from assent._device.service_settings import settings_fault
+from assent.events import Event, Level, Progress
+from cluster.errors import ConfigError, StateError, UsageError
+from cluster.io.storage.datadir import DataDir
+from cluster.process.config import read_config
+from cluster.process.control_socket import process_at
+
+__all__ = [
+    "ONCE_CORRECTED",
+    "STOP_S",
+    "ServiceEnded",
+    "ServiceState",
+    "detached",
+    "in_background",
+    "is_ready",
+    "is_service_running",
+    "log_file",
+    "parties_of",
+    "stop_device",
+]
+
+STOP_S = 20.0
+"""Seconds that a process has to exit after SIGTERM."""
+
+ONCE_CORRECTED = "the service starts by itself once the file is corrected"
+
+_READY = b'"ready": true'
+
+
+class ServiceState(Event, frozen=True):
+    """Whether the wallet service of this device's client is running."""
+
+    is_running: bool
+    is_viewer: bool = False
+
+    def describe(self) -> str:
+        """Return the state, and what it means for payments."""
+        if self.is_viewer:
+            state = "running" if self.is_running else "off; the HTTP API and webhooks need `assent run`"
+            return f"wallet service: {state}"
+        if self.is_running:
+            return "wallet service: running, so open payments finish by themselves"
+        return (
+            "wallet service: not running, so payments advance only while a command runs (assent service run)"
+        )
+
+
+class ServiceEnded(Event, frozen=True):
+    """The wallet service has exited, or could not start, while the device's other processes go on."""
+
+    level: ClassVar[Level] = Level.WARNING
+    reason: str
+
+    def describe(self) -> str:
+        """Return a warning that says what still works."""
+        return (
+            f"the wallet service is not running, so open payments wait; the node still signs: {self.reason}"
+        )
+
+
+def stop_device(datadir: DataDir) -> list[str]:
+    """Send SIGTERM to the device's running processes, wait until they have exited, and return their roles.
+
+    Raises:
+        UsageError: none of them is running.
+        StateError: one is still running after `STOP_S` seconds.
+    """
+    parties = {"oracle": datadir} if datadir.oracle_settings_file.exists() else parties_of(datadir)
+    pids = {role: pid for role, party in parties.items() if (pid := process_at(party.control_socket))}
+    if not pids:
+        raise UsageError("none of this device's processes is running", code="not-running")
+    for pid in pids.values():
+        with suppress(ProcessLookupError):  # when one exits, `assent run` stops the others
+            os.kill(pid, signal.SIGTERM)
+    deadline = time.monotonic() + STOP_S
+    while any(process_at(party.control_socket) for party in parties.values()):
+        if time.monotonic() > deadline:
+            raise StateError(
+                f"not all of the processes {', '.join(map(str, pids.values()))} stopped within {STOP_S:g} s; "
+                "run `assent stop` again, or kill them",
+                code="stop-failed",
+            )
+        time.sleep(0.05)
+    stop_retired(datadir)
+    return list(pids)
+
+
+def is_service_running(datadir: DataDir) -> bool | None:
+    """Return True if the wallet service of this client or device is running, or None if there is no client."""
+    client = datadir if read_config(datadir).is_client_or_viewer else datadir.beside("client")
+    return bool(process_at(client.control_socket)) if client.config_file.exists() else None
+
+
+def parties_of(datadir: DataDir) -> dict[str, DataDir]:
+    """Return the data directory of each of the device's processes by role. That of the wallet service is `client`."""
+    role = read_config(datadir).role
+    if role == "person":
+        raise ConfigError(
+            f"{datadir.path}: this is an approver's data directory, and an approver runs no process",
+            code="wrong-role",
+        )
+    if role != "node":
+        coordinator = datadir.beside("coordinator")  # a newcomer that replaced both has one beside its client
+        role = "client" if role == "viewer" else role
+        return {**({"coordinator": coordinator} if coordinator.config_file.exists() else {}), role: datadir}
+    parties = {
+        "coordinator": datadir.beside("coordinator"),
+        "node": datadir,
+        "client": datadir.beside("client"),
+    }
+    return {role: party for role, party in parties.items() if party.config_file.exists()}
+
+
+def is_ready(process: subprocess.Popen[bytes]) -> bool:
+    """Wait for a child's one line of stdout, and return True if that line reports it ready."""
+    return _READY in _first_line(process)
+
+
+def _first_line(process: subprocess.Popen[bytes]) -> bytes:
+    return b"" if process.stdout is None else process.stdout.readline()
+
+
+def log_file(datadir: DataDir) -> Path:
+    """Return the file to which processes in the background log."""
+    return datadir.root / "run.log"
+
+
+def in_background(progress: Progress, datadir: DataDir, passphrase: bytes) -> list[str]:
+    """Start `assent run` detached from this terminal, logging to `run.log`, and return the roles once they are ready.
+
+    Raises:
+        StateError: it exited before it was ready.
+    """
+    log = log_file(datadir)
+    offset = _size(log)
+    roles = list(detached(["run"], datadir, passphrase)["parties"])
+    if "client" not in roles and (fault := settings_fault(datadir.beside("client"))):
+        progress(ServiceEnded(f"{fault}; {ONCE_CORRECTED}"))
+    elif "client" not in roles and (logged := errors_in(lines_after(log, offset))):
+        progress(ServiceEnded(logged[0]))
+    return roles
+
+
+def detached(command: Sequence[str], datadir: DataDir, passphrase: bytes) -> dict[str, Any]:
+    """Start a command that logs to `run.log` and outlives this terminal. Return its report, or raise StateError."""
+    log = log_file(datadir)
+    offset = _size(log)
+    descriptor = os.open(log, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC | os.O_NOFOLLOW, 0o600)
+    with os.fdopen(descriptor, "ab") as errors:
+        arguments = [*command, "--json", "--datadir", str(datadir.root), "--network", datadir.network]
+        process = started(arguments, passphrase, errors, stays=True)
+    if _READY not in (report := _first_line(process)):
+        process.wait()
+        raise StateError(
+            f"this device's processes did not start: {first_error(log, offset)} (full log: {log})",
+            code="start-failed",
+        )
+    return dict(json.loads(report))
+
+
+def _size(file: Path) -> int:
+    return file.stat().st_size if file.exists() else 0

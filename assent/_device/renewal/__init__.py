@@ -1,0 +1,1 @@
+"""A node's change to a new seed phrase."""
