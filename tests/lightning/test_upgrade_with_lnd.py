@@ -31,8 +31,14 @@ class Upgrade:
 
     def pay_both_ways(self, invoice):
         world, lnd = self.world, self.lnd
-        world.returns_to(lnd, self.channel)
-        assert world.pay(lnd.invoice(SENT_SATS)).need()["preimage"]
+
+        def pay_once_connected():
+            # The host may hang up on lnd a moment after a member's restart, and only lnd has an address to dial.
+            world.returns_to(lnd, self.channel)
+            done = world.pay(lnd.invoice(SENT_SATS))
+            return None if done.code and "payment-peer-away" in done.facts["error"]["text"] else done
+
+        assert world.until("lnd stays connected", pay_once_connected).need()["preimage"]
         assert lnd.pay(invoice) and world.receipt(invoice)
         self.ours_sats += RECEIVED_SATS - SENT_SATS
         world.reaches(self.channel, phase="open", ours_sats=self.ours_sats)
