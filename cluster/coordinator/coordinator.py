@@ -22,6 +22,7 @@ from cluster.coordinator.policies import PolicyForwarder
 from cluster.coordinator.presence import Presence
 from cluster.coordinator.queries import QueryHandler
 from cluster.coordinator.rebuilding import RebuildingHandler
+from cluster.coordinator.relayed_tails import has_tail
 from cluster.coordinator.relays import (
     ClockForwarder,
     DryRunForwarder,
@@ -306,9 +307,15 @@ class Coordinator:
             )
         self._verifier.check(opened.header, turn.now.wall_ms)
         self._admit(opened, turn)
-        if opened.body.ext and not self.presence.all_read_tails():
+        if (
+            not isinstance(opened.body, Hello)
+            and has_tail(opened.body)
+            and not self.presence.all_read_tails()
+        ):
             # If it were relayed, an honest peer of release 13 would refuse it and seem to be the one that stalls.
-            raise BadMessage("letter-version", "the message has a tail, which an older peer would refuse")
+            raise BadMessage(
+                "letter-version", "the message has a tail, which a peer of release 13 would refuse"
+            )
         started = self.presence.heard(sender, opened.header.boot_id, turn.now.monotonic_ms)
         if started and role == "node":
             self._rest.disturb()

@@ -90,8 +90,9 @@ class Presence:
         self._revisions[hello.sender] = hello.session_id
 
     def all_read_tails(self) -> bool:
-        """Return False if the latest `Hello` of an admitted peer was of a release that refuses any tail."""
-        revisions = (revision for who, revision in self._revisions.items() if self.has_greeted(who))
+        """Return True if every peer is known to read tails. One that has not greeted, as by files, may not."""
+        peers = (peer for peer in self._roster.reachable if peer not in self._roster.coordinators)
+        revisions = (self._revisions.get(peer.identity, b"") for peer in peers)
         return all(int.from_bytes(revision, "big") >= TAIL_REVISION for revision in revisions)
 
     def has_greeted(self, who: bytes) -> bool:

@@ -9,9 +9,20 @@ from worlds.values import replace
 from worlds.world import World
 
 from cluster.admin.node_facts import backup_file_of
+from cluster.coordinator.presence import Presence
+from cluster.coordinator.relayed_tails import has_tail
 from cluster.protocol.members.copies import open_backup
 from cluster.protocol.messages.codec import Message, decode, encode, stored_message
-from cluster.protocol.messages.kinds import NO_ID, DrillRequest, Kind, Order, PolicyChange, Request
+from cluster.protocol.messages.kinds import (
+    NO_ID,
+    DrillRequest,
+    KeygenRequest,
+    Kind,
+    Order,
+    PolicyChange,
+    Propose,
+    Request,
+)
 from cluster.protocol.records.journal import FrozenRecord
 from cluster.protocol.records.table import note, read
 from cluster.protocol.requests.drills import drill_id
@@ -117,7 +128,44 @@ def test_a_charter_keeps_an_odd_field_through_a_restart_and_a_backup():
         decode(encode(replace(charter, ext=EVEN)), Charter)
 
 
-def test_a_bundle_carries_an_odd_field_to_an_air_gapped_signer():
+def test_a_coordinator_relays_no_tail_before_every_peer_has_greeted():
+    world = World()
+    wallet = world.make_wallet()
+    world.stop("node2")
+    world.restart("coord")
+    world.run(ms=10_000)
+    world.hook = adding(world, ODD, {"node0"})
+    world.request(wallet, payment(wallet))
+    world.run(ms=10_000)
+    world.restart("node2")
+    world.hook = lambda envelope: [] if envelope.sender == "node0" else [envelope]
+    world.run(ms=10_000)
+    assert not [sent for sent in world.seats["coord"].said if ODD[0][1] in sent.letter]
+    assert "letter-version" in {code for _, code in world.coordinator.complaints.counts}
+
+
+def test_a_node_s_tail_never_reaches_an_air_gapped_signer_of_an_unknown_release():
+    world = SafeWorld(policy=needing("role2")).with_wallet()
+    world.hook = adding(world, ODD, {world.online[0]})
+    view = world.asks()
+    world.round_trip(view)
+    assert world.is_paid(view)
+    assert not [sent for sent in world.seats["coord"].said if ODD[0][1] in sent.letter]
+
+
+def test_a_tail_is_found_in_a_nested_message_and_in_a_charter():
+    world = World()
+    wallet, client = world.make_wallet(), world.seats["client"].identity
+    request = world.request(wallet, payment(wallet)).request
+    assert not has_tail(Propose(request))
+    assert has_tail(Propose(with_tail(request, ODD, client)))
+    proposals = (KeygenRequest(encode(replace(world.charter(), ext=tail))) for tail in ((), ODD))
+    assert [has_tail(proposal) for proposal in proposals] == [False, True]
+
+
+def test_a_bundle_carries_an_odd_field_to_an_air_gapped_signer(monkeypatch):
+    # A later coordinator may learn the signer's release. This one cannot.
+    monkeypatch.setattr(Presence, "all_read_tails", lambda presence: True)
     world = SafeWorld(policy=needing("role2")).with_wallet()
     world.hook = adding(world, ODD, {"client", *world.online})
     view = world.asks()
