@@ -171,6 +171,9 @@ def _check_node(node: Node, config: Config, progress: Progress) -> Iterator[Prob
         return
     status = _status_once_connected(node)
     yield from _check_links(node.datadir, status)
+    if status.missing_code:
+        fix = "run `assent stop` and `assent run`, or restart the service; if that does not help, install Assent again"
+        yield Problem(ProblemCode.RESTART_NEEDED, status.missing_code, fix)
     if status.clock_off_ms:
         fix = "run `sudo timedatectl set-ntp true`, or set the clock by hand"
         yield Problem(ProblemCode.WRONG_CLOCK, f"wrong clock: {status.clocks_say}", fix)

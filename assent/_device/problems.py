@@ -22,6 +22,7 @@ class ProblemCode(StrEnum):
     COORDINATOR_UNREACHABLE = "coordinator-away"
     WRONG_CLOCK = "clock"
     CLOCK_IN_DOUBT = "clock-in-doubt"
+    RESTART_NEEDED = "restart-needed"
     NO_POLICY = "no-policy"
     DEVICE_REMOVED = "device-removed"
     MEMBER_CHANGE_OPEN = "member-change-open"

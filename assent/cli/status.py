@@ -35,7 +35,7 @@ __all__ = ["status"]
 
 _ALARM = re.compile(
     r"\b(?:FROZEN|QUARANTINE|NO POLICY|DOUBTED|FAILED|NOT FOLLOWED|NOT BELIEVED|CANNOT BE ASKED|STUCK"
-    r"|NOT FRESH|CONFLICT|TAKES NO PART|AT RISK)\b"
+    r"|NOT FRESH|CONFLICT|TAKES NO PART|AT RISK|RESTART NEEDED)\b"
 )
 _WARNING = re.compile(
     r"\b(?:HIDDEN|UNREACHABLE|SILENT|records unproven|not running|drill is due|clock is|waiting for you: [1-9]"
@@ -214,6 +214,7 @@ def _lines(facts: NodeStatus) -> list[str]:
     )
     rows += [f"  looser policies that wait: {open_changes} (assent policy changes)"] if open_changes else []
     rows += [f"  {facts.clocks_say}"] if facts.clocks_say else []
+    rows += [f"  RESTART NEEDED: {facts.missing_code}"] if facts.missing_code else []
     rows += head_lines(facts.heads, facts.clock_off_ms, facts.wrong_clocks)
     if facts.clock_in_doubt and not facts.clock_off_ms:
         rows.append("  the clock is in doubt: no budget is given back before `assent clock confirm`")

@@ -208,6 +208,8 @@ def _alarm_notices(alarms: Sequence[Alarm]) -> Iterator[_MemberNotice]:
     for alarm in alarms:
         if alarm.code == "oracle-conflict":
             what = "has proof that one of its oracles lied"
+        elif alarm.code == "restart-needed":
+            what = "could not load the code that a wallet needs, and must be restarted"
         elif alarm.code.startswith("policy-chain-"):
             what = f"has no fresh view of the chain ({alarm.code}), so rules that need the chain wait"
         else:

@@ -34,7 +34,7 @@ from cluster.signer.judge.grants import ActiveGrant
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.node.freezes import Issued
-from cluster.signer.node.node import Node
+from cluster.signer.node.node import MISSING_ADVICE, Node
 from cluster.signer.node.wallet_proposals import WalletProposal
 from cluster.signer.peers.heads import ROLLBACK
 from cluster.signer.peers.heartbeats import PEER_HIDDEN, Peer
@@ -187,9 +187,8 @@ def _alarms(node: Node, now: Now) -> Iterator[Alarm]:
             yield Alarm(PEER_HIDDEN, name_of(identity), "ask its owner whether the node is running")
     for code in node.chain.alarms(now.wall_ms):
         yield Alarm(code, name_of(node.me), "run `assent chain test` and `assent history`")
-    for feature in node.parts.failed:
-        advice = f"the code for {feature.name} did not load, so wallets that need it do not sign; restart this node"
-        yield Alarm(RESTART_NEEDED, name_of(node.me), advice)
+    if missing := node.parts.missing_text():
+        yield Alarm(RESTART_NEEDED, name_of(node.me), f"{missing}, so {MISSING_ADVICE}")
     for loaded in controlled(node.parts, loaded=True):
         yield from loaded.alarms(node, now)
 

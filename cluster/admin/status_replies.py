@@ -218,6 +218,11 @@ class NodeStatus(Struct, frozen=True):
     features: dict[str, object] | UnsetType = UNSET  # the sections of features that have no field above
 
     @property
+    def missing_code(self) -> str:
+        """What the node could not load and what follows from that, or ""."""
+        return next((alarm.do for alarm in self.heads.alarms if alarm.code == "restart-needed"), "")
+
+    @property
     def awaits_backend(self) -> bool:
         """True if no chain backend has reported or failed since the start."""
         return self.chain is None and not self.chain_trouble

@@ -73,7 +73,8 @@ def serve_coordinator(
     optional gateway and notifier.
     """
     process = _CoordinatorProcess(party, keys, _Reports(on_record, on_reach, on_notice), transcript, beside)
-    return run_until_stopped(party, process.assemble, ready)
+    with process.imports.serving():
+        return run_until_stopped(party, process.assemble, ready)
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,7 +92,7 @@ class _CoordinatorProcess:
     ) -> None:
         self._party, self._keys, self._reports = party, keys, reports
         self._transcript, self._beside = transcript, beside
-        self._guard = LateImports(HOME, PACKAGES).guarded
+        self.imports = LateImports(HOME, PACKAGES)
         self._relay = Relay()  # invitations outlast a change of the roster
 
     def assemble(self, stack: ExitStack) -> Assembled:
@@ -121,7 +122,7 @@ class _CoordinatorProcess:
         verbs.add([query("evidence", lambda request, now: evidence.handle(request))])
         where = (endpoint.address, *(() if gateway is None else (gateway.where,)))
         started = Ready("coordinator", party.config.name, coordinator.roster.network, where)
-        handler = answers(driver, verbs, counters, self._guard)
+        handler = answers(driver, verbs, counters, self.imports.guarded)
         return Assembled(driver, handler, started, lambda: coordinator.next_roster is not None)
 
     def _coordinator(self, archive: Archive) -> Coordinator:
@@ -134,7 +135,7 @@ class _CoordinatorProcess:
                 boot_id=os.urandom(16),
                 records=archive,
                 features=COORDINATOR_FEATURES,
-                guard=self._guard,
+                guard=self.imports.guarded,
             )
         set_quota(coordinator.signing.jobs, party)
         return coordinator
@@ -203,11 +204,8 @@ class _CoordinatorProcess:
 
 def _require_features(coordinator: Coordinator) -> None:
     """Stop a coordinator that lacks a feature's code, since it would otherwise leave that feature's peers waiting."""
-    for feature in coordinator.parts.failed:
-        raise StateError(
-            f"the code for {feature.name} did not load; Assent may have been upgraded, so start it again",
-            code=RESTART_NEEDED,
-        )
+    if missing := coordinator.parts.missing_text():
+        raise StateError(missing, code=RESTART_NEEDED)
 
 
 def _standalone_oracles(party: Party, coordinator: Coordinator, stack: ExitStack) -> OracleLinks | None:

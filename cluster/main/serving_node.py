@@ -88,7 +88,8 @@ def serve_node(
     party.need_roster()
     reports = _Reports(on_question, on_notice, on_record, on_store, on_link, on_backup, on_oracle)
     process = _NodeProcess(party, keys, judge_of, rescuers, reports, transcript)
-    return run_until_stopped(party, process.assemble, ready)
+    with process.imports.serving():
+        return run_until_stopped(party, process.assemble, ready)
 
 
 @dataclass(frozen=True, slots=True)
@@ -119,7 +120,7 @@ class _NodeProcess:
         self._party, self._keys, self._judge_of, self._rescuers = party, keys, judge_of, rescuers
         self._reports, self._transcript = reports, transcript
         self._anchor = anchor_of(party, keys)
-        self._guard = LateImports(HOME, PACKAGES).guarded
+        self.imports = LateImports(HOME, PACKAGES)
         self._previous: Node | None = None
 
     def assemble(self, stack: ExitStack) -> Assembled:
@@ -161,7 +162,7 @@ class _NodeProcess:
                 **_trouble(chain, channels),
             }
 
-        handler = answers(self._driver, self._verbs(node, links), status, self._guard)
+        handler = answers(self._driver, self._verbs(node, links), status, self.imports.guarded)
         where = (*(entry.endpoint for entry in party.coordinators), *self._rescuers.values())
         started = Ready("node", party.config.name, node.roster.network, where, bool(active_policies(party)))
         return Assembled(self._driver, handler, started, lambda: node.next_roster is not None)
@@ -172,7 +173,9 @@ class _NodeProcess:
     def _node(self, archive: Archive) -> Node:
         party = self._party
         judge = self._judge_of(party.need_roster(), party.part.identity, archive)
-        node = node_of(party, self._keys, judge, self._rescuers, self._anchor, archive, guard=self._guard)
+        node = node_of(
+            party, self._keys, judge, self._rescuers, self._anchor, archive, guard=self.imports.guarded
+        )
         if self._previous is not None:
             node.take_over(self._previous)
         self._previous = node

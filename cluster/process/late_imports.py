@@ -16,7 +16,7 @@ from importlib.machinery import PathFinder
 from pathlib import Path
 from traceback import walk_tb
 
-from cluster.errors import StateError
+from cluster.errors import ClusterError, StateError
 
 __all__ = ["LateImports"]
 
@@ -46,6 +46,20 @@ class LateImports:
             ) from None
         finally:
             sys.meta_path.remove(self)
+
+    @contextmanager
+    def serving(self) -> Iterator[None]:
+        """Guard a whole process. If code that it needs does not load, it ends with exit code 1, and so is restarted."""
+        try:
+            with self.guarded():
+                yield
+        except StateError as error:
+            if error.code != "restart-needed":
+                raise
+            text = (
+                "the process cannot load code that it needs; Assent may have been upgraded, so start it again"
+            )
+            raise ClusterError(text, code="upgraded-on-disk") from None
 
     def find_spec(self, name: str, path: Sequence[str] | None, target: object = None) -> None:
         """Raise ImportError if an Assent module has changed on disk. Otherwise let the usual finders import it."""

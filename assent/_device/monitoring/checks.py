@@ -43,6 +43,7 @@ class ReasonCode(StrEnum):
     VIEW_NOT_FRESH = "view-not-fresh"
     OWN_ORACLE_SILENT = "own-oracle-silent"
     DEVICE_REMOVED = "device-removed"
+    RESTART_NEEDED = "restart-needed"
 
 
 # Anybody who can connect may read these, so they are fixed texts without names, paths or addresses.
@@ -65,6 +66,7 @@ _TEXTS = {
     ReasonCode.CHAIN_STALE: "the chain backend has had no new block for hours; see `assent chain test`",
     ReasonCode.CHAIN_DISTRUSTED: "the chain backends disagree, or their tip went back; see `assent status`",
     ReasonCode.DEVICE_REMOVED: "this device has been removed from the cluster; see `assent member list`",
+    ReasonCode.RESTART_NEEDED: "the node could not load the code that a wallet needs; restart it",
     ReasonCode.WALLET_FAILING: "the wallet service cannot work on a wallet; read its log",
     ReasonCode.VIEW_NOT_FRESH: "a wallet has no fresh view of the chain, so rules on it wait; see `assent doctor`",
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
@@ -139,6 +141,8 @@ def _node_faults(node: NodeStatus) -> Iterator[ReasonCode]:
         yield ReasonCode.QUARANTINED
     elif not node.heads.settled:
         yield ReasonCode.ROLLBACK_UNPROVEN
+    if node.missing_code:
+        yield ReasonCode.RESTART_NEEDED
     if node.clock_in_doubt:
         yield ReasonCode.CLOCK_IN_DOUBT
     if node.state_store is not None and not is_store_working(node.state_store):

@@ -123,6 +123,11 @@ class Parts(Generic[M]):
         else:
             self.loaded[feature.name] = self.add(part, place)
 
+    def missing_text(self) -> str:
+        """Return which features did not load, for the owner, or ""."""
+        names = " and ".join(feature.name for feature in self.failed)
+        return names and f"the code for {names} did not load, as after an upgrade"
+
     def lacks(self, wallet_id: bytes) -> bool:
         """Return True if a feature that the wallet needs did not load."""
         return any(each.is_needed is None or each.is_needed(self._machine, wallet_id) for each in self.failed)

@@ -78,6 +78,8 @@ class ChainHandler:
         """Returns True for a spend that pays the fee of a channel's forced close, which no client requests."""
         self.may_be_claim: Callable[[bytes, Spent], bool] = lambda wallet_id, spent: False
         """Returns True for a spend that has the form of such a claim."""
+        self.lacks_code: Callable[[bytes], bool] = lambda wallet_id: False
+        """Returns True for a wallet whose spends only a missing feature could explain. They wait for a restart."""
         self._unexplained: dict[bytes, tuple[int, bytes, Spent, int]] = {}
         """By txid, the monotonic time at which such a spend is judged again, its wallet, itself and the tip."""
         self.conflicts: dict[bytes, OracleConflict] = {}
@@ -179,7 +181,7 @@ class ChainHandler:
                 is_known = spent.txid in self._unrequested or self._was_requested(wallet_id, spent)
                 if is_known or spent.txid in self._unexplained or self.is_claim(wallet_id, spent, turn):
                     continue
-                if self.may_be_claim(wallet_id, spent):
+                if self.lacks_code(wallet_id) or self.may_be_claim(wallet_id, spent):
                     due_ms = turn.now.monotonic_ms + CATCH_UP_MS
                     self._unexplained[spent.txid] = due_ms, wallet_id, spent, news.height
                 else:
@@ -187,7 +189,7 @@ class ChainHandler:
 
     def _count_unexplained(self, turn: Turn) -> None:
         for due_ms, wallet_id, spent, height in list(self._unexplained.values()):
-            if due_ms <= turn.now.monotonic_ms:
+            if due_ms <= turn.now.monotonic_ms and not self.lacks_code(wallet_id):
                 del self._unexplained[spent.txid]
                 if not self.is_claim(wallet_id, spent, turn):
                     self._count(wallet_id, spent, height, turn)

@@ -15,6 +15,7 @@ from cluster.protocol.machine.scheduler import HandlerScheduler
 from cluster.protocol.machine.step import Now
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.quorum import proof_of
+from cluster.protocol.members.statements import Edits
 from cluster.protocol.messages.codec import BadMessage, Identity, Message, MessageSigner, MessageVerifier
 from cluster.protocol.messages.kinds import (
     DRILL_KINDS,
@@ -151,6 +152,7 @@ class Handlers:
         self.head = Head()
         self._hello_at_ms: int | None = None
         self._last: Now | None = None
+        self._told_missing = ""
         self._rest = HandlerScheduler()
         self._connect()
         self._route()
@@ -159,14 +161,22 @@ class Handlers:
 
     def _connect(self) -> None:
         """Give handlers what they need of those that are built after them."""
-        self.members.check, self.freezes.peers = self.dealing.check, self.beats.peers
-        self.heads.lacks_code = self.parts.lacks
+        self.members.check, self.freezes.peers = self._check_change, self.beats.peers
+        self.heads.lacks_code = self.chain.lacks_code = self.parts.lacks
         self.keygen.fitness = lambda: Fitness(
             self.members.counts_delays,
             not self.heads.anchor_fault,
             self.chain.has_backend,
             frozenset(key for key, peer in self.beats.peers.items() if peer.beat and peer.beat.tip_height),
         )
+
+    def _check_change(self, edits: Edits) -> None:
+        """Raise ValueError if this node must not approve a change of members."""
+        # A missing feature may have rules against it. But nothing may delay the report of a loss or a theft.
+        leavers = {key for key in edits.removed if self.roster.node(key)}.difference(edits.lost, edits.stolen)
+        if self.parts.failed and (leavers or (edits.wallets and not edits.lost and not edits.stolen)):
+            raise ValueError(f"{self.parts.missing_text()}; restart this node before you change nodes")
+        self.dealing.check(edits)
 
     @property
     def next_roster(self) -> Roster | None:

@@ -12,14 +12,14 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING
 
 from cluster.protocol.machine.complaints import proof_in
-from cluster.protocol.machine.parts import Pace
+from cluster.protocol.machine.parts import RESTART_NEEDED, Pace
 from cluster.protocol.machine.scheduler import SIGNING
-from cluster.protocol.machine.step import ApprovalPrompt, Now, Step
+from cluster.protocol.machine.step import ApprovalPrompt, Notice, Now, Step
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.members.exchange import accept
 from cluster.protocol.messages.codec import BadMessage, Message, open_message
 from cluster.protocol.messages.hello import REVISION
-from cluster.protocol.messages.kinds import KINDS, OPTIONAL_KINDS, PROTOCOL_VERSION, Hello, Kind
+from cluster.protocol.messages.kinds import KINDS, NO_ID, OPTIONAL_KINDS, PROTOCOL_VERSION, Hello, Kind
 from cluster.protocol.messages.offline import BundleAsk
 from cluster.protocol.records.clocks import BootRecord, ClockRecord
 from cluster.protocol.records.log import NO_WALLET
@@ -54,6 +54,8 @@ if TYPE_CHECKING:
 
 HELLO_EVERY_MS = 5_000
 """The interval between a node's Hello messages."""
+
+MISSING_ADVICE = "the wallets that need it neither sign nor are watched; restart this node now"
 
 MAX_CLOCK_JUMP_MS = 5_000
 """If the wall clock jumps further than this against the monotonic clock, all nonces are wiped."""
@@ -315,6 +317,10 @@ class Node(Handlers):
         if self.policies.tick(turn):
             self.signing.verdicts.judge_all(turn)
         self.parts.load_needed(self.keygen.wallets)
+        if (missing := self.parts.missing_text()) != self._told_missing:
+            self._told_missing = missing
+            turn.notify(Notice(NO_ID, "", f"{missing}, so {MISSING_ADVICE}", RESTART_NEEDED))
+            self.signing.verdicts.judge_all(turn)
         parts_due = self.parts.tick(Pace.DUE, turn)
         return (
             self.policies.due(turn),

@@ -2,16 +2,24 @@
 
 import dataclasses
 import sys
+from contextlib import ExitStack
+from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
+from worlds.channel_keys import channel_charter
 from worlds.channels import Cluster
 from worlds.codes import has_code
 from worlds.spends import payment
 from worlds.world import World
 
+from assent._device.monitoring.checks import _node_faults
+from assent.cli.status import _lines
+from assent.service.members import _alarm_notices
 from cluster.admin.node_handler import NodeHandler
-from cluster.errors import StateError
+from cluster.errors import ClusterError, StateError
 from cluster.features.channels.feature import CHANNELS
+from cluster.features.channels.process.member_watch import MemberWatch
 from cluster.features.channels.signer.part import channels_of
 from cluster.main.loading_node import NODE_FEATURES
 from cluster.process.late_imports import LateImports
@@ -34,6 +42,15 @@ def restart(world, monkeypatch, features):
         world.restart(name)
 
 
+def broken_member(monkeypatch, world):
+    broken = dataclasses.replace(CHANNELS, load=removed)
+    monkeypatch.setattr(
+        "worlds.world.NODE_FEATURES", [broken if it is CHANNELS else it for it in NODE_FEATURES]
+    )
+    World.restart(world, "node0")  # without the look at the chain, which needs a member
+    return world.node("node0")
+
+
 def test_only_the_wallet_that_needs_a_missing_feature_waits_and_it_signs_after_a_restart(monkeypatch):
     world = World()
     needy, other = world.make_wallet(), world.make_wallet(1, "other")
@@ -44,20 +61,20 @@ def test_only_the_wallet_that_needs_a_missing_feature_waits_and_it_signs_after_a
     assert not world.run(lambda: waiting.final is not None, ms=20_000)
     tickets = [world.node(name).ticket(waiting.subject.request_id) for name in world.node_names]
     assert {ticket.judgement.codes for ticket in tickets} == {("restart-needed",)}
-    assert [alarm.code for alarm in ask(world, "node0", {"do": "status"}).heads.alarms] == ["restart-needed"]
+    status = ask(world, "node0", {"do": "status"})
+    assert [notice.code for notice in world.seats["node0"].told].count("restart-needed") == 1
+    assert list(_node_faults(status)) == ["restart-needed"]
+    assert [notice.key for notice in _alarm_notices(status.heads.alarms)] == [("alarm", "restart-needed")]
+    assert any("RESTART NEEDED" in line and "extra" in line for line in _lines(status))
     restart(world, monkeypatch, (*NODE_FEATURES, dataclasses.replace(feature, load=lambda node: Part())))
     assert world.run(lambda: waiting.final is not None)
 
 
 def test_a_member_without_the_code_of_channels_keeps_its_records_and_its_backup(monkeypatch):
     world = Cluster().open()
-    name, wallet = world.node_names[0], world.wallet
+    name, wallet = "node0", world.wallet
     backup = ask(world, name, {"do": "backup"}).file
-    broken = dataclasses.replace(CHANNELS, load=removed)
-    monkeypatch.setattr(
-        "worlds.world.NODE_FEATURES", [broken if it is CHANNELS else it for it in NODE_FEATURES]
-    )
-    World.restart(world, name)  # without the look at the chain, which needs a member
+    broken_member(monkeypatch, world)
     assert world.node(name).heads.held(wallet.wallet_id).codes == ("restart-needed",)
     world.snapshot(name)
     assert "snapshot" not in {record.kind for record in world.seats[name].disk}
@@ -97,3 +114,52 @@ def test_another_fault_of_a_loading_feature_is_not_hidden():
 
     with pytest.raises(StateError, check=has_code("storage-failed")):
         Parts("node", [Feature("extra", load)]).load_needed()
+
+
+def test_a_member_without_the_code_of_channels_lets_a_node_leave_only_if_it_is_lost(monkeypatch):
+    world = Cluster()
+    node, leaver = broken_member(monkeypatch, world), (world.seats["node2"].identity.public,)
+    with pytest.raises(ValueError, match="restart"):
+        node.members.check(SimpleNamespace(removed=leaver, lost=(), stolen=(), wallets=()))
+    node.members.check(SimpleNamespace(removed=leaver, lost=leaver, stolen=(), wallets=()))
+
+
+def test_a_member_without_the_code_of_channels_charges_no_spend_that_may_be_a_claim(monkeypatch):
+    world = Cluster()
+    node, counted = broken_member(monkeypatch, world), []
+    monkeypatch.setattr(node.chain, "_was_requested", lambda *_: False)
+    monkeypatch.setattr(node.chain, "_count", lambda *spend: counted.append(spend))
+    spends = SimpleNamespace(spends=[SimpleNamespace(txid=bytes(32))])
+    news = SimpleNamespace(height=1, wallets={world.wallet.wallet_id: spends})
+    node.visited(lambda turn: node.chain.count_spends(news, turn), world.now, bytes(32))
+    world.advance(24 * 3_600_000)
+    node.tick(world.now, bytes(32))
+    assert (counted, list(node.chain._unexplained)) == ([], [bytes(32)])
+
+
+def test_a_member_whose_watcher_does_not_load_holds_its_channel_wallet(monkeypatch):
+    world = Cluster()
+    node = world.node("node0")
+    monkeypatch.setitem(sys.modules, "cluster.features.channels.signer.part", None)
+    node.parts.guard = LateImports(Path(), []).guarded
+    MemberWatch(None, node, b"", None, ExitStack()).look()
+    assert node.heads.held(world.wallet.wallet_id).codes == ("restart-needed",)
+
+
+def test_a_process_that_needs_a_changed_file_exits_with_a_code_that_restarts_it(tmp_path, monkeypatch):
+    (source := tmp_path / "replaced").mkdir()
+    monkeypatch.syspath_prepend(tmp_path)
+    imports = LateImports(tmp_path, ["replaced"])
+    (source / "__init__.py").write_text("")
+    with pytest.raises(ClusterError, check=has_code("upgraded-on-disk")) as raised, imports.serving():
+        __import__("replaced")
+    assert raised.value.exit_code == 1
+
+
+def test_a_node_that_cannot_load_the_rules_of_channels_refuses_to_make_such_a_wallet(monkeypatch):
+    world = World()
+    monkeypatch.delattr("cluster.features.channels.signer.keygen", raising=False)
+    monkeypatch.setitem(sys.modules, "cluster.features.channels.signer.keygen", None)
+    view = world.propose(channel_charter(world))
+    assert world.run(lambda: bool(view.codes))
+    assert view.codes == ("restart-needed",)

@@ -7,6 +7,7 @@ from contextlib import ExitStack
 from typing import TYPE_CHECKING
 
 from cluster.errors import StateError
+from cluster.features.channels.feature import CHANNELS
 from cluster.io.transport import Arrived, Pollable
 from cluster.process.driver import Do
 from cluster.process.party import Party
@@ -35,7 +36,6 @@ class MemberWatch:
     ) -> None:
         self._party, self._node, self._do, self._stack = party, node, do, stack
         self._secret_key = secret_key
-        self._unloaded = ""
         self._channels: ChannelHandler | None = None
         self._watch: ChannelWatch | None = None
         self._shared: FellowChain | None = None
@@ -44,7 +44,7 @@ class MemberWatch:
     @property
     def trouble(self) -> str:
         """Why the thread cannot see the chain or broadcast, or ""."""
-        return self._unloaded if self._watch is None else self._watch.trouble
+        return "" if self._watch is None else self._watch.trouble
 
     def pollables(self) -> Iterable[Pollable]:
         """Return the sockets to poll for reading."""
@@ -60,7 +60,7 @@ class MemberWatch:
 
     def look(self) -> None:
         """Call this between steps, so that nothing is broadcast before it is stored."""
-        if self._node.channel_duties is None or self._unloaded:
+        if self._node.channel_duties is None or CHANNELS in self._node.parts.failed:
             return
         if self._channels is None:
             try:
@@ -69,7 +69,7 @@ class MemberWatch:
             except StateError as error:
                 if error.code != RESTART_NEEDED:
                     raise
-                self._unloaded = "the code that watches channels did not load; restart this node"
+                self._node.parts.failed.append(CHANNELS)
                 return
         if self._channels is None or self._sockets is None or self._shared is None:
             return

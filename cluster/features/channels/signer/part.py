@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from importlib import import_module
+
 from cluster.features.channels.signer.changes import ChannelChanges
 from cluster.features.channels.signer.handler import ChannelHandler
 from cluster.protocol.machine.parts import Part
@@ -14,6 +16,14 @@ from cluster.protocol.records.log import Body
 from cluster.protocol.wallets.channel_wallet import is_channel_member
 from cluster.signer.node.node import Node
 
+_JUDGES_LOAD = (
+    "cluster.signer.judge.gated",
+    "cluster.signer.judge.paid",
+    "policy.judging.payments",
+    "policy.profile.channels",
+)
+"""What the judges import for a channel wallet. It is loaded with the part, while a failure only holds the wallet."""
+
 
 class ChannelPart(Part):
     """Makes a node a member of each of its channel wallets."""
@@ -22,7 +32,8 @@ class ChannelPart(Part):
     quiet = frozenset({Kind.CHANNEL_ORDERS})
 
     def __init__(self, node: Node) -> None:
-        node.judge.with_payments()  # its code must load now, while a failure only holds the wallet
+        for name in _JUDGES_LOAD:
+            import_module(name)
         self._node = node
         self.handler = handler = ChannelHandler(
             node.roster,

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from importlib import import_module
+
 from cluster.features.oracles.signer.handler import OracleHandler
 from cluster.protocol.machine.parts import Pace, Part
 from cluster.protocol.machine.turn import Turn
@@ -17,6 +19,7 @@ class OraclePart(Part):
     pace = Pace.EARLY
 
     def __init__(self, node: Node) -> None:
+        import_module("policy.judging.uncertain")  # now, while a failure only holds the wallet
         self._verdicts, wallets, tickets = node.signing.verdicts, node.keygen.wallets, node.signing.tickets
         self.handler = OracleHandler(
             node.roster, node.me, node.judge, wallets, tickets, node.beats, node.chain, node.routers
