@@ -22,6 +22,17 @@ if TYPE_CHECKING:
 
 __all__ = ["node", "with_transcript"]
 
+_CHANNEL_NOTICES = {
+    "channel-opened",
+    "channel-closed",
+    "channel-exit",
+    "channel-back",
+    "channel-closing",
+    "channel-backup",
+    "channel-host-asked",
+    "channel-host-changed",
+}
+
 _LINKS = {
     "connected": "connected to coordinator {}",
     "connecting": "lost the connection to coordinator {}; trying again",
@@ -69,39 +80,6 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
 
     check_backend()
     log = Log("node")
-
-    def log_question(question: ApprovalPrompt) -> None:
-        log.info("waiting for the owner's approval", id=question.subject.hex()[:16], see="assent pending")
-
-    def log_notice(notice: Notice) -> None:
-        if notice.code in {
-            "channel-opened",
-            "channel-closed",
-            "channel-exit",
-            "channel-back",
-            "channel-closing",
-            "channel-backup",
-            "channel-host-asked",
-            "channel-host-changed",
-        }:
-            log.warning("channel notice", code=notice.code, wallet=notice.wallet, message=notice.text)
-            return
-        if notice.code:  # an alarm's text names nodes and record counts, never amounts
-            _log_alarm(log, notice)
-            return
-        message = "there is a notice for the owner about a request, a freeze or a policy change"
-        log.warning("policy notice", id=notice.subject.hex()[:16], see="assent status", message=message)
-
-    def log_store(text: str) -> None:
-        log.warning("state store notice", says=text, see="assent status", message=text)
-
-    def log_backup(wallet: str, text: str) -> None:
-        log.warning("backup notice", wallet=wallet, says=text, see="assent doctor", message=text)
-
-    def log_link(name: str, state: str) -> None:
-        write = log.info if state == "connected" else log.warning
-        write("coordinator connection", coordinator=name, state=state, message=_LINKS[state].format(name))
-
     signal.pthread_sigmask(signal.SIG_SETMASK, ())  # `assent run` blocks signals before it starts an old node
     with opened(call.locate(may_be_pending=True), "node") as party:
         keys = load_keys(party, partial(call.unlock, party.datadir), partial(log_swap_risk, log))
@@ -118,16 +96,43 @@ def node_run(call: Call, transcript: Path | None, *, rescuers: tuple[str, ...]) 
             keys,
             on_ready,
             rescuers=dict(_parse_rescuer(party.need_roster(), text) for text in rescuers),
-            on_question=log_question,
-            on_notice=log_notice,
+            on_question=partial(_log_question, log),
+            on_notice=partial(_log_notice, log),
             on_record=partial(log_records, log),
-            on_store=log_store,
-            on_link=log_link,
-            on_backup=log_backup,
+            on_store=partial(_log_store, log),
+            on_link=partial(_log_link, log),
+            on_backup=partial(_log_backup, log),
             on_oracle=lambda text: log.info("oracle", what=text, message=f"oracle: {text}"),
             transcript=transcript,
         )
     log_stop(log, signal_number)
+
+
+def _log_question(log: Log, question: ApprovalPrompt) -> None:
+    log.info("waiting for the owner's approval", id=question.subject.hex()[:16], see="assent pending")
+
+
+def _log_notice(log: Log, notice: Notice) -> None:
+    if notice.code in _CHANNEL_NOTICES:
+        log.warning("channel notice", code=notice.code, wallet=notice.wallet, message=notice.text)
+    elif notice.code:  # an alarm's text names nodes and record counts, never amounts
+        _log_alarm(log, notice)
+    else:
+        message = "there is a notice for the owner about a request, a freeze or a policy change"
+        log.warning("policy notice", id=notice.subject.hex()[:16], see="assent status", message=message)
+
+
+def _log_store(log: Log, text: str) -> None:
+    log.warning("state store notice", says=text, see="assent status", message=text)
+
+
+def _log_backup(log: Log, wallet: str, text: str) -> None:
+    log.warning("backup notice", wallet=wallet, says=text, see="assent doctor", message=text)
+
+
+def _log_link(log: Log, name: str, state: str) -> None:
+    write = log.info if state == "connected" else log.warning
+    write("coordinator connection", coordinator=name, state=state, message=_LINKS[state].format(name))
 
 
 def _log_alarm(log: Log, notice: Notice) -> None:
