@@ -349,7 +349,7 @@ class Follower:
     def _why_behind(self) -> str:
         goal, proven = self._claims.height, self._proven
         if not self._sources():
-            return "no coordinator that carries messages for oracles is connected; it needs release 9"
+            return "no coordinator that carries messages for oracles is connected"
         if goal is None:
             return f"{len(self._claims.tips)} of the {self.rule.need} needed oracles answered"
         is_behind = proven is not None and proven.height < goal

@@ -142,7 +142,7 @@ class OracleHandler:
             if request_id in watched.rounds and self._routers:
                 return watched.rounds[request_id].view(now)
             if not self._routers:
-                text = "no coordinator that carries messages for oracles is connected; it needs release 9"
+                text = "no coordinator that carries messages for oracles is connected"
                 return ChainUnknown(tags.CHAIN_QUORUM, text)
             return ChainUnknown(tags.CHAIN_QUORUM, "the oracles have not been asked yet", is_pending=True)
         proven = watched.proven
