@@ -19,7 +19,8 @@ __all__ = ["drill"]
 
 _OUTCOMES = {
     "signs": "signs, and its copy of the wallet matches",
-    "silent": "NO ANSWER; its owner must start it with `assent run` (if air-gapped: `assent offline export --drill`)",
+    "silent": "NO ANSWER; its owner must start it with `assent run` (if air-gapped: `assent offline export --drill`), "
+    "or upgrade it if `assent status` says so",
     "drill-failed": "DID NOT SIGN; its owner must check its log",
     "drill-copy": "HAS A DIFFERENT COPY of this wallet than this client; its owner must investigate now",
     "drill-locked": "is a phone whose key share is locked; its owner must first choose “Take part in a drill”",

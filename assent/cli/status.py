@@ -214,6 +214,7 @@ def _lines(facts: NodeStatus) -> list[str]:
     )
     rows += [f"  looser policies that wait: {open_changes} (assent policy changes)"] if open_changes else []
     rows += [f"  {facts.clocks_say}"] if facts.clocks_say else []
+    rows += [f"  {name}: {one_line(str(section))}" for name, section in (facts.features or {}).items()]
     rows += [f"  RESTART NEEDED: {facts.missing_code}"] if facts.missing_code else []
     rows += head_lines(facts.heads, facts.clock_off_ms, facts.wrong_clocks)
     if facts.clock_in_doubt and not facts.clock_off_ms:

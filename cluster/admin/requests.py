@@ -50,7 +50,7 @@ class Request(Struct, Generic[R], frozen=True, tag_field="do"):
     @classmethod
     def from_json(cls, request: Json) -> Self:
         """Parse a request, ignoring unknown keys. Raise UsageError if a field is invalid."""
-        return cls(*(read(request, name) for name, read in _field_readers(cls)))
+        return cls(*(read(request, name) for name, read in field_readers(cls)))
 
     def to_json(self) -> dict[str, object]:
         """Return the JSON object to send. Bytes become hex, and fields that are None are left out."""
@@ -75,8 +75,11 @@ def by_verb(*request_types: type[Request[Any]]) -> dict[str, type[Request[Any]]]
 
 
 @cache
-def _field_readers(request_type: type[Struct]) -> list[tuple[str, Any]]:
+def field_readers(request_type: type[Struct]) -> list[tuple[str, Any]]:
+    """Return each field's name with the function that reads it. Raise TypeError if a field has none."""
     hints = get_type_hints(request_type, include_extras=True)
+    if plain := [name for name in request_type.__struct_fields__ if not hasattr(hints[name], "__metadata__")]:
+        raise TypeError(f"{request_type.__name__}.{plain[0]} needs a type of cluster.admin.request_fields")
     return [(name, hints[name].__metadata__[0]) for name in request_type.__struct_fields__]
 
 

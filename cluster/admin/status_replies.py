@@ -183,7 +183,7 @@ class NodeStatus(Struct, frozen=True):
 
     `clock_off_ms` is how far this node's clock is ahead of its peers' (0 if the offset is harmless).
     `wrong_clocks` maps other machines' names to their offsets. `clocks_say` is a sentence about these offsets.
-    The serving loop fills in `links`, `state_store`, `machine_copies_heard` and `chain_trouble`.
+    The serving loop fills in `links`, `state_store`, `machine_copies_heard`, `chain_trouble` and `is_replaced`.
     """
 
     role: str
@@ -216,11 +216,16 @@ class NodeStatus(Struct, frozen=True):
     oracle: OwnOracle | UnsetType = UNSET
     channels: tuple[MemberOfChannels, ...] | UnsetType = UNSET
     features: dict[str, object] | UnsetType = UNSET  # the sections of features that have no field above
+    is_replaced: bool | UnsetType = UNSET  # whether Assent's files have changed since the node started
 
     @property
     def missing_code(self) -> str:
-        """What the node could not load and what follows from that, or ""."""
-        return next((alarm.do for alarm in self.heads.alarms if alarm.code == "restart-needed"), "")
+        """Why the node cannot load all of its code, and what follows from that, or ""."""
+        replaced = (
+            "Assent was installed again while this node ran, so commands such as `assent approve` may fail"
+        )
+        alarms = (alarm.do for alarm in self.heads.alarms if alarm.code == "restart-needed")
+        return next(alarms, replaced if self.is_replaced else "")
 
     @property
     def awaits_backend(self) -> bool:

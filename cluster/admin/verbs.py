@@ -11,7 +11,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from cluster.admin.request_fields import Json
-from cluster.admin.requests import Request
+from cluster.admin.requests import Request, field_readers
 from cluster.admin.status_replies import Alarm
 from cluster.errors import UsageError
 from cluster.protocol.machine.parts import Feature, M, Parts
@@ -70,8 +70,13 @@ class VerbTable:
     def add(self, verbs: Iterable[Verb]) -> None:
         """Add rows. Raise ValueError for a verb that has one already, or whose proof is not the one that it needs."""
         for verb in verbs:
-            name = verb.request if isinstance(verb.request, str) else verb.request.verb()
-            is_signed = not isinstance(verb.request, str) and verb.request.needs_proof
+            name, is_signed = verb.request, False
+            if not isinstance(name, str):
+                field_readers(
+                    name
+                )  # a wrong type must fail now, and not stop the process at the first request
+                is_signed = name.needs_proof
+                name = name.verb()
             if name in self.rows:
                 raise ValueError(f"two rows answer the verb {name}")
             if verb.proof not in self._checks or (

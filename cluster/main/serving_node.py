@@ -160,6 +160,7 @@ class _NodeProcess:
                 **oracle_status(),
                 "machine_copies_heard": copies.listens,
                 **_trouble(chain, channels),
+                **({"is_replaced": True} if self.imports.is_replaced() else {}),
             }
 
         handler = answers(self._driver, self._verbs(node, links), status, self.imports.guarded)

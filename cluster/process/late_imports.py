@@ -30,6 +30,10 @@ class LateImports:
         files = (file for package in self._packages for file in _source_files(root / package))
         self._stamps = frozenset(map(_stamp, files))
 
+    def is_replaced(self, file: str = __file__) -> bool:
+        """Return True if Assent was installed again or removed since the start, judging by one of its files."""
+        return _stamp(file) not in self._stamps
+
     @contextmanager
     def guarded(self) -> Iterator[None]:
         """Turn a failed import inside the `with` block into a StateError. Importing a changed source file fails."""

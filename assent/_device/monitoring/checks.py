@@ -66,7 +66,7 @@ _TEXTS = {
     ReasonCode.CHAIN_STALE: "the chain backend has had no new block for hours; see `assent chain test`",
     ReasonCode.CHAIN_DISTRUSTED: "the chain backends disagree, or their tip went back; see `assent status`",
     ReasonCode.DEVICE_REMOVED: "this device has been removed from the cluster; see `assent member list`",
-    ReasonCode.RESTART_NEEDED: "the node could not load the code that a wallet needs; restart it",
+    ReasonCode.RESTART_NEEDED: "the node cannot load all of its code, as after an upgrade; restart it",
     ReasonCode.WALLET_FAILING: "the wallet service cannot work on a wallet; read its log",
     ReasonCode.VIEW_NOT_FRESH: "a wallet has no fresh view of the chain, so rules on it wait; see `assent doctor`",
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
@@ -135,7 +135,8 @@ def is_store_working(store: StoreShown) -> bool:
 
 
 def _node_faults(node: NodeStatus) -> Iterator[ReasonCode]:
-    if node.links and LinkState.CONNECTED.value not in node.links.values():
+    is_refused = any(alarm.code == "version-mismatch" for alarm in node.heads.alarms)
+    if is_refused or (node.links and LinkState.CONNECTED.value not in node.links.values()):
         yield ReasonCode.COORDINATOR_UNREACHABLE
     if node.heads.quarantine is not None:
         yield ReasonCode.QUARANTINED

@@ -7,6 +7,7 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+from msgspec.structs import replace
 from worlds.channel_keys import channel_charter
 from worlds.channels import Cluster
 from worlds.codes import has_code
@@ -23,6 +24,7 @@ from cluster.features.channels.process.member_watch import MemberWatch
 from cluster.features.channels.signer.part import channels_of
 from cluster.main.loading_node import NODE_FEATURES
 from cluster.process.late_imports import LateImports
+from cluster.process.ownership import HOME, PACKAGES
 from cluster.protocol.machine.parts import Feature, Part, Parts
 from cluster.protocol.messages.codec import encode
 
@@ -163,3 +165,15 @@ def test_a_node_that_cannot_load_the_rules_of_channels_refuses_to_make_such_a_wa
     view = world.propose(channel_charter(world))
     assert world.run(lambda: bool(view.codes))
     assert view.codes == ("restart-needed",)
+
+
+def test_a_node_whose_files_were_installed_again_asks_for_a_restart(tmp_path):
+    (file := tmp_path / "installed" / "__init__.py").parent.mkdir()
+    file.write_text("")
+    imports, status = LateImports(tmp_path, ["installed"]), ask(World(), "node0", {"do": "status"})
+    assert not imports.is_replaced(str(file)) and not status.missing_code
+    file.write_text("RELEASE = 15\n")
+    assert list(_node_faults(replace(status, is_replaced=imports.is_replaced(str(file))))) == [
+        "restart-needed"
+    ]
+    assert not LateImports(HOME, PACKAGES).is_replaced()

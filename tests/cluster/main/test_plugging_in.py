@@ -6,6 +6,7 @@ from worlds.codes import has_code
 from worlds.spends import payment
 from worlds.world import World
 
+from assent.cli.status import _lines
 from cluster.admin.coordinator_handler import CoordinatorHandler
 from cluster.admin.node_handler import NodeHandler, proof_of
 from cluster.admin.request_fields import Millis
@@ -88,6 +89,7 @@ def test_a_feature_adds_a_verb_a_status_section_an_alarm_and_a_timer(monkeypatch
     world.run(ms=10_000)
     status = GetStatus.parse_reply(send({"do": "status"}))
     assert status.features == {"reminders": [due_ms]}
+    assert f"  reminders: [{due_ms}]" in _lines(status)
     assert [alarm.code for alarm in status.heads.alarms] == ["rung"]
 
 
@@ -151,6 +153,14 @@ def test_a_row_cannot_ask_for_less_proof_than_its_request_needs():
     del handler.rows["thaw"]
     with pytest.raises(ValueError, match="thaw"):
         handler.add([query(ThawWallet, print)])
+
+
+def test_a_request_with_a_field_that_cannot_be_read_gets_no_row():
+    class Plain(Request[Armed], frozen=True, tag="plain"):
+        after_ms: int
+
+    with pytest.raises(TypeError, match="after_ms"):
+        handler_of(World()).add([query(Plain, print)])
 
 
 def test_these_verbs_need_a_proof_and_are_refused_without_one():

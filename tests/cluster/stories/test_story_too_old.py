@@ -6,7 +6,9 @@ from worlds.spends import payment
 from worlds.world import World
 
 from assent._client.members.news import member_news
+from assent._device.monitoring.checks import _node_faults
 from cluster.admin.member_views import members_shown
+from cluster.admin.node_handler import NodeHandler
 from cluster.protocol.messages.hello import too_old_text
 
 
@@ -101,3 +103,15 @@ def test_nobody_obeys_an_old_coordinator_until_it_is_upgraded(world):
 
     start_as(world, "coord", 8)
     assert is_signed(world, view) and news_at(world, "node0") == [] and node.routers
+
+
+def test_a_node_whose_only_coordinator_is_too_old_is_unhealthy(world):
+    def faults():
+        node = world.node("node0")
+        status, _ = NodeHandler(node, b"", node.judge).handle({"do": "status"}, world.now, b"")
+        return list(_node_faults(status))
+
+    start_as(world, "coord", 7)
+    assert faults() == ["coordinator-unreachable"]
+    start_as(world, "coord", 8)
+    assert faults() == []
