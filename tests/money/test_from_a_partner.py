@@ -209,11 +209,14 @@ def test_an_address_is_new_and_derived_here(partner):
 
 
 def test_beside_an_older_coordinator_the_node_reads_the_chain_itself(partner, monkeypatch):
-    monkeypatch.setattr("cluster.coordinator.coordinator.REVISION", (7).to_bytes(32))
+    with monkeypatch.context() as patch:
+        patch.setattr("cluster.coordinator.coordinator.REVISION", (7).to_bytes(32))
+        partner.world.run(ms=6_000)
+        assert partner(*RENT, fails=7)["error"]["code"] == "upgrade-needed"
+        assert partner("balance")["ready_sats"] == 300_000
+        assert "upgrade" in partner.said
     partner.world.run(ms=6_000)
-    assert partner(*RENT, fails=7)["error"]["code"] == "upgrade-needed"
-    assert partner("balance")["ready_sats"] == 300_000
-    assert "upgrade" in partner.said
+    assert partner(*RENT)["outcome"] == "paid"
 
 
 def test_a_paid_key_is_not_called_not_paid_while_the_first_device_is_off(partner):

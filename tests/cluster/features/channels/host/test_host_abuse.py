@@ -9,12 +9,12 @@ from worlds.channels import SATS, Cluster
 from worlds.policed import FRIENDS
 
 from cluster.features.channels.coordinator import host_of
+from cluster.features.channels.feature import CHANNEL_KEYGEN
 from cluster.features.channels.host.records import Note, store
 from cluster.features.channels.protocol.orders import Refused
 from cluster.features.channels.protocol.requests import Phase
 from cluster.features.channels.signer import keygen as channel_keygen
 from cluster.protocol.wallets import channel_shape
-from cluster.signer.node.node import Node
 
 pytestmark = pytest.mark.slow
 
@@ -30,7 +30,7 @@ class Lone(Nodes):
 def test_a_node_that_makes_a_channel_wallet_alone_does_not_stop_the_coordinator(monkeypatch):
     monkeypatch.setattr(channel_keygen, "check_proposal", lambda *_: None)
     monkeypatch.setattr(channel_shape, "channel_lines", lambda *_: ())
-    monkeypatch.setattr(Node, "_join_channels", lambda *_: None)
+    monkeypatch.setattr("worlds.world.NODE_FEATURES", (CHANNEL_KEYGEN,))
     world = Lone()
     for name in world.node_names:
         world.adopt(name, FRIENDS)
