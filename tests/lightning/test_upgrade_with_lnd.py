@@ -11,6 +11,7 @@ from worlds.lnd import Lnd, confirm
 from worlds.releases import mixed, needs_release, release
 
 from assent.demo.local_cluster import CLIENT, COORDINATOR
+from cluster.errors import Waiting
 
 pytestmark = [pytest.mark.slow, pytest.mark.lnd, pytest.mark.patient]
 
@@ -32,11 +33,16 @@ class Upgrade:
     def pay_both_ways(self, invoice):
         world, lnd = self.world, self.lnd
 
+        bill = lnd.invoice(SENT_SATS)
+        world.returns_to(lnd, self.channel)
+
         def pay_once_connected():
-            # The host may hang up on lnd a moment after a member's restart, and only lnd has an address to dial.
-            world.returns_to(lnd, self.channel)
-            done = world.pay(lnd.invoice(SENT_SATS))
-            return None if done.code and "payment-peer-away" in done.facts["error"]["text"] else done
+            # A restarted member has lost its nonce, so the host reconnects, also in the middle of a payment. Only lnd
+            # has an address to dial. The same command then follows the payment, or tries it again.
+            world.called_by(lnd)
+            done = world.pay(bill, wait_s=10)
+            is_away = done.code and "payment-peer-away" in done.facts["error"]["text"]
+            return None if is_away or done.code == Waiting.exit_code else done
 
         assert world.until("lnd stays connected", pay_once_connected).need()["preimage"]
         assert lnd.pay(invoice) and world.receipt(invoice)
