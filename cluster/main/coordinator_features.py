@@ -5,7 +5,7 @@ from __future__ import annotations
 from cluster.admin.verbs import Controlled
 from cluster.coordinator.coordinator import Coordinator
 from cluster.features.airgap.coordinator.handler import OfflineHandler
-from cluster.features.channels.process.host import HOSTING
+from cluster.features.channels.coordinator_feature import HOSTING
 from cluster.features.oracles.coordinator import OracleRouter, offered_keys
 from cluster.protocol.machine.parts import Feature
 

@@ -7,12 +7,10 @@ from collections.abc import Iterable
 from contextlib import nullcontext
 from pathlib import Path
 
-from cluster.features.airgap.admin import AIR_GAP
-from cluster.features.channels.feature import CHANNEL_KEYGEN, CHANNELS
-from cluster.features.oracles.feature import ORACLES
 from cluster.io.settings.files import profile_of_texts
 from cluster.io.storage.anchor import Anchor
 from cluster.io.storage.archive import Archive
+from cluster.main.node_features import NODE_FEATURES
 from cluster.process.party import Party
 from cluster.process.serving import checked_replay
 from cluster.protocol.keys.seed import Keys
@@ -24,9 +22,6 @@ from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.node.node import Node
 from cluster.signer.node.vault import Vault
-
-NODE_FEATURES = (AIR_GAP, ORACLES, CHANNEL_KEYGEN, CHANNELS)
-"""The features of a node on a computer, in the order in which they get records and time."""
 
 
 def policy_judge(roster: Roster, me: bytes, chain: RecordLog) -> PolicyJudge:

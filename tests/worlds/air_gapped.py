@@ -15,7 +15,7 @@ from cluster.features.airgap.device.judge import OfflineJudge
 from cluster.features.airgap.device.members import follow_links
 from cluster.features.airgap.device.round_trip import OfflineRun, RunContext, VerifiedBundle
 from cluster.io.settings.files import profile_of_texts
-from cluster.main.loading_node import NODE_FEATURES
+from cluster.main.node_features import NODE_FEATURES
 from cluster.protocol.messages.codec import encode, seal_message, stored_message
 from cluster.protocol.messages.offline import ROUND_TRIP_MS, BundleAsk
 from cluster.protocol.records.journal import SignedRecord

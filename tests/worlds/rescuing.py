@@ -12,7 +12,7 @@ from worlds.spends import RESCUE, STRANGER, sweep
 from cluster.coordinator.rescue import RescueCoordinator
 from cluster.devices.person import Person
 from cluster.main.coordinator_features import COORDINATOR_FEATURES
-from cluster.main.loading_node import NODE_FEATURES
+from cluster.main.node_features import NODE_FEATURES
 from cluster.protocol.machine.step import Outgoing, Step
 from cluster.protocol.members.board import Board
 from cluster.protocol.messages.codec import MessageSigner

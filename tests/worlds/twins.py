@@ -7,7 +7,7 @@ from typing import Any
 from worlds.watch import WatchedJudge
 from worlds.world import World
 
-from cluster.main.loading_node import NODE_FEATURES
+from cluster.main.node_features import NODE_FEATURES
 from cluster.protocol.requests.request_store import FAILED_WINDOW_MS
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.node.node import Node

@@ -27,7 +27,7 @@ from cluster.devices.client_wallets import ClientWallets
 from cluster.devices.person import Person
 from cluster.io.settings.files import profile_of_texts
 from cluster.main.coordinator_features import COORDINATOR_FEATURES
-from cluster.main.loading_node import NODE_FEATURES
+from cluster.main.node_features import NODE_FEATURES
 from cluster.protocol.keys.seed import Secrets
 from cluster.protocol.machine.step import Notice, Now, Outgoing, Step
 from cluster.protocol.members.board import RECORD_KINDS, Board

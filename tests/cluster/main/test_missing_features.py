@@ -22,7 +22,7 @@ from cluster.errors import ClusterError, StateError
 from cluster.features.channels.feature import CHANNELS
 from cluster.features.channels.process.member_watch import MemberWatch
 from cluster.features.channels.signer.part import channels_of
-from cluster.main.loading_node import NODE_FEATURES
+from cluster.main.node_features import NODE_FEATURES
 from cluster.process.late_imports import LateImports
 from cluster.process.ownership import HOME, PACKAGES
 from cluster.protocol.machine.parts import Feature, Part, Parts

@@ -16,7 +16,7 @@ from cluster.admin.status_replies import Alarm
 from cluster.admin.verbs import Controlled, Proof, Verb, query
 from cluster.errors import AuthenticationError, UsageError
 from cluster.main.coordinator_features import COORDINATOR_FEATURES
-from cluster.main.loading_node import NODE_FEATURES
+from cluster.main.node_features import NODE_FEATURES
 from cluster.protocol.machine.parts import Feature, Part
 from cluster.protocol.messages.kinds import KINDS, OPTIONAL_KINDS, Kind
 

@@ -11,32 +11,20 @@ from functools import partial
 from typing import TYPE_CHECKING
 
 from cluster.coordinator.coordinator import Coordinator
+from cluster.features.channels.coordinator_feature import HOSTING
 from cluster.io.transport import Arrived
 from cluster.process.driver import Do
 from cluster.process.party import Party
 from cluster.protocol.keys.seed import Keys
-from cluster.protocol.machine.parts import Feature, Part
 from cluster.protocol.machine.step import Notice
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.kinds import NO_ID
-from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 if TYPE_CHECKING:
     from cluster.features.channels.host.ports import PeerEvent, PeerSide
     from cluster.features.channels.process.gossip_work import GossipWork
     from cluster.features.channels.process.peer_links import PeerLinks
     from lightning.node_key import NodeKey
-
-
-def _load_host(coordinator: Coordinator) -> Part:
-    from cluster.features.channels.coordinator import Hosting
-
-    return Hosting(coordinator)
-
-
-HOSTING = Feature[Coordinator](
-    "channels", _load_host, lambda it, wallet_id: is_channel_wallet(it.keygen.wallets[wallet_id].charter)
-)
 
 
 class ChannelHost:

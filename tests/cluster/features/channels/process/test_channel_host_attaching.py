@@ -7,7 +7,8 @@ from unittest.mock import Mock
 
 from worlds.ports import free_port
 
-from cluster.features.channels.process.host import HOSTING, ChannelHost
+from cluster.features.channels.coordinator_feature import HOSTING
+from cluster.features.channels.process.host import ChannelHost
 from cluster.io.storage.datadir import DataDir
 from cluster.process.config import Config
 from cluster.protocol.keys.seed import Seed

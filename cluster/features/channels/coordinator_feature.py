@@ -1,0 +1,18 @@
+"""Channels as a feature of a coordinator, which loads the host only for a channel wallet."""
+
+from __future__ import annotations
+
+from cluster.coordinator.coordinator import Coordinator
+from cluster.protocol.machine.parts import Feature, Part
+from cluster.protocol.wallets.channel_wallet import is_channel_wallet
+
+
+def _load_host(coordinator: Coordinator) -> Part:
+    from cluster.features.channels.coordinator import Hosting
+
+    return Hosting(coordinator)
+
+
+HOSTING = Feature[Coordinator](
+    "channels", _load_host, lambda it, wallet_id: is_channel_wallet(it.keygen.wallets[wallet_id].charter)
+)
