@@ -20,7 +20,7 @@ from cluster.protocol.messages.kinds import (
     SignerPart,
     Verdict,
 )
-from cluster.protocol.requests.age_reports import wait_in
+from cluster.protocol.requests.report_codes import wait_in
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.routes import Route
 from cluster.protocol.wallets.scheme import Signer

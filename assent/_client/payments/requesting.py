@@ -23,7 +23,7 @@ from cluster.errors import ClusterError, NoQuorum, Refused, Waiting
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import StatusState
 from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.age_reports import wait_in
+from cluster.protocol.requests.report_codes import wait_in
 from cluster.protocol.requests.subject import Subject
 
 __all__ = [

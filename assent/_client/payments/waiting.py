@@ -26,7 +26,7 @@ from assent._client.state import SyncedWallet, backend_unreachable
 from cluster.errors import ChainError, ClusterError, Refused
 from cluster.process.control_socket import process_at
 from cluster.protocol.records.payments import PaymentKind, Role
-from cluster.protocol.requests.age_reports import wait_in
+from cluster.protocol.requests.report_codes import wait_in
 from policy.judging.channel_tags import FROZEN
 
 __all__ = [

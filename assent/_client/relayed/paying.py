@@ -31,9 +31,9 @@ from assent.events import Event, Level, Progress
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, error_of, one_line
 from cluster.protocol.inputs.destinations import with_invoice
 from cluster.protocol.records.payments import PaymentKind
-from cluster.protocol.requests.age_reports import reason_codes
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
 from cluster.protocol.requests.phone_requests import Wanted, Wish, expect
+from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.requests.wallet_payloads import (
     Accepted,

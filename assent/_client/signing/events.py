@@ -9,8 +9,8 @@ from typing import ClassVar
 from assent.events import Event, Level
 from cluster.errors import one_line
 from cluster.protocol.machine.clock_skew import format_skew
-from cluster.protocol.requests.age_reports import reason_codes
 from cluster.protocol.requests.match_words import request_words
+from cluster.protocol.requests.report_codes import reason_codes
 from cluster.protocol.requests.subject import request_number
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS, awaits_chain
 

@@ -36,8 +36,8 @@ from cluster.process.device_connection import now
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
-from cluster.protocol.requests.age_reports import reason_codes, wait_in
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
+from cluster.protocol.requests.report_codes import reason_codes, wait_in
 from cluster.protocol.requests.votes import Votes
 from cluster.protocol.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER, awaits_chain

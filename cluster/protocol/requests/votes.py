@@ -11,8 +11,8 @@ from dataclasses import dataclass, field
 from cluster.protocol.messages.activity import ActivityEntry
 from cluster.protocol.messages.codec import BadMessage
 from cluster.protocol.messages.kinds import ApproverReply, Decision, SignedMessage, Verdict
-from cluster.protocol.requests.age_reports import wait_in
 from cluster.protocol.requests.approvals import check_person_about, read_person, read_verdict
+from cluster.protocol.requests.report_codes import wait_in
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import Roster
 from policy.quorum import RoleWait

@@ -31,9 +31,9 @@ from cluster.protocol.messages.kinds import (
 from cluster.protocol.messages.signing import MAX_TOLD_SET
 from cluster.protocol.records.journal import JudgedRecord, SignedRecord, WaitRecord
 from cluster.protocol.records.past import transfer_of
-from cluster.protocol.requests.age_reports import age_code
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
 from cluster.protocol.requests.psbt_id import psbt_id
+from cluster.protocol.requests.report_codes import age_code
 from cluster.protocol.requests.request_store import MAY_BE_SIGNED, Trace, used_up
 from cluster.protocol.requests.subject import Subject, parse_request
 from cluster.protocol.requests.votes import Votes
