@@ -34,6 +34,14 @@ class Reason(Struct, frozen=True):
     outcome: Outcome
 
 
+class Tally(Struct, frozen=True):
+    """How many approvals by people of `role` a tier has and needs. An empty role counts different people."""
+
+    role: str
+    have: int
+    need: int
+
+
 class Judgement(Struct, frozen=True):
     """One node's judgement of one spend under one profile.
 
@@ -43,7 +51,8 @@ class Judgement(Struct, frozen=True):
     True if the owner must also enter the number shown on the requesting device, and `unlocked` if the owner may
     approve without the passphrase. `wait_until_ms` is the policy time at which to judge again. `notices` are
     notifications for the owner. If `freezes` is True, this node must freeze the wallet in the same commit.
-    `role_wait` is the wait after which fewer roles must sign, if a tier has one.
+    `role_wait` is the wait after which fewer roles must sign, if a tier has one. `tallies` counts the approvals
+    of the tiers that lack some, and `awaited_people` names the approvers whose own approval is missing.
     """
 
     outcome: Outcome
@@ -60,6 +69,8 @@ class Judgement(Struct, frozen=True):
     notices: tuple[str, ...] = ()
     freezes: bool = False
     role_wait: RoleWait | None = None
+    tallies: tuple[Tally, ...] = ()
+    awaited_people: tuple[str, ...] = ()
 
     @property
     def codes(self) -> tuple[str, ...]:

@@ -6,14 +6,14 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from policy.judging import tags
-from policy.judging.facts import Facts
+from policy.judging.facts import Facts, PersonSaid
 from policy.judging.granting import Covered, covering, has_ordinary_fee
 from policy.judging.when_people import approvers, missing, unknown
 from policy.profile.actions import Ask, Wait
 from policy.profile.profile import Profile, Tier
 from policy.profile.wording import duration, remaining_of, shown
 from policy.quorum import NO_DEMANDS, Conditions, RoleWait
-from policy.verdict import Outcome, Reason
+from policy.verdict import Outcome, Reason, Tally
 
 
 class Decided(Struct, frozen=True):
@@ -33,6 +33,8 @@ class Decided(Struct, frozen=True):
     freezes: bool = False
     awaited_roles: tuple[str, ...] = ()
     role_wait: RoleWait | None = None
+    tallies: tuple[Tally, ...] = ()
+    awaited_people: tuple[str, ...] = ()
 
 
 def decide(tier: Tier, profile: Profile, facts: Facts) -> Decided:
@@ -82,6 +84,7 @@ def decide(tier: Tier, profile: Profile, facts: Facts) -> Decided:
         number=action.ask is not None and action.ask.match and owner,
         unlocked=tier.unlocked and owner,
         wait_until_ms=until_ms,
+        tallies=() if action.ask is None else _tallies(action.ask, facts),
     )
 
 
@@ -100,6 +103,19 @@ def _approval_reasons(tier: Tier, ask: Ask, facts: Facts, *, answered: bool) -> 
     return reasons if not ask.people.groups and not ask.distinct else reasons + _people(tier, ask, facts)
 
 
+def _counted(ask: Ask, facts: Facts) -> tuple[PersonSaid, ...]:
+    roles = {role for role, _ in ask.people.groups}
+    return tuple(reply for reply in approvers(facts, ask.within_ms) if not roles or roles & set(reply.roles))
+
+
+def _tallies(ask: Ask, facts: Facts) -> tuple[Tally, ...]:
+    """Count the approvals of each role that the tier asks for, or return nothing if it lacks none."""
+    counted = _counted(ask, facts)
+    tallies = [Tally(role, sum(role in r.roles for r in counted), need) for role, need in ask.people.groups]
+    tallies += [Tally("", len(counted), ask.distinct)] if ask.distinct else []
+    return tuple(tallies) if any(tally.have < tally.need for tally in tallies) else ()
+
+
 def _people(tier: Tier, ask: Ask, facts: Facts) -> list[Reason]:
     """Report whether the tier's approvers have approved the spend, are still missing, or have rejected it."""
     reasons = []
@@ -111,9 +127,7 @@ def _people(tier: Tier, ask: Ask, facts: Facts) -> list[Reason]:
         reasons.append(
             Reason(tags.PERSON_NO, tier.line, f"{shown(rejection.name)} rejected this spend", Outcome.REFUSE)
         )
-    counted = tuple(
-        reply for reply in approvers(facts, ask.within_ms) if not roles or roles & set(reply.roles)
-    )
+    counted = _counted(ask, facts)
     why = unknown(facts) or (
         _CLOCK_UNTRUSTED if ask.within_ms is not None and _clock_untrusted(facts) else ""
     )

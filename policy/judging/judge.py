@@ -93,6 +93,8 @@ def _merged(judged: Sequence[Layer], profile: Profile, facts: Facts) -> Judgemen
         notices=tuple(notice for layer in layers for notice in layer.notices),
         freezes=any(layer.freezes for layer in layers),
         role_wait=None if refused else next_to_end(decided),
+        tallies=tuple(dict.fromkeys(tally for result in decided for tally in result.tallies)),
+        awaited_people=tuple(dict.fromkeys(name for result in decided for name in result.awaited_people)),
     )
 
 

@@ -1,16 +1,31 @@
-"""The code by which a verdict reports how long its request has waited for other nodes (`quorum.or_after`).
+"""The codes by which a verdict reports what its request waits for. They are no reasons, and name no amount or list.
 
-It reads `waited-60s-of-259200s`. A device that cannot count the time itself writes `reported-` for `waited-`.
+`waited-60s-of-259200s` is the wait for other nodes (`quorum.or_after`); a device that cannot count the time itself
+writes `reported-` for `waited-`. The others are only displayed: `people-1-of-2-treasurer` counts a role's approvals,
+`people-1-of-3` those of different people, `needs-person-ann` names an approver who must answer, `needs-owner` the
+node's owner, and `delay-until-1767225600` the Unix time at which a delay ends.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 
 from policy.quorum import RoleWait
+from policy.verdict import Judgement, Tally
 
-_CODE = re.compile(r"(waited|reported)-([0-9]{1,10})s-of-([0-9]{1,10})s")
+NEEDS_OWNER = "needs-owner"
+
+_AGE = re.compile(r"(waited|reported)-([0-9]{1,10})s-of-([0-9]{1,10})s")
+_TALLY = re.compile(r"people-([0-9]{1,3})-of-([0-9]{1,3})(?:-(.+))?")
+_PERSON = re.compile(r"needs-person-(.+)")
+_DELAY = re.compile(r"delay-until-([0-9]{1,10})")
+_REPORTS = (_AGE, _TALLY, _PERSON, _DELAY, re.compile(NEEDS_OWNER))
+
+
+def reason_codes(codes: Iterable[str]) -> tuple[str, ...]:
+    """Return a verdict's codes without those that only report."""
+    return tuple(code for code in codes if not any(report.fullmatch(code) for report in _REPORTS))
 
 
 def age_code(wait: RoleWait) -> str:
@@ -21,12 +36,37 @@ def age_code(wait: RoleWait) -> str:
 
 def wait_in(codes: Iterable[str]) -> RoleWait | None:
     """Return the wait that a verdict's codes report, without its roles, or None."""
-    match = next(filter(None, map(_CODE.fullmatch, codes)), None)
+    match = next(_matches(_AGE, codes), None)
     if match is None:
         return None
     return RoleWait((), int(match[3]) * 1000, int(match[2]) * 1000, match[1] == "reported")
 
 
-def reason_codes(codes: Iterable[str]) -> tuple[str, ...]:
-    """Return a verdict's codes without the report of a wait."""
-    return tuple(code for code in codes if not _CODE.fullmatch(code))
+def need_codes(judged: Judgement, delay_ends_ms: int | None) -> Iterator[str]:
+    """Yield the codes for the approvals and the delay that a judgement lacks. The end is rounded up to a minute."""
+    for tally in judged.tallies:
+        yield f"people-{tally.have}-of-{tally.need}{tally.role and f'-{tally.role}'}"
+    yield from (f"needs-person-{name}" for name in judged.awaited_people)
+    if judged.asks_owner:
+        yield NEEDS_OWNER
+    if delay_ends_ms is not None:
+        yield f"delay-until-{-(-delay_ends_ms // 60_000) * 60}"
+
+
+def tallies_in(codes: Iterable[str]) -> list[Tally]:
+    """Return the counts of approvals that a verdict's codes report."""
+    return [Tally(match[3] or "", int(match[1]), int(match[2])) for match in _matches(_TALLY, codes)]
+
+
+def people_in(codes: Iterable[str]) -> list[str]:
+    """Return the names of the approvers whom a verdict's codes demand by name."""
+    return [match[1] for match in _matches(_PERSON, codes)]
+
+
+def delay_end_in(codes: Iterable[str]) -> int | None:
+    """Return the wall time in milliseconds at which the delay that a verdict reports ends, or None."""
+    return max((int(match[1]) * 1000 for match in _matches(_DELAY, codes)), default=None)
+
+
+def _matches(pattern: re.Pattern[str], codes: Iterable[str]) -> Iterator[re.Match[str]]:
+    return filter(None, map(pattern.fullmatch, codes))

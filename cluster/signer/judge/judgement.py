@@ -58,6 +58,7 @@ class Judgement(Struct, frozen=True):
         shadow: the decision of a draft policy run beside the active one, if it differs and is not yet recorded.
         chain: the blockchain facts that were used, if the node has a chain backend.
         role_wait: the wait after which fewer roles must sign (`quorum.or_after`), if the policy has one.
+        reports: further codes of the verdict, which only screens read (`report_codes`).
     """
 
     decision: Decision
@@ -78,6 +79,7 @@ class Judgement(Struct, frozen=True):
     shadow: ShadowVerdict | None = None
     chain: ChainFacts | None = None
     role_wait: RoleWait | None = None
+    reports: tuple[str, ...] = ()
 
     @classmethod
     def nothing_yet(cls) -> Judgement:

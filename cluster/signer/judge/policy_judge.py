@@ -23,6 +23,7 @@ from cluster.protocol.records.past import RecordLog
 from cluster.protocol.records.snapshots import SnapshotRecord
 from cluster.protocol.records.sources import UnrequestedSpend
 from cluster.protocol.requests.intents import intended
+from cluster.protocol.requests.report_codes import need_codes
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.roster.roster import PersonEntry, Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum
@@ -65,6 +66,7 @@ from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from policy.judging.judge import judge
 from policy.judging.rescuing import is_rescue
+from policy.judging.tags import awaits_chain
 from policy.verdict import Judgement as PolicyJudgement
 from policy.verdict import Outcome, Reason
 from taproot import Network, OutPoint
@@ -159,6 +161,16 @@ class PolicyJudge(Timekeeper):
             ends.append(self.budget_time(now) + result.role_wait.left_ms)
         return min(ends, default=None)
 
+    def _needs(self, result: PolicyJudgement, now: Now) -> tuple[str, ...]:
+        """Return the codes that say who must still act. A node that waits for its oracles asks nobody yet."""
+        if result.outcome not in (Outcome.ASK, Outcome.WAIT) or awaits_chain(result.codes):
+            return ()
+        until_ms = result.wait_until_ms
+        ends_ms = (
+            None if until_ms is None else now.wall_ms + until_ms + self._ahead_ms - self.budget_time(now)
+        )
+        return tuple(need_codes(result, ends_ms))
+
     # Judging.
 
     def see_chain(self, news: ChainReport | None) -> None:
@@ -233,6 +245,7 @@ class PolicyJudge(Timekeeper):
             shadow=self.shadow.look(subject.request_id, subject.wallet.wallet_id, decision, facts),
             chain=facts.chain,
             role_wait=result.role_wait,
+            reports=self._needs(result, now),
         )
 
     def with_channels(self, result: PolicyJudgement, subject: Subject) -> PolicyJudgement:

@@ -141,6 +141,7 @@ class Ticket:
             judgement = Judgement.refusal((self.closed,), judgement.policy_digest)
         demands = judgement.conditions
         report = () if judgement.role_wait is None else (age_code(judgement.role_wait),)
+        report += judgement.reports[: MAX_CODES // 2]
         return Verdict(
             decision=judgement.decision,
             codes=(*judgement.codes[: MAX_CODES - len(report)], *report),
