@@ -112,7 +112,8 @@ def change_words(rule: ChangeRule) -> str:
     who += [str(rule.people)] if rule.people.groups else []
     cancel = f", cancelled by {', '.join(rule.cancel)}" if rule.cancel else ""
     members = "" if rule.or_after_ms is None else f", contested members after {duration(rule.or_after_ms)}"
-    return f"{', '.join(who) or 'the owner'} after {duration(rule.cooldown_ms)}{cancel}{members}"
+    payees = f", and one proposal for all nodes may add a payee to {rule.payees}" if rule.payees else ""
+    return f"{', '.join(who) or 'the owner'} after {duration(rule.cooldown_ms)}{cancel}{members}{payees}"
 
 
 def rescue_words(rule: RescueRule | None) -> str:

@@ -406,7 +406,9 @@ def _differing(was: Value, now: Value) -> str:
             return _MISSING_PAYEES
         case Destinations(), Destinations():
             more, fewer = len(now.scripts - was.scripts), len(was.scripts - now.scripts)
-            return _more_fewer(more, fewer, "destination") or "different destinations"
+            proposed = f"{'also' if now.grows else 'no longer'} the payees that later proposals add"
+            parts = (_more_fewer(more, fewer, "destination"), proposed if was.grows != now.grows else "")
+            return " and ".join(filter(None, parts)) or "different destinations"
         case CoinSet(), CoinSet():
             have, had = (
                 {*now.outpoints, *now.paths},

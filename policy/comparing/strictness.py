@@ -191,6 +191,7 @@ def _change(new: Layers, old: Layers) -> bool:
         and mine.cooldown_ms >= theirs.cooldown_ms
         and mine.contested_delay_ms >= theirs.contested_delay_ms
         and set(mine.cancel) >= set(theirs.cancel)
+        and (bool(theirs.payees) or not mine.payees)
     )
 
 

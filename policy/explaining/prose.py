@@ -318,8 +318,17 @@ def _change(profile: Profile) -> list[Sentence]:
     return [
         Sentence("Changes", 0, "The owner may tighten it at once."),
         Sentence("Changes", rule.line, text + default),
+        *_proposed_payees(rule),
         *_contested(profile),
     ]
+
+
+def _proposed_payees(rule: ChangeRule) -> list[Sentence]:
+    text = (
+        f"One proposal for all nodes may add a payee to {rule.payees}, with the same consents and delay. "
+        "The owner must consent too, unless two of those who must agree have."
+    )
+    return [Sentence("Changes", rule.line, text)] if rule.payees else []
 
 
 def _contested(profile: Profile) -> list[Sentence]:

@@ -160,6 +160,12 @@ _CHANGE = (
         "the delay of a change of members that somebody rejects, or that lacks one of these approvals; "
         "14d by default, and never below `cooldown`; it never lets a policy change through",
     ),
+    (
+        "`payees`",
+        "a list to which [one proposal](howto/allow-a-payee.md) adds a payee on all nodes, after these consents and "
+        "the cooldown; the owner must consent too, unless two of those who must agree have; only the `pays_only` "
+        "of tiers may use the list, and a base must have this key too",
+    ),
 )
 
 _CONDITIONS = (

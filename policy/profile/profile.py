@@ -98,7 +98,7 @@ class ChangeRule:
 
     The owners of the nodes with the roles in `nodes` must approve, and so must `people`. Any of them can cancel
     the change, as can approvers with a role in `cancel` and this node's owner. `or_after_ms` is None unless
-    written; see `contested_delay_ms`.
+    written; see `contested_delay_ms`. `payees` names the list to which one proposal for all nodes may add a payee.
     """
 
     nodes: tuple[str, ...] = ()
@@ -107,6 +107,7 @@ class ChangeRule:
     cancel: tuple[str, ...] = ()
     line: int = 0
     or_after_ms: int | None = None
+    payees: str = ""
 
     @property
     def contested_delay_ms(self) -> int:
@@ -128,6 +129,7 @@ class ChangeRule:
             tuple(sorted({*self.cancel, *base.cancel})),
             self.line,
             base.or_after_ms if self.or_after_ms is None else max(self.or_after_ms, base.contested_delay_ms),
+            self.payees if base.payees else "",
         )
 
 
@@ -419,7 +421,9 @@ def _tier(tier: Tier) -> Plain:
 
 
 def _change(rule: ChangeRule) -> Plain:
-    extra = () if rule.or_after_ms is None else (rule.or_after_ms,)  # omitted if unset, to keep older digests
+    # Both are omitted if unset, to keep older digests.
+    extra: tuple[Plain, ...] = () if rule.or_after_ms is None else (rule.or_after_ms,)
+    extra += ("payees",) if rule.payees else ()
     return (
         tuple(sorted(rule.nodes)),
         rule.people.plain(),

@@ -220,6 +220,7 @@ def union(found: Iterable[Destinations]) -> Destinations:
         tuple(dict.fromkeys(word for d in sets for word in d.words)),
         files,
         _union_scripts([d.written if d.files else d.scripts for d in sets]) if files else frozenset(),
+        any(d.grows for d in sets),
     )
 
 

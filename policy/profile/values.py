@@ -28,6 +28,7 @@ class Destinations:
 
     `scripts` has all named payees, including those from payee files. `files` has those files' digests; if there
     are any, `written` has the payees named directly. `words` is the policy's own spelling, for messages only.
+    `grows` is True if they include the list of `change.payees`, to which proposals add payees.
     """
 
     scripts: frozenset[bytes]
@@ -36,6 +37,7 @@ class Destinations:
     words: tuple[str, ...] = field(default=(), compare=False)
     files: frozenset[bytes] = frozenset()
     written: frozenset[bytes] = frozenset()
+    grows: bool = False
 
     @property
     def missing(self) -> frozenset[bytes]:
@@ -63,6 +65,7 @@ class Destinations:
         return (
             (other.own or other.anyone or not self.own)
             and (other.anyone or not self.anyone)
+            and (other.grows or other.anyone or not self.grows)
             and (
                 self.scripts <= other.scripts or all(map(other._takes_unnamed, self.scripts - other.scripts))
             )
@@ -75,7 +78,7 @@ class Destinations:
 
     def is_apart_from(self, other: Destinations) -> bool:
         """Return True if these destinations and `other` are provably disjoint."""
-        if self.anyone or other.anyone or (self.own and other.own):
+        if self.anyone or other.anyone or self.grows or other.grows or (self.own and other.own):
             return False
         return self.scripts.isdisjoint(other.scripts) and not any(
             INVOICES in first.scripts and any(map(node_of, second.scripts))
@@ -84,9 +87,9 @@ class Destinations:
 
     def plain(self) -> Plain:
         """Return the canonical form used for the profile's digest."""
-        if not self.files:
-            return (int(self.own), int(self.anyone), tuple(sorted(self.scripts)))
-        return (int(self.own), int(self.anyone), tuple(sorted(self.written)), tuple(sorted(self.files)))
+        payees = (self.written, self.files) if self.files else (self.scripts,)
+        extra = ("grows",) if self.grows else ()  # omitted if unset, to keep older digests
+        return (int(self.own), int(self.anyone), *(tuple(sorted(each)) for each in payees), *extra)
 
 
 def is_lightning(payee: bytes) -> bool:

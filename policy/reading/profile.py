@@ -33,6 +33,7 @@ from policy.profile.windows import Velocity, Zone, read_velocity
 from policy.profile.wording import shown
 from policy.reading.alarms import read_drills, read_freeze, read_rescue
 from policy.reading.cases import read_cases
+from policy.reading.growing_list import check_growing_list
 from policy.reading.limits import UNLIMITED, read_settings
 from policy.reading.rules import MAX_RULES, read_denies, read_tiers
 from policy.reading.swaps import read_swap_limits
@@ -69,12 +70,13 @@ def read_profile(tree: Node, readers: Readers, base: Profile | None = None) -> P
     network_node = top.need("network", "write mainnet, testnet4, signet or regtest")
     network = _network(network_node)
     _base(top, network, base)
-    context = _context(top, network, readers, base)
+    change = _change(top.get("change"))
+    context = _context(top, network, readers, base, change.payees)
     evil, receive_only, tiers = top.get("evil_nodes"), top.get("receive_only"), top.get("tiers")
     leaves = top.get("leaves")
     limits = _limits(top, base)
     written_lists, written_coins = _keys(top.get("lists")), _keys(top.get("coins"))
-    return Profile(
+    profile = Profile(
         name=name,
         network=network,
         evil_nodes=_evil_nodes(evil, base),
@@ -91,7 +93,7 @@ def read_profile(tree: Node, readers: Readers, base: Profile | None = None) -> P
         leaves=Written(None) if leaves is None else Written(read_leaves(leaves).words, leaves.line),
         coins={name: coins for name, coins in context.coins.items() if name in written_coins},
         intents=_intents(top.get("intents")),
-        change=_change(top.get("change")),
+        change=change,
         rescue=read_rescue(top.get("rescue"), context, base),
         freeze_ms=read_freeze(top.get("freeze")),
         drills=read_drills(top.get("drills")),
@@ -102,6 +104,8 @@ def read_profile(tree: Node, readers: Readers, base: Profile | None = None) -> P
         channels=_channels(top.get("channels"), base),
         tests=read_cases(top.get("tests"), context, _CASE_TAGS),
     )
+    check_growing_list(profile)
+    return profile
 
 
 # The file's header.
@@ -172,10 +176,10 @@ def _limit_descriptors(read: ScriptsOf) -> ScriptsOf:
     return few
 
 
-def _context(top: Fields, network: Network, readers: Readers, base: Profile | None) -> Context:
+def _context(top: Fields, network: Network, readers: Readers, base: Profile | None, growing: str) -> Context:
     """Collect what a policy's rules can refer to: the time zone, payee lists and coin lists, inherited ones too."""
     zone, lists, coins = _zone(top.get("zone"), readers, base), *_inherited(base)
-    lists = _lists(top.get("lists"), Context(network, readers, lists, zone=zone))
+    lists = _lists(top.get("lists"), Context(network, readers, lists, zone=zone), growing)
     return Context(
         network, readers, lists, _coins(top.get("coins"), Context(network, readers, coins=coins)), zone
     )
@@ -223,12 +227,12 @@ def _channels(node: Node | None, base: Profile | None) -> ChannelRule | None:
 # Lists.
 
 
-def _lists(node: Node | None, context: Context) -> dict[str, Destinations]:
+def _lists(node: Node | None, context: Context, growing: str) -> dict[str, Destinations]:
     lists = dict(context.lists)
     for name, items in _named(node, "`NAME: [ADDRESS, ...]`", "write at least one address", frozenset(lists)):
         so_far = Context(context.network, context.readers, lists)
         destinations = union(read_destination(item, so_far) for item in items)
-        lists[name] = replace(destinations, words=(name,))
+        lists[name] = replace(destinations, words=(name,), grows=destinations.grows or name == growing)
     return lists
 
 
@@ -310,7 +314,8 @@ def _intents(node: Node | None) -> IntentRule | None:
 def _change(node: Node | None) -> ChangeRule:
     if node is None:
         return ChangeRule()
-    fields = Fields(node, ("nodes", "people", "cooldown", "cancel", "or_after"))
+    fields = Fields(node, ("nodes", "people", "cooldown", "cancel", "or_after", "payees"))
+    payees = fields.get("payees")
     nodes, people, cancel = fields.get("nodes"), fields.get("people"), fields.get("cancel")
     cooldown = fields.need(
         "cooldown", "write the delay before a looser policy applies, such as `cooldown: 48h`"
@@ -322,6 +327,9 @@ def _change(node: Node | None) -> ChangeRule:
         () if cancel is None else tuple(sorted(read_whos(cancel).words)),
         node.line,
         _or_after(fields.get("or_after"), DURATION.read(cooldown)),
+        ""
+        if payees is None
+        else need_text(payees, "write the name of one list, such as `payees: suppliers`"),
     )
 
 
