@@ -183,7 +183,38 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
     can: list[str] | None = None
 
 
-Matter = RequestShown | WalletProposed | CopyAwaited | ChangeShown
+class PayeeAtNode(Struct, frozen=True):
+    """What one node has signed about a proposed payee. Its `state` is `unknown` until it has signed anything."""
+
+    node: str
+    state: str
+    missing: list[str]
+    takes_effect_at_ms: int | None
+
+
+class PayeeProposed(_Matter, frozen=True, kw_only=True, tag="payee"):
+    """A proposal to add a payee to the policies of all nodes. `wallet` is None for their default policies.
+
+    `state` is `pending` until it ends as `in-force`, `cancelled`, `expired` or `not-taken`. `name` is only the
+    proposer's claim. `missing` names whose consent it still needs, and `takes_effect_at_ms` is the earliest date, if
+    one is known. `can` holds the replies that this device may give: `consent` and `cancel`. `is_asked` is True if
+    the proposal waits for this device's consent. `lines` says all of this in words, and names no command.
+    """
+
+    proposer: str
+    name: str
+    addresses: list[str]
+    expires_at_ms: int
+    consents: list[str]
+    missing: list[str]
+    takes_effect_at_ms: int | None
+    nodes: list[PayeeAtNode]
+    can: list[str]
+    is_asked: bool
+    lines: list[str]
+
+
+Matter = RequestShown | WalletProposed | CopyAwaited | ChangeShown | PayeeProposed
 
 
 class DecisionResult(Struct, frozen=True):
