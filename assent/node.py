@@ -229,9 +229,18 @@ class Node(Process):
         """Return the old and the new profile of a pending policy change."""
         return self._call(requests.GetChangeTexts(_id(change_id)))
 
-    def consent(self, change_id: str, signer: Signer) -> DecisionResult:
-        """Consent to another node's policy change."""
-        return self._call_as_owner(requests.Decide(_id(change_id), True), signer)
+    def consent(
+        self, change_id: str, signer: Signer, *, payees: PayeeLists = (), has_read_all: bool = False
+    ) -> DecisionResult:
+        """Consent to another node's policy change.
+
+        The node refuses unless `payees` has the change's `payee_files_needed`. If it has `more_destinations`, read
+        them in `change_texts`, and pass `has_read_all`.
+        """
+        consent = requests.Decide(
+            _id(change_id), True, payees=_encoded(payees), has_read_all=has_read_all or None
+        )
+        return self._call_as_owner(consent, signer)
 
     def explain(self, prefix: str) -> list[reports.VerdictShown]:
         """Return the verdicts, with their reasons, on up to 8 requests whose id starts with `prefix`."""
@@ -403,4 +412,8 @@ def _id(text: str) -> bytes:
 
 
 def _payees(texts: Texts) -> dict[str, str] | None:
-    return {digest.hex(): b64encode(data).decode() for digest, data in texts.payees} or None
+    return _encoded(texts.payees)
+
+
+def _encoded(payees: PayeeLists) -> dict[str, str] | None:
+    return {digest.hex(): b64encode(data).decode() for digest, data in payees} or None

@@ -17,7 +17,7 @@ from cluster.admin.facts import address_window, all_called, called
 from cluster.admin.node_facts import grants_facts, wallet_of_node
 from cluster.admin.node_queries import NodeQueries
 from cluster.admin.pending import DecisionResult, PolicySet
-from cluster.admin.policies import diff_facts, own_change, texts_in, wallet_named, weighed
+from cluster.admin.policies import diff_facts, lists_in, own_change, texts_in, wallet_named, weighed
 from cluster.admin.proofs import Challenges, proof_of
 from cluster.admin.reports import ShadowSet
 from cluster.admin.request_fields import Json
@@ -157,7 +157,13 @@ class NodeHandler(VerbTable):
     def _decide(self, request: requests.Decide, now: Now, entropy: bytes) -> Result:
         by_token = request.yes and request.token is not None
         answer = Answer(
-            request.id, request.yes, request.number or "", by_token, bool(request.accept_unreviewed)
+            request.id,
+            request.yes,
+            request.number or "",
+            by_token,
+            bool(request.accept_unreviewed),
+            lists_in(request.payees or {}),
+            bool(request.has_read_all),
         )
         step = self._run(answer, now, entropy)
         return DecisionResult(request.yes, self._view.matter(request.id, self._judge.budget_time(now))), step

@@ -10,6 +10,8 @@ from typing import TYPE_CHECKING
 
 from msgspec import UNSET, Struct, UnsetType
 
+from cluster.protocol.requests.destinations_shown import DestinationShown, PayeeFileNeeded
+
 if TYPE_CHECKING:
     from policy.comparing.diff import Diff
 
@@ -164,6 +166,9 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
 
     For this node's policy, the summary includes the missing consents and the remaining wait. `version` is None
     once the policy change has ended.
+
+    `destinations` has the addresses whose use changes, but for `more_destinations` that did not fit in a node's
+    reply. A consent is refused until those, and the addresses in `payee_files_needed`, have been shown.
     """
 
     version: int | None = None
@@ -181,6 +186,9 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
     announced_until_ms: int | None = None
     heard: bool | None = None
     can: list[str] | None = None
+    destinations: list[DestinationShown] | None = None
+    more_destinations: int = 0
+    payee_files_needed: list[PayeeFileNeeded] | None = None
 
 
 class PayeeAtNode(Struct, frozen=True):

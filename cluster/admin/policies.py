@@ -18,7 +18,7 @@ from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.policy_changes import Terms
+from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, Terms
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.profiles import ProfileComparison, Texts, texts_of
 from cluster.signer.node.node import Node
@@ -28,6 +28,7 @@ from policy.profile.payee_lists import PayeeLists, payees_digest, unpacked
 from policy.profile.wording import duration, remaining_of
 
 if TYPE_CHECKING:
+    from cluster.protocol.requests.changed_destinations import ChangedDestinations
     from policy.comparing.diff import Diff
 
 __all__ = [
@@ -160,13 +161,14 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
     if is_asked:
         missing.append(f"your approval: the cooldown is over, according to {handler.age_source(pending)}")
     try:
-        diff = handler.diff(pending)
+        diff, destinations = handler.diff(pending), handler.destinations(pending)
     except ValueError:
-        diff = None
+        diff, destinations = None, None
+    facts = change_facts(
+        terms, diff, node.roster, wallet=_wallet(node, terms.wallet_id), state=ChangeState.PENDING
+    )
     return replace(
-        change_facts(
-            terms, diff, node.roster, wallet=_wallet(node, terms.wallet_id), state=ChangeState.PENDING
-        ),
+        _with_destinations(facts, destinations),
         own=True,
         lines=handler.lines(pending),
         missing_consents=list(standing.missing),
@@ -180,14 +182,27 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
 def _heard_change(node: Node, heard: PeerChange) -> ChangeShown:
     terms, handler = heard.terms, node.policies.heard
     try:
-        diff = handler.reading(heard).diff
+        diff, destinations = handler.reading(heard).diff, handler.reading(heard).destinations
     except ValueError:
-        diff = None
+        diff, destinations = None, None
+    facts = change_facts(terms, diff, node.roster, wallet=_wallet(node, terms.wallet_id), state=heard.state)
     return replace(
-        change_facts(terms, diff, node.roster, wallet=_wallet(node, terms.wallet_id), state=heard.state),
+        _with_destinations(facts, destinations),
         lines=list(handler.lines(heard)),
         announced_until_ms=heard.until_ms,
         can=handler.rights(heard),
+    )
+
+
+def _with_destinations(change: ChangeShown, destinations: ChangedDestinations | None) -> ChangeShown:
+    if destinations is None:
+        return change
+    listed = destinations.first(MAX_LISTED_CHARS)
+    return replace(
+        change,
+        destinations=listed,
+        more_destinations=len(destinations) - len(listed),
+        payee_files_needed=destinations.files_needed or None,
     )
 
 

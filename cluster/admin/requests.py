@@ -211,7 +211,8 @@ class Find(Request[pending.FoundMatters], frozen=True, tag="find"):
 class Decide(Request[pending.DecisionResult], frozen=True, tag="answer"):
     """Approve or reject a signing request, new wallet or policy change. Approving needs the passphrase or `token`.
 
-    Approving a channel wallet on mainnet also needs `accept_unreviewed`.
+    Approving a channel wallet on mainnet also needs `accept_unreviewed`. A consent to a policy change brings the
+    `payees` files that it needs, and `has_read_all` if the owner has seen the destinations that a reply left out.
     """
 
     id: Id
@@ -219,6 +220,8 @@ class Decide(Request[pending.DecisionResult], frozen=True, tag="answer"):
     number: OptionalText = None
     token: OptionalHex = None
     accept_unreviewed: OptionalFlag = None
+    payees: Payees = None
+    has_read_all: OptionalFlag = None
 
 
 class ListGrants(Request[replies.GrantList], frozen=True, tag="grants"):

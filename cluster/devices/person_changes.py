@@ -38,6 +38,7 @@ from cluster.protocol.requests.policy_changes import (
     terms_of,
 )
 from cluster.protocol.roster.roster import Roster
+from policy.profile.payee_lists import PayeeLists
 
 _CARRIED = frozenset({Kind.POLICY_CHANGE, Kind.POLICY_ENDED, Kind.POLICY_RECEIPT})
 
@@ -67,6 +68,11 @@ class ChangeView:
     def heard(self) -> bool:
         """True if the node has confirmed this approver's latest reply, or the change has ended."""
         return bool(self.ended) or (self.answered is True and self.kept)
+
+    @property
+    def texts(self) -> str:
+        """The old and the new profile with their bases, as one text."""
+        return "\n".join((self.change.old_text, self.change.old_base, self.change.text, self.change.base))
 
     def lines(self, name: str) -> tuple[str, ...]:
         """Describe the change for the user. `name` is the node's roster name."""
@@ -119,6 +125,11 @@ class PolicyChangeViews:
             view.reading.rule, self._roster, self._me, False
         )
 
+    def read_with(self, change_id: bytes, payees: PayeeLists) -> None:
+        """Read a fetched change again with payee files, so that its view lists their addresses."""
+        view = self.views[change_id]
+        view.reading = self._readings[change_id] = read_change(view.change, self._read, payees)
+
     def says(self, change_id: bytes, yes: bool, turn: Turn) -> None:
         """Consent to or cancel a fetched change. Raise ValueError if that is not allowed or is too late.
 
@@ -132,6 +143,8 @@ class PolicyChangeViews:
                 "the active policy of the node that announced this change does not allow you this reply"
             )
         if view.answered != yes:
+            if yes:
+                view.reading.require_files()
             turn.store(ChangeAnswered(turn.now.wall_ms, change_id, yes), view.terms.wallet_id)
         view.answered = yes
         self._receipts.discard((view.terms.node, change_id))

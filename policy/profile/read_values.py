@@ -20,7 +20,17 @@ from policy.profile.tree import (
 )
 from policy.profile.tree import Mapping as Group
 from policy.profile.units import COUNT, Unit
-from policy.profile.values import INVOICES, MEMO, CoinSet, Destinations, Hours, People, Value, Words
+from policy.profile.values import (
+    INVOICES,
+    MEMO,
+    CoinSet,
+    DescriptorRange,
+    Destinations,
+    Hours,
+    People,
+    Value,
+    Words,
+)
 from policy.profile.windows import Zone
 from policy.profile.wording import shown
 from taproot import Network, OutPoint, WalletPath, address_in
@@ -221,6 +231,7 @@ def union(found: Iterable[Destinations]) -> Destinations:
         files,
         _union_scripts([d.written if d.files else d.scripts for d in sets]) if files else frozenset(),
         any(d.grows for d in sets),
+        ranges=tuple(dict.fromkeys(found for d in sets for found in d.ranges)),
     )
 
 
@@ -292,7 +303,8 @@ def _descriptor(item: Node, context: Context) -> Destinations:
         raise ProfileError(
             node.line, node.path, f"is not a valid descriptor ({shown(str(error), 120)}); check it"
         ) from None
-    return Destinations(frozenset(scripts), words=(f"{shown(text, 24)} {first}-{last}",))
+    ranges = (DescriptorRange(text, first, tuple(scripts)),)
+    return Destinations(frozenset(scripts), words=(f"{shown(text, 24)} {first}-{last}",), ranges=ranges)
 
 
 def _index(node: Node) -> int:

@@ -23,6 +23,15 @@ INVOICES = NODE + bytes(520)
 
 
 @dataclass(frozen=True, slots=True)
+class DescriptorRange:
+    """A descriptor as a policy writes it, with its scripts from the index `first` on."""
+
+    descriptor: str
+    first: int
+    scripts: tuple[bytes, ...] = field(hash=False)
+
+
+@dataclass(frozen=True, slots=True)
 class Destinations:
     """The set of payees that a policy rule names. `own` adds this wallet, and `anyone` adds every address.
 
@@ -38,6 +47,8 @@ class Destinations:
     files: frozenset[bytes] = frozenset()
     written: frozenset[bytes] = frozenset()
     grows: bool = False
+    ranges: tuple[DescriptorRange, ...] = field(default=(), compare=False, kw_only=True)
+    """The descriptors among the payees, for consent screens only."""
 
     @property
     def missing(self) -> frozenset[bytes]:

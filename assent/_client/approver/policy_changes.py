@@ -110,6 +110,8 @@ def describe_change(view: ChangeView, connection: PersonConnection, roster: Rost
         announced_until_ms=view.until_ms,
         heard=view.heard,
         can=connection.person.changes.rights(view),
+        destinations=list(view.reading.destinations),
+        payee_files_needed=view.reading.destinations.files_needed or None,
     )
 
 

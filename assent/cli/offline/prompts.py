@@ -162,6 +162,9 @@ class OwnerPrompts:
     def consents(self, question: ApprovalPrompt) -> bool | None:
         """Ask about a policy change. Return True to agree, False to reject, or None to decide later."""
         self._print_question(question)
+        if not question.can_approve:
+            self.tell("To agree, bring that file here, and repeat this command with --payee-file FILE.")
+            return _decision("Answer no to refuse it", "no")
         return _decision("Do you agree", "yes", "no")
 
     def votes(self, change: Change, now: Now) -> bool | None:

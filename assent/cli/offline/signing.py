@@ -10,10 +10,12 @@ import click
 from assent._device.airgap.answering import answer_bundle, policy_proposal
 from assent._device.policies.policies import warn_of_pitfalls
 from assent._device.policies.profile_files import read_profile_files
+from assent._device.policies.reviewing import read_payee_files
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.offline.participant import take_invitation, take_part
 from assent.cli.offline.prompts import OwnerPrompts
 from assent.cli.offline.transfer import Giving, Taking, give, giving_options, take, taking_options
+from assent.cli.policy.shown import payee_file_option
 from assent.events import Level
 from cluster.errors import Refused, UsageError
 from cluster.features.airgap.device.attend import RunOptions
@@ -56,8 +58,16 @@ from cluster.protocol.messages.offline import MAX_POOL
         "processed."
     ),
 )
+@payee_file_option
 def sign(
-    call: Call, *, taking: Taking, giving: Giving, policy: Path | None, pool: int | None, older: bool
+    call: Call,
+    *,
+    taking: Taking,
+    giving: Giving,
+    policy: Path | None,
+    pool: int | None,
+    older: bool,
+    payee_files: tuple[Path, ...],
 ) -> None:
     """Review and sign a request on the air-gapped signer.
 
@@ -78,7 +88,8 @@ def sign(
         texts = read_profile_files(policy, None, datadir.network)
         proposal = policy_proposal(texts, str(policy))
         warn_of_pitfalls(datadir, texts, call.output.report)
-    _read_and_answer(call, taking, giving, RunOptions(proposal, pool or 0, older))
+    payees = read_payee_files(payee_files, call.locate(may_be_pending=True).network) if payee_files else ()
+    _read_and_answer(call, taking, giving, RunOptions(proposal, pool or 0, older, payees))
 
 
 @click.command(short_help="Join a new or running wallet (air-gapped signer).")

@@ -5,12 +5,15 @@ On an approver's device, these commands delegate to `assent.cli.policy.person_ch
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import click
 
 from assent._device.approvals import hex_prefix, only_match
+from assent._device.policies.reviewing import consent_to, require_payee_files, review_change
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import owner_signer
-from assent.cli.policy.shown import NO_CHANGES, change_shown, confirm_consent
+from assent.cli.policy.shown import NO_CHANGES, change_shown, confirm_consent, payee_file_option
 from assent.events import Level
 from assent.node import Node
 from cluster.admin.pending import ChangeShown
@@ -31,7 +34,8 @@ def policy_changes(call: Call) -> None:
 
         show_changes(call)
         return
-    changes = Node(datadir).changes()
+    node = Node(datadir)
+    changes = [review_change(node, change).change for change in node.changes()]
     call.output.give(
         {"changes": changes}, call.output.amounts("\n\n".join(map(change_shown, changes))) or NO_CHANGES
     )
@@ -41,8 +45,9 @@ def policy_changes(call: Call) -> None:
 @common
 @passphrase_options
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation (for scripts).")
+@payee_file_option
 @click.argument("change_id", metavar="CHANGE-ID")
-def policy_consent(call: Call, *, change_id: str, yes: bool) -> None:
+def policy_consent(call: Call, *, change_id: str, yes: bool, payee_files: tuple[Path, ...]) -> None:
     """Agree to another node's proposal to loosen its policy.
 
     Run this on your node or on an approver's device. CHANGE-ID comes from `assent policy changes`. Its first 8
@@ -52,15 +57,17 @@ def policy_consent(call: Call, *, change_id: str, yes: bool) -> None:
     if _is_approver(datadir):
         from assent.cli.policy.person_changes import answer_change
 
-        answer_change(call, change_id, consent=True, skip_prompt=yes)
+        answer_change(call, change_id, consent=True, skip_prompt=yes, payee_files=payee_files)
         return
     node = Node(datadir)
-    change = _find(node, change_id)
-    call.output.talk(change_shown(change))
+    reviewed = review_change(node, _find(node, change_id), payee_files)
+    call.output.talk(change_shown(reviewed.change))
+    require_payee_files(reviewed.change)
     confirm_consent(call, skip=yes)
-    result = node.consent(change.id, owner_signer(call, node)).about
+    result = consent_to(node, reviewed, owner_signer(call, node)).about
     call.output.give(
-        {"id": result.id, "state": result.state}, call.output.styled(f"agreed: {result.id}", Level.APPROVAL)
+        {"id": result.id, "state": result.state, "destinations": reviewed.change.destinations or []},
+        call.output.styled(f"agreed: {result.id}", Level.APPROVAL),
     )
 
 

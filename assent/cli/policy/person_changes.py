@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from pathlib import Path
+
 from assent._client.approver.policy_changes import (
     check_change_reply,
     describe_change,
@@ -10,6 +13,7 @@ from assent._client.approver.policy_changes import (
     reply_to_change,
 )
 from assent._device.approvals import hex_prefix
+from assent._device.policies.reviewing import read_payee_files, require_payee_files
 from assent.cli.call import Call
 from assent.cli.people import as_person
 from assent.cli.policy.shown import NO_CHANGES, change_shown, confirm_consent
@@ -32,7 +36,9 @@ def show_changes(call: Call) -> None:
     call.output.give(result, "\n\n".join(blocks) or NO_CHANGES)
 
 
-def answer_change(call: Call, typed_id: str, *, consent: bool, skip_prompt: bool) -> None:
+def answer_change(
+    call: Call, typed_id: str, *, consent: bool, skip_prompt: bool, payee_files: Sequence[Path] = ()
+) -> None:
     """Send an approver's consent to, or veto of, a node's proposal to loosen its policy.
 
     The proposal is shown first. Raise an error if that node has not acknowledged the approver's reply.
@@ -40,8 +46,13 @@ def answer_change(call: Call, typed_id: str, *, consent: bool, skip_prompt: bool
     prefix = hex_prefix(typed_id, "assent policy changes", "CHANGE-ID")
     with as_person(call) as (connection, roster):
         view = find_change(connection, prefix, call.output.report)
-        call.output.talk(change_shown(describe_change(view, connection, roster)))
+        if payee_files:
+            payees = read_payee_files(payee_files, connection.datadir.network, view.texts)
+            connection.person.changes.read_with(view.terms.id, payees)
+        change = describe_change(view, connection, roster)
+        call.output.talk(change_shown(change))
         if consent:
+            require_payee_files(change)
             confirm_consent(call, skip=skip_prompt)
         reply_to_change(connection, view, consent=consent)
     change_id = view.terms.id.hex()
@@ -50,6 +61,7 @@ def answer_change(call: Call, typed_id: str, *, consent: bool, skip_prompt: bool
         "state": view.state,
         "node": roster.name_of(view.terms.node),
         "heard": view.heard,
+        "destinations": change.destinations,
     }
     action, level = ("agreed", Level.APPROVAL) if consent else ("cancelled", Level.REFUSAL)
     call.output.give(facts, call.output.styled(f"{action}: {change_id}", level))

@@ -2,15 +2,28 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
+import click
+
 from assent._device.policies.policies import difference_lines
 from assent.cli.call import Call
 from assent.cli.owner import confirm
 from cluster.admin.pending import ChangeShown
 from cluster.errors import one_line
+from cluster.protocol.requests.destinations_shown import destination_lines
 
-__all__ = ["NO_CHANGES", "change_shown", "confirm_consent"]
+__all__ = ["NO_CHANGES", "change_shown", "confirm_consent", "payee_file_option"]
 
 NO_CHANGES = "no change of a policy is known here"
+
+payee_file_option = click.option(
+    "--payee-file",
+    "payee_files",
+    multiple=True,
+    type=click.Path(path_type=Path),
+    help="A payee file of a policy change, from its proposer. You can consent only after seeing its addresses.",
+)
 
 
 def confirm_consent(call: Call, *, skip: bool) -> None:
@@ -35,8 +48,17 @@ def change_shown(change: ChangeShown) -> str:
         change.changes or (), key=lambda item: item.direction in {"same", "tighter"} and not change.own
     )
     rows += difference_lines(change.direction, ordered)[1:]
+    rows += [f"  {line}" for line in destination_lines(change.destinations or ())]
+    if change.more_destinations:
+        rows.append(f"  and {change.more_destinations:_} more destinations from the payee files that you set")
     if change.own:
         rows.append(f"  agreed: {', '.join(change.consents or ())}")
         rows += [f"  still missing: {requirement}" for requirement in change.missing or ()]
-    rows += [f"  you may: assent policy {command} {change.id[:16]}" for command in change.can or ()]
+    files = change.payee_files_needed or ()
+    rows += [f"  you have not seen {file}; ask the proposer for it" for file in files]
+    options = {"consent": "".join(f" --payee-file {file.name}" for file in files), "cancel": ""}
+    rows += [
+        f"  you may: assent policy {verb} {change.id[:16]}{options.get(verb, '')}"
+        for verb in change.can or ()
+    ]
     return "\n".join(rows)

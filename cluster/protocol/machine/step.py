@@ -33,12 +33,16 @@ class Outgoing(Struct, frozen=True):
 
 
 class ApprovalPrompt(Struct, frozen=True):
-    """An approval prompt for the node's owner. `subject` is the 32-byte id of the thing to approve."""
+    """An approval prompt for the node's owner. `subject` is the 32-byte id of the thing to approve.
+
+    `can_approve` is False while the owner lacks a file without which they can only refuse.
+    """
 
     subject: bytes
     wallet: str
     lines: tuple[str, ...]
     expires_at_ms: int
+    can_approve: bool = True
 
 
 class Notice(Struct, frozen=True):

@@ -7,15 +7,24 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterator
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty
 from cluster.protocol.messages.policies import PolicyChange, PolicyConsent
 from cluster.protocol.messages.tails import Tail, bound_id
+from cluster.protocol.requests.destinations_shown import destination_lines
 from cluster.protocol.roster.roster import Roster
 from curve import tagged_hash
 from policy.comparing.diff import Diff, compare
+from policy.profile.payee_lists import NO_PAYEES, PayeeLists, payees_digest
 from policy.profile.profile import ChangeRule, Profile
 from policy.profile.wording import duration
+
+if TYPE_CHECKING:
+    from cluster.protocol.requests.changed_destinations import ChangedDestinations
+
+MAX_LISTED_CHARS = 64_000
+"""The room for one change's destinations in a node's prompts and replies, which a hostile peer must not overfill."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -139,28 +148,56 @@ class Reading:
 
     diff: Diff
     rule: ChangeRule
+    destinations: ChangedDestinations
+
+    def require_files(self, given: PayeeLists = NO_PAYEES) -> None:
+        """Raise ValueError unless the reader had, or is `given`, every payee file whose use changes."""
+        digests = {payees_digest(data).hex() for _, data in given}
+        for file in self.destinations.files_needed:
+            if file.digest not in digests:
+                raise ValueError(f"a consent needs {file}, so that its addresses can be shown")
 
 
-def read_change(change: PolicyChange, read: ReadTexts) -> Reading:
+def destinations_between(old: Profile, new: Profile, old_text: str, new_text: str) -> ChangedDestinations:
+    """Find the destinations whose use differs between two profiles. Each text includes that of the base."""
+    from cluster.protocol.requests.changed_destinations import ChangedDestinations  # few runs see a change
+
+    return ChangedDestinations(old, new, old_text, new_text)
+
+
+def read_change(change: PolicyChange, read: ReadTexts, payees: PayeeLists = NO_PAYEES) -> Reading:
     """Parse and compare both profiles of a change. Raises BadMessage unless they load and match their digests."""
     try:
-        old = read(change.old_text, change.old_base)
-        new = read(change.text, change.base)
+        old = read(change.old_text, change.old_base, payees)
+        new = read(change.text, change.base, payees)
     except ValueError:
         raise BadMessage("change-text", "the profiles in the change cannot be loaded") from None
     if (old.digest, new.digest) != (change.base_digest, change.digest):
         raise BadMessage("change-digest", "the profiles in the change do not match their digests")
-    return Reading(compare(old, new), rule_of(old))
+    texts = f"{change.old_text}\n{change.old_base}", f"{change.text}\n{change.base}"
+    return Reading(compare(old, new), rule_of(old), destinations_between(old, new, *texts))
 
 
-def describe_change(reading: Reading) -> tuple[str, ...]:
-    """Describe a change with one line per difference, followed by its cooldown."""
+def describe_destinations(destinations: ChangedDestinations, *, is_whole: bool) -> list[str]:
+    """List a change's destinations: all of them, or else those that fit in `MAX_LISTED_CHARS` and a count."""
+    listed = list(destinations) if is_whole else destinations.first(MAX_LISTED_CHARS)
+    more = len(destinations) - len(listed)
+    rest = (
+        [f"and {more:_} more destinations, which are listed before a consent in a terminal"] if more else []
+    )
+    needed = (f"a consent needs {file}; ask the proposer for it" for file in destinations.files_needed)
+    return [*destination_lines(listed), *rest, *needed]
+
+
+def describe_change(reading: Reading, *, is_whole: bool = True) -> tuple[str, ...]:
+    """Describe a change with one line per difference and destination, followed by its cooldown."""
     changes = (f"{change.direction.value}: {change.text}" for change in reading.diff.changes)
     return (
         *changes,
+        *describe_destinations(reading.destinations, is_whole=is_whole),
         f"takes effect {duration(reading.rule.cooldown_ms)} after it was proposed, at the earliest",
     )
 
 
-ReadTexts = Callable[[str, str], Profile]
-"""Parses a profile's text and its base's text (empty if none). Raises ValueError if it is invalid."""
+ReadTexts = Callable[[str, str, PayeeLists], Profile]
+"""Parses a profile's text and its base's text (empty if none), with payee files. Raises ValueError if it is invalid."""

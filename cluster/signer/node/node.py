@@ -215,7 +215,7 @@ class Node(Handlers):
     def _reply(self, answer: Answer, turn: Turn) -> None:
         """Apply the owner's approval or rejection to the policy change, proposed wallet or request that it names."""
         if self.policies.knows(answer.subject):
-            self._answer_change(answer.subject, answer.yes, turn)
+            self._answer_change(answer, turn)
         elif answer.subject in self.keygen.plans:
             self.keygen.answer(answer.subject, answer.yes, turn, accepts_unreviewed=answer.accepts_unreviewed)
         elif answer.subject in self.signing.tickets.whole:
@@ -242,8 +242,8 @@ class Node(Handlers):
             )
         turn.store(command.entry(turn.now.wall_ms), command.wallet_id)
 
-    def _answer_change(self, change_id: bytes, yes: bool, turn: Turn) -> None:
-        if self.policies.answer(change_id, yes, turn):
+    def _answer_change(self, answer: Answer, turn: Turn) -> None:
+        if self.policies.answer(answer, turn):
             self.signing.verdicts.judge_all(turn)
 
     def _confirm_clock(self, turn: Turn) -> None:

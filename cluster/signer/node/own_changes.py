@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import partial
+from typing import TYPE_CHECKING
 
 from cluster.protocol.machine.step import ApprovalPrompt, Now
 from cluster.protocol.machine.turn import Turn
@@ -30,6 +31,8 @@ from cluster.protocol.requests.policy_changes import (
     Consent,
     Terms,
     consent_in,
+    describe_destinations,
+    destinations_between,
     may_send,
     missing_consents,
     rule_of,
@@ -42,6 +45,9 @@ from policy.budget.elapsed import Moment
 from policy.comparing.diff import Diff
 from policy.profile.payee_lists import NO_PAYEES
 from policy.profile.profile import ChangeRule
+
+if TYPE_CHECKING:
+    from cluster.protocol.requests.changed_destinations import ChangedDestinations
 
 ANNOUNCE_EVERY_MS = 5 * 60_000
 """How often a pending change is announced again, for parties that were unreachable."""
@@ -200,13 +206,24 @@ class Changes:
     def lines(self, pending: Pending) -> list[str]:
         """Describe how a change differs from the active profile."""
         try:
-            return [f"{change.direction.value}: {change.text}" for change in self.diff(pending).changes]
+            changes = [f"{change.direction.value}: {change.text}" for change in self.diff(pending).changes]
+            return changes + describe_destinations(self.destinations(pending), is_whole=self.is_offline)
         except ValueError as error:  # the profile was written for another release
             return [f"its text no longer loads here: {error}"]
 
     def diff(self, pending: Pending) -> Diff:
         """Return the difference from the active profile. Raises ValueError if the new text no longer loads."""
         return self._judge.profiles.weigh(pending.texts, pending.terms.wallet_id).diff
+
+    def destinations(self, pending: Pending) -> ChangedDestinations:
+        """Return the destinations whose use a change alters. Raises ValueError if the new text no longer loads."""
+        profiles, wallet_id, texts = self._judge.profiles, pending.terms.wallet_id, pending.texts
+        old, record = profiles.profile_for(wallet_id), profiles.in_force(wallet_id)
+        assert old is not None  # a change always loosens an active profile
+        assert record is not None
+        return destinations_between(
+            old, profiles.read_whole(texts), f"{record.text}\n{record.base}", f"{texts.text}\n{texts.base}"
+        )
 
     # Owner commands.
 

@@ -44,7 +44,8 @@ class Answer:
 
     `number` is the number shown on the requesting device, if the owner was asked for it. `unlocked` is True if
     the reply came from an unlocked terminal, without the passphrase. A channel wallet on mainnet needs
-    `accepts_unreviewed`.
+    `accepts_unreviewed`. A consent to a policy change brings the `payees` files that the owner was shown, and
+    `has_read_all` if they were shown the destinations that did not fit in the node's prompt.
     """
 
     subject: bytes
@@ -52,6 +53,8 @@ class Answer:
     number: str = ""
     unlocked: bool = False
     accepts_unreviewed: bool = False
+    payees: PayeeLists = NO_PAYEES
+    has_read_all: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -18,6 +18,7 @@ from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.changes import ChangeAnnounced, ChangeAnswered, ChangeDelayed, ChangeEnded
 from cluster.protocol.records.log import NO_WALLET, Body
 from cluster.protocol.requests.policy_changes import (
+    MAX_LISTED_CHARS,
     Reading,
     Terms,
     describe_change,
@@ -30,7 +31,9 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.profiles import Texts
+from cluster.signer.node.owner_commands import Answer
 from policy.budget.elapsed import Moment
+from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 
 MAX_PEER_CHANGES = 16
 """The most changes kept per node, and the most that a node may announce in 24 hours."""
@@ -210,8 +213,9 @@ class PeerChanges:
 
     # Owner commands.
 
-    def answer(self, change_id: bytes, yes: bool, turn: Turn) -> None:
+    def answer(self, answer: Answer, turn: Turn) -> None:
         """Store and send the owner's consent or cancellation. Raises ValueError if it is too late or not allowed."""
+        change_id, yes = answer.subject, answer.yes
         heard = self.heard[change_id]
         if heard.over or heard.answered is False:
             raise ValueError(f"the change is {heard.state}, so it can no longer be approved or cancelled")
@@ -219,6 +223,8 @@ class PeerChanges:
             role = "".join(roles_of(self._roster, self._me))
             raise ValueError(f"that node's active policy does not allow the role {role} to give this reply")
         if heard.answered != yes:
+            if yes:
+                _require_seen(self.reading(heard), answer)
             turn.store(ChangeAnswered(turn.now.wall_ms, change_id, yes), heard.terms.wallet_id)
         self._send(heard, yes, turn)
 
@@ -277,7 +283,14 @@ class PeerChanges:
             reading = self.reading(heard)
         except ValueError as error:
             return (self._headline(heard), f"this node can no longer load the profiles: {error}")
-        return (self._headline(heard), *describe_change(reading))
+        return (self._headline(heard), *describe_change(reading, is_whole=False))
+
+    def whole_question(self, heard: PeerChange, payees: PayeeLists) -> ApprovalPrompt:
+        """Return a prompt that lists every destination of a change, also those in the payee files `payees`."""
+        reading = self._compare(heard, payees) if payees else self.reading(heard)
+        lines = (self._headline(heard), *describe_change(reading))
+        can_approve = not reading.destinations.files_needed
+        return ApprovalPrompt(heard.terms.id, self._wallet_name(heard), lines, heard.until_ms, can_approve)
 
     # Internals.
 
@@ -294,9 +307,20 @@ class PeerChanges:
         known = "" if wallet is None else wallet.charter.name
         return "every wallet" if heard.terms.wallet_id == NO_WALLET else known
 
-    def _compare(self, heard: PeerChange) -> Reading:
+    def _compare(self, heard: PeerChange, payees: PayeeLists = NO_PAYEES) -> Reading:
         """Parse and compare both profiles. Raises BadMessage unless they load and match their digests."""
-        return read_change(heard.change, lambda *texts: self._judge.profiles.read(Texts(*texts)))
+        return read_change(heard.change, lambda *texts: self._judge.profiles.read(Texts(*texts)), payees)
+
+
+def _require_seen(reading: Reading, answer: Answer) -> None:
+    """Raise ValueError if the owner consents without having been shown every destination."""
+    reading.require_files(answer.payees)
+    count = len(reading.destinations)
+    if not answer.has_read_all and len(reading.destinations.first(MAX_LISTED_CHARS)) < count:
+        raise ValueError(
+            f"the change concerns {count:_} destinations, and only a terminal lists them all; "
+            f"run `assent approve {answer.subject.hex()[:16]}`"
+        )
 
 
 def _announcement_of(message: Message, at_ms: int) -> PeerChange:

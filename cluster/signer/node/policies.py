@@ -18,6 +18,7 @@ from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
 from cluster.signer.judge.profiles import Profiles, Texts
 from cluster.signer.node.own_changes import Changes, Pending
+from cluster.signer.node.owner_commands import Answer
 from cluster.signer.node.peer_changes import PeerChanges
 from cluster.signer.node.wallet_proposals import WalletProposal
 from cluster.signer.peers.ages import Age, AgeHandler
@@ -88,13 +89,14 @@ class PolicyHandler:
         """Return True if `subject` is the id of a known policy change."""
         return self.own.find(subject) is not None or subject in self.own.ended or subject in self.heard.heard
 
-    def answer(self, change_id: bytes, yes: bool, turn: Turn) -> bool:
+    def answer(self, answer: Answer, turn: Turn) -> bool:
         """Apply the owner's consent to, or rejection of, a policy change. Rejecting this node's own change cancels it.
 
         Return True if the policy has changed. Raises ValueError if the reply is too late or not allowed.
         """
+        change_id, yes = answer.subject, answer.yes
         if change_id in self.heard.heard:
-            self.heard.answer(change_id, yes, turn)
+            self.heard.answer(answer, turn)
         elif change_id in self.own.ended:
             raise ValueError(
                 f"the change is {self.own.ended[change_id].code}, so it can no longer be approved or cancelled"

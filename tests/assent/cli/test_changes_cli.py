@@ -63,7 +63,7 @@ class OneAtHome(ChangingWorld):
 def running(place: DataDir, name: str = "node0") -> Iterator[ChangingWorld]:
     """Run a node in a simulated cluster, reachable through its real control socket."""
     world = OneAtHome(unseal_seed(place, b"correct horse").keys("regtest"), name)
-    handler = NodeHandler(world.node(name), encode(world.roster), world.watch.judges[name])
+    handler = NodeHandler(world.node(name), encode(world.roster), world.watch.judges[name].inner)
     lock, done = threading.Lock(), threading.Event()
 
     def handle(request: Mapping[str, object]) -> Mapping[str, object]:
@@ -192,7 +192,7 @@ def test_another_nodes_owner_is_asked_and_agrees(home: Path, capsys: pytest.Capt
         assert len(pending.agreed) == 1
         capsys.readouterr()
         assert run(["policy", "consent", found, *AT, *PASS, "--json"]) == 0
-        assert given(capsys) == {"id": found, "state": "consented"}
+        assert given(capsys) == {"id": found, "state": "consented", "destinations": []}
         assert len(pending.agreed) == 2
         assert run(["policy", "cancel", found, *AT]) == 0
         assert world.node("node0").policies.own.pending == {}

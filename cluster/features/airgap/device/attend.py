@@ -24,6 +24,7 @@ from cluster.protocol.wallets.scheme import Signer
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.node.owner_commands import Answer, BackupShown, PolicyProposed, QuarantineEnded
 from cluster.signer.node.wallet_proposals import WalletProposal
+from policy.profile.payee_lists import NO_PAYEES, PayeeLists
 
 _SKIPPABLE_KINDS = frozenset({Kind.POLICY_RELAY, Kind.PERSON_RELAY, Kind.KEYGEN_FINAL})
 """Message kinds that even an honest coordinator may relay in invalid form. An invalid one does not abort the run."""
@@ -32,12 +33,13 @@ _SKIPPABLE_KINDS = frozenset({Kind.POLICY_RELAY, Kind.PERSON_RELAY, Kind.KEYGEN_
 @dataclass(frozen=True, slots=True)
 class RunOptions:
     """The owner's options for processing a bundle: a new policy, a size for new nonce pools, and accepting an
-    old bundle.
+    old bundle. `payees` has the payee files of other nodes' policy changes.
     """
 
     policy: PolicyProposed | None = None
     pool: int = 0
     older: bool = False
+    payees: PayeeLists = NO_PAYEES
 
 
 def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> SignedMessage | None:
@@ -58,7 +60,7 @@ def process_bundle(run: OfflineRun, owner: Owner, options: RunOptions) -> Signed
         _receive(run, owner)
         _advance_keygen(run, owner)
         if run.brought.header.request_id == NO_ID:
-            _advance_policies(run, owner)
+            _advance_policies(run, owner, options.payees)
         else:
             sign(run, owner)
         if options.policy is not None:
@@ -130,12 +132,14 @@ def _report_stage(plan: WalletProposal, owner: Owner) -> None:
         )
 
 
-def _advance_policies(run: OfflineRun, owner: Owner) -> None:
+def _advance_policies(run: OfflineRun, owner: Owner, payees: PayeeLists) -> None:
     changes.advance_changes(run, owner)
+    peers = run.node.policies.heard
     for question in run.node.policies.questions(run.now):
-        approved = owner.consents(question)
+        heard = peers.heard.get(question.subject)
+        approved = owner.consents(question if heard is None else peers.whole_question(heard, payees))
         if approved is not None:
-            run.apply_owner_command(Answer(question.subject, approved))
+            run.apply_owner_command(Answer(question.subject, approved, payees=payees, has_read_all=True))
             changes.tell_if_ended(run, question.subject, owner)
 
 

@@ -16,7 +16,7 @@ from cluster.protocol.records.journal import PolicyListsRecord
 from cluster.protocol.records.log import NO_WALLET
 from cluster.protocol.records.table import note, read
 from cluster.signer.judge.profiles import Profiles, Texts
-from cluster.signer.node.owner_commands import NothingToAnswer, PolicyProposed
+from cluster.signer.node.owner_commands import Answer, NothingToAnswer, PolicyProposed
 from policy.comparing.diff import Direction
 from policy.profile.payee_lists import MOST_PAYEES, packed, payees_digest
 
@@ -102,7 +102,10 @@ def test_one_payee_more_waits_and_the_others_hear_of_it_without_the_list(world: 
     assert any("different payees, in a file that is not available" in line for line in question.lines)
     world.restart("node0")
     world.wait(25 * HOUR_MS)
-    world.decide("node1", pending.terms.id, True)
+    with pytest.raises(NothingToAnswer, match=r"needs the payee file staff\.csv"):
+        world.answer("node1", Answer(pending.terms.id, True, payees=texts(*OTHERS).payees))
+    world.answer("node1", Answer(pending.terms.id, True, payees=pending.texts.payees))
+    world.run(ms=100)
     assert new in world.node("node0").policies.profiles.listed_since(NO_WALLET)
     propose(world, "node1", texts(STRANGER, new, *OTHERS))
     assert world.complaints("node1") == []

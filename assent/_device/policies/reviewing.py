@@ -1,0 +1,92 @@
+"""Show a node's owner every destination of a policy change, with the payee files that they were sent, and consent."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from assent.node import Node, Signer
+from cluster.admin.pending import ChangeShown, DecisionResult
+from cluster.errors import StateError, UsageError, one_line
+from cluster.io.settings.files import profile_of_texts
+from cluster.io.settings.payee_files import read_payees
+from cluster.protocol.requests.changed_destinations import ChangedDestinations
+from cluster.protocol.requests.destinations_shown import destination_lines
+from policy.profile.payee_lists import NO_PAYEES, PayeeLists, packed, payees_digest
+from taproot import Network
+
+__all__ = ["Reviewed", "consent_to", "read_payee_files", "require_payee_files", "review_change"]
+
+
+@dataclass(frozen=True, slots=True)
+class Reviewed:
+    """A policy change with all its destinations, and the payee files that the node must be shown with a consent."""
+
+    change: ChangeShown
+    payees: PayeeLists = NO_PAYEES
+    was_long: bool = False
+
+
+def read_payee_files(paths: Iterable[Path], network: str, texts: str | None = None) -> PayeeLists:
+    """Read payee files. Raise ConfigError if one is invalid, and UsageError if the profiles `texts` do not name it."""
+    lists = {}
+    for path in paths:
+        data = packed(read_payees(path, Network(network)))
+        digest = payees_digest(data)
+        if texts is not None and digest.hex() not in texts:
+            raise UsageError(
+                f"{one_line(str(path))}: has the digest {digest.hex()[:16]}, which this change does not name, so "
+                "its addresses are not the proposed ones; ask the proposer for the file, or refuse the change",
+                code="payee-list-changed",
+            )
+        lists[digest] = data
+    return tuple(lists.items())
+
+
+def review_change(node: Node, change: ChangeShown, files: Iterable[Path] = ()) -> Reviewed:
+    """Complete the destinations of a change, which a node's reply may lack, with those in the payee `files`."""
+    files = tuple(files)
+    is_whole = change.destinations is not None and not (change.more_destinations or change.payee_files_needed)
+    if change.version is None or change.direction == "unreadable" or (is_whole and not files):
+        return Reviewed(change)
+    texts = node.change_texts(change.id)
+    old_text, new_text = f"{texts.old_text}\n{texts.old_base}", f"{texts.text}\n{texts.base}"
+    lists = (*node.payee_lists(), *read_payee_files(files, node.datadir.network, old_text + new_text))
+    found = ChangedDestinations(
+        profile_of_texts(texts.old_text, texts.old_base, lists),
+        profile_of_texts(texts.text, texts.base, lists),
+        old_text,
+        new_text,
+    )
+    if change.own and found.files_needed:  # only the node holds the files of its own proposal
+        return Reviewed(change)
+    destinations, needed = list(found), {file.digest for file in change.payee_files_needed or ()}
+    lines = [f"{difference.direction}: {difference.text}" for difference in change.changes or ()]
+    whole = replace(
+        change,
+        destinations=destinations,
+        more_destinations=0,
+        payee_files_needed=found.files_needed or None,
+        lines=[*lines, *destination_lines(destinations)],
+    )
+    payees = tuple(dict(entry for entry in lists if entry[0].hex() in needed).items())
+    return Reviewed(whole, payees, bool(change.more_destinations))
+
+
+def require_payee_files(change: ChangeShown) -> None:
+    """Raise StateError if a consent to `change` would be given without seeing the addresses of a payee file."""
+    if change.payee_files_needed and "consent" in (change.can or ()):
+        file = change.payee_files_needed[0]
+        raise StateError(
+            f"you have not seen the addresses in {file}; ask the owner of {one_line(change.node)} for it, and run "
+            f"`assent approve {change.id[:16]} --payee-file {file.name}`",
+            code="payee-file-needed",
+        )
+
+
+def consent_to(node: Node, reviewed: Reviewed, signer: Signer) -> DecisionResult:
+    """Consent to a change whose destinations the owner has been shown."""
+    return node.consent(reviewed.change.id, signer, payees=reviewed.payees, has_read_all=reviewed.was_long)
