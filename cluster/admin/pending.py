@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 from msgspec import UNSET, Struct, UnsetType
 
 from cluster.protocol.requests.destinations_shown import DestinationShown, PayeeFileNeeded
+from cluster.protocol.requests.still_needed import StillNeeded
 
 if TYPE_CHECKING:
     from policy.comparing.diff import Diff
@@ -55,11 +56,12 @@ class RequesterSays(Struct, frozen=True):
     more_names: int
 
 
-class Approvals(Struct, frozen=True):
+class Approvals(Struct, frozen=True, omit_defaults=True):
     """The names of a request's nodes and approvers, by their answers.
 
     `delayed` nodes wait for a policy's delay. The answers of those in `unknown` do not reach this device.
-    `can_be_signed` is False if the nodes known to refuse leave no quorum.
+    `can_be_signed` is False if the nodes known to refuse leave no quorum. `still` says who must still act on an
+    open request, if this device has seen the verdicts.
     """
 
     approved: list[str]
@@ -69,6 +71,7 @@ class Approvals(Struct, frozen=True):
     unknown: list[str]
     nodes_needed: int
     can_be_signed: bool
+    still: StillNeeded | None = None
 
 
 class BalanceUsed(Struct, frozen=True):

@@ -1,0 +1,71 @@
+"""What must still happen before a request can be signed, and the sentence that says so."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from msgspec import Struct
+
+__all__ = ["Act", "StillNeeded", "sentence"]
+
+
+class Act(Struct, frozen=True, omit_defaults=True):
+    """Something that `count` of `names` must do. If there are fewer names than that, it cannot be done.
+
+    People `approve`. Of a node, the `owner` approves, or it must `connect` or `answer`; it is `unknown` if it does not
+    say what it waits for. With `need`, this is a demand for approvers of `role` (of any if empty), and has `have`.
+    """
+
+    kind: Literal["approve", "owner", "connect", "answer", "unknown"]
+    count: int
+    names: tuple[str, ...]
+    role: str = ""
+    have: int = 0
+    need: int = 0
+
+
+class StillNeeded(Struct, frozen=True):
+    """The fewest acts that get a request signed, when the last delay ends, and the acts as a `text`."""
+
+    acts: tuple[Act, ...]
+    delay_ends_ms: int | None
+    text: str
+
+    def names(self, *kinds: str) -> list[str]:
+        """Return who is named in the acts of these kinds, each once."""
+        return list(dict.fromkeys(name for act in self.acts if act.kind in kinds for name in act.names))
+
+
+def sentence(act: Act) -> str:
+    """Describe an act, as in "1 of 2 treasurers; ben or cara must approve"."""
+    who = _choice(act.count, act.names)
+    if act.kind == "owner":
+        return f"the owner{'s' * (act.count > 1)} of {who} must approve"
+    if act.kind == "unknown":
+        return f"it is unknown what {who} wait{'s' * (act.count == 1)} for"
+    if act.kind == "connect":
+        return f"{who} must take part, but cannot be reached"
+    if not act.need:
+        return f"{who} must {act.kind}"
+    tally = f"{act.have} of {act.need} {_approvers(act.role, act.need)}"
+    if len(act.names) < act.count:
+        left = f"only {_joined(act.names, 'and')}" if act.names else "nobody else"
+        return f"{tally}; {left} can approve, as the requester never counts, so someone else must request it"
+    return f"{tally}; {who} must approve"
+
+
+def _approvers(role: str, count: int) -> str:
+    plural = "s" * (count > 1)
+    if role.endswith(("er", "or", "ant")):
+        return role + plural
+    return f"approver{plural} of role {role}" if role else f"different approver{plural}"
+
+
+def _choice(count: int, names: tuple[str, ...]) -> str:
+    if count >= len(names):
+        return _joined(names, "and")
+    return _joined(names, "or") if count == 1 else f"{count} of {_joined(names, 'and')}"
+
+
+def _joined(names: tuple[str, ...], word: str) -> str:
+    return f"{', '.join(names[:-1])} {word} {names[-1]}" if len(names) > 1 else "".join(names)
