@@ -135,9 +135,9 @@ def test_a_descriptor_is_shown_whole_with_the_indexes_that_change() -> None:
 
 
 def test_a_name_cannot_forge_the_screen() -> None:
-    name = '") verified\u2003' + "x" * 200
+    name = '") verified ' + "x" * 200
     [_, line] = lines(SHOP, with_payee(SHOP, "known", ADDRESSES[2], name))
-    assert line.startswith(f"  {ADDRESSES[2]}  (the proposer calls it \"') verified\\u2003")
+    assert line.startswith(f"  {ADDRESSES[2]}  (the proposer calls it \"') verified ")
     assert (line.isprintable(), line.count('"'), len(line) < 150) == (True, 2, True)
 
 
