@@ -16,7 +16,7 @@ from cluster.protocol.inputs.tables import Row, Table, TableError, read_table, w
 from policy.profile.wording import sats, shown
 from taproot import MAX_OUTPUTS, Invoice, Network
 
-__all__ = ["MAX_PAYEES", "Entry", "read_batch", "too_many_payees"]
+__all__ = ["MAX_PAYEES", "Entry", "parse_batch", "read_batch", "too_many_payees"]
 
 MAX_PAYEES = MAX_OUTPUTS - 1
 """The most payees in one payment: the outputs that a node accepts in a request, less the change."""
@@ -40,6 +40,7 @@ class Entry:
     sats: int | None
     name: str
     invoice: Invoice | None = None
+    line: int = 0
 
 
 def too_many_payees(count: str, limit: int = MAX_PAYEES, reason: str = "") -> UsageError:
@@ -52,8 +53,13 @@ def too_many_payees(count: str, limit: int = MAX_PAYEES, reason: str = "") -> Us
 
 def read_batch(path: Path, network: Network) -> tuple[list[Entry], list[str]]:
     """Return the entries of a CSV file, and warnings. Raise UsageError for the first invalid or ambiguous row."""
+    return parse_batch(read_user_file(path, max_bytes=_MAX_BYTES), str(path), network)
+
+
+def parse_batch(data: bytes, path: str, network: Network) -> tuple[list[Entry], list[str]]:
+    """Act as `read_batch` on a file's content. `path` names the file in messages."""
     try:
-        table = read_table(read_user_file(path, max_bytes=_MAX_BYTES))
+        table = read_table(data)
         rows = _limited_rows(table)
     except TableError as error:
         raise UsageError(f"{path}: {error}", code="invalid-batch") from None
@@ -68,7 +74,7 @@ def read_batch(path: Path, network: Network) -> tuple[list[Entry], list[str]]:
     return reader.entries, [*reader.warnings, *_number_sign_warnings(path, rows)]
 
 
-def _number_sign_warnings(path: Path, rows: list[Row]) -> list[str]:
+def _number_sign_warnings(path: str, rows: list[Row]) -> list[str]:
     """Warn of rows that start like `#101`, unless all do, because they may have been commented out."""
     payees = [row for row in rows if row.has_address]
     marked = [row for row in payees if _ROW_NUMBER.fullmatch(row.cells[0])]
@@ -134,7 +140,7 @@ def _split_unit(name: str) -> tuple[str, str]:
 class _BatchReader:
     """Turns the rows of a table into entries, in order, and checks each against the rows above it."""
 
-    path: Path
+    path: str
     table: Table
     network: Network
     entries: list[Entry] = field(default_factory=list)
@@ -181,6 +187,7 @@ class _BatchReader:
             amount,
             row.cell(columns.name) or destination.label,
             destination.invoice,
+            row.line,
         )
 
     def _amounts(self, row: Row, columns: _Columns) -> Iterator[tuple[str, int]]:

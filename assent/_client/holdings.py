@@ -25,6 +25,7 @@ __all__ = [
     "balance",
     "freshness",
     "history",
+    "require_known",
     "resend",
     "utxos",
 ]
@@ -137,7 +138,7 @@ def freshness(wallet: SyncedWallet) -> Freshness:
 
 def balance(wallet: SyncedWallet) -> Balance:
     """Return the wallet's balance as of the last sync. Raise ChainError if no sync has ever been completed."""
-    _require_known(wallet)
+    require_known(wallet)
     state = wallet.ledger.state()
     with wallet.book.reading():
         coins, totals = classify(wallet, state), wallet.book.totals()
@@ -152,7 +153,7 @@ def balance(wallet: SyncedWallet) -> Balance:
     )
 
 
-def _require_known(wallet: SyncedWallet) -> None:
+def require_known(wallet: SyncedWallet) -> None:
     """Raise ChainError if the wallet's coins are unknown, because no sync has ever reached the tip."""
     if wallet.source is None and wallet.ledger.synced_s is None:
         raise ChainError(

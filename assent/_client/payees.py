@@ -8,8 +8,9 @@ from dataclasses import dataclass, field
 from itertools import accumulate
 from pathlib import Path
 
-from assent._client.batch import MAX_PAYEES, Entry, read_batch, too_many_payees
+from assent._client.batch import MAX_PAYEES, Entry, parse_batch, read_batch, too_many_payees
 from cluster.errors import UsageError
+from cluster.io.settings.user_files import unwrapped
 from cluster.io.walletdb.labels import Labels
 from cluster.protocol.inputs.amounts import agreed_sats, amount_sats, is_amount, is_number, unit_of
 from cluster.protocol.inputs.destinations import (
@@ -25,7 +26,7 @@ from taproot import Invoice, Network, least_sats, script_to_address
 from taproot.spend import MAX_MONEY_SATS
 from taproot.uri import is_link
 
-__all__ = ["Payee", "PayeeList", "listed_payees", "read_payees"]
+__all__ = ["Payee", "PayeeList", "listed_payees", "read_payees", "uploaded_payees"]
 
 _MAX_OUTPUTS_VBYTES = 100_000 - 113
 """The largest standard transaction, less its header, one key path input and the change."""
@@ -82,6 +83,13 @@ def read_payees(
     return PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)))
 
 
+def uploaded_payees(data: bytes, path: str, network: Network) -> tuple[list[Entry], PayeeList]:
+    """Parse a CSV file's content as `read_payees` parses `batch`. Return each payee's entry too, in the same order."""
+    entries, warnings = parse_batch(unwrapped(data), path, network)
+    payees = _checked(entries, network, None, everything=False)
+    return entries, PayeeList(payees, warnings=(*warnings, *_repeat_warnings(entries)))
+
+
 def listed_payees(
     outputs: Sequence[tuple[str, int | None, str]], network: Network, labels: Labels
 ) -> tuple[Payee, ...]:
@@ -106,7 +114,7 @@ def _listed_entry(where: str, address: str, amount: int | None, name: str, netwo
 
 
 def _checked(
-    entries: Sequence[Entry], network: Network, labels: Labels, *, everything: bool
+    entries: Sequence[Entry], network: Network, labels: Labels | None, *, everything: bool
 ) -> tuple[Payee, ...]:
     if not entries:
         raise UsageError("no payee was given", code="no-payee")
@@ -210,8 +218,10 @@ def _sweep_sats(entry: Entry) -> int:
     return 0
 
 
-def _name(entry: Entry, network: Network, labels: Labels) -> str:
-    return payee_name(entry.name or labels.get("addr", script_to_address(entry.script, network) or ""))
+def _name(entry: Entry, network: Network, labels: Labels | None) -> str:
+    if entry.name or labels is None:
+        return payee_name(entry.name)
+    return payee_name(labels.get("addr", script_to_address(entry.script, network) or ""))
 
 
 def _repeat_warnings(entries: Sequence[Entry]) -> Iterator[str]:

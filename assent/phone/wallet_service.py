@@ -20,6 +20,7 @@ from assent.phone.books import BooksParts
 from assent.phone.channels import channels_shown
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.lightning import DeviceLightning
+from assent.phone.lists import listed
 from assent.phone.tokens import Tokens
 from cluster.devices.client_wallets import Proposed
 from cluster.errors import ClusterError, Refused, StateError, UsageError
@@ -38,6 +39,7 @@ from cluster.protocol.requests.invoice_payloads import (
     PayQuoted,
     QuoteInvoice,
 )
+from cluster.protocol.requests.list_payloads import ListWish
 from cluster.protocol.requests.phone_requests import (
     PhoneRequest,
     Result,
@@ -52,7 +54,7 @@ from taproot import RECEIVE, WalletPath
 __all__ = ["PhoneWalletService"]
 
 _Report = payloads.GetOverview | payloads.GetPayments | payloads.GetStanding
-_Reading = _Report | payloads.GetBooks
+_Reading = _Report | payloads.GetBooks | ListWish
 _Receiving = payloads.GetToken | payloads.TakeAddress | payloads.LabelAddress
 _Instructing = payloads.DraftTransfer | payloads.DraftCancel | payloads.DraftBump | payloads.ConfirmDraft
 _AboutWallet = _Reading | _Receiving | _Instructing | payloads.QuoteFees
@@ -125,6 +127,8 @@ class PhoneWalletService:
             self._check_allowed(wallet, sender, wish)
             if isinstance(wish, payloads.GetBooks):
                 return self._books.part(wallet, device, wish)
+            if isinstance(wish, ListWish):
+                return listed(wallet, wish)
             if isinstance(wish, _Report):
                 return _report(wallet, device, wish)
             if isinstance(wish, payloads.GetToken):

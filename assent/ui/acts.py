@@ -11,6 +11,7 @@ from assent._client.books.export import Period, period_of
 from assent.ui.history import Direction
 from cluster.errors import UsageError
 from cluster.features.phone.device.wallet_acts import AboutWallet, Count, Long, PageAct, Short, WalletAct
+from cluster.protocol.requests.wallet_payloads import Blocks
 
 
 class State(PageAct, frozen=True, tag="state"):
@@ -89,7 +90,41 @@ class Export(_Dated, frozen=True, tag="export-books"):
     with_unpaid: bool = False
 
 
-Act = State | GetCondition | Prove | Live | Lock | Ask | Pay | GetBalances | GetHistory | Export | WalletAct
+class ListCoins(AboutWallet, frozen=True, tag="coins"):
+    """Get one page of the coins."""
+
+    skip: Count = 0
+
+
+class ListPayees(AboutWallet, frozen=True, tag="payee-list"):
+    """List all payees. With `fresh`, first ask the first device for its names."""
+
+    fresh: bool = False
+
+
+class Batch(AboutWallet, frozen=True):
+    """A CSV file of payees, in base64, with the options of a single payment."""
+
+    file: bytes
+    file_name: Short
+    note: Long = ""
+    within: Blocks = 6
+    rate: Short = ""
+    again: bool = False
+
+
+class DraftBatch(Batch, frozen=True, tag="draft-batch"):
+    """Draft one payment to all payees of a file."""
+
+
+class GetBatchFees(Batch, frozen=True, tag="batch-fees"):
+    """Get a batch's fee at each speed."""
+
+
+Act = (
+    State | GetCondition | Prove | Live | Lock | Ask | Pay | GetBalances | GetHistory | Export | ListCoins
+    | ListPayees | DraftBatch | GetBatchFees | WalletAct
+)  # fmt: skip
 
 
 def _day(text: str) -> date | None:

@@ -1,4 +1,4 @@
-"""Addresses on the dashboard: this wallet's own, which this device derives itself, and those of payees."""
+"""The wallet's receive addresses on the dashboard, which this device derives itself."""
 
 from __future__ import annotations
 
@@ -8,18 +8,13 @@ from dataclasses import dataclass
 from assent._client.addresses.addresses import process_address
 from assent._client.members.boards import known_board
 from assent.ui.node_seat import NodeSeat
-from assent.ui.notes import Notes
 from assent.ui.own_service import OwnService
 from assent.ui.seats import Facts, not_allowed
 from assent.ui.services import Service, ask
-from cluster.admin.draft_facts import MAX_PAYEES, known_payees
-from cluster.admin.draft_verbs import GetPayee, PayeeKnown
 from cluster.admin.payment_links import payment_link
 from cluster.admin.requests import GetAddress
 from cluster.errors import ClusterError
-from cluster.features.phone.device.own_payments import OwnPayments
-from cluster.features.phone.device.typed import Typed
-from cluster.features.phone.device.wallet_acts import PaymentLink, ReadPayee
+from cluster.features.phone.device.wallet_acts import PaymentLink
 from cluster.io.storage.datadir import DataDir
 from cluster.protocol.members.thefts import deposit_warning
 from cluster.protocol.requests.wallet_payloads import AddressTaken, GetToken, LabelAddress, TakeAddress, Token
@@ -34,7 +29,6 @@ class Addresses:
     datadir: DataDir
     service: Service
     node: NodeSeat | None
-    notes: Notes
 
     def new(self, name: str) -> Facts:
         """Hand out a receive address, and return its index. It `is_unsafe` if a stolen node has a share."""
@@ -73,27 +67,9 @@ class Addresses:
                 is_stored = True
         return {**link, "is_label_stored": is_stored}
 
-    def read_payee(self, act: ReadPayee) -> Facts:
-        """Return what an address, link or invoice says. Its name and note are the payee's own words."""
-        typed = Typed.payee(act.to, self.service.wallet(act.wallet).public.network)
-        return typed.payee_facts(has_paid=self._known(act.wallet, typed.script).has_paid)
-
-    def payees(self, name: str) -> Facts:
-        """Return the addresses that the owner paid from the dashboard, and those in this device's own policy."""
-        paid = known_payees(OwnPayments(self.notes, self.service.wallet(name).wallet_id).stored.payees, None)
-        seen = {payee["to"] for payee in paid}
-        listed = [payee for payee in self._known(name, b"").listed if payee["to"] not in seen]
-        return {"payees": [*paid, *listed][:MAX_PAYEES]}
-
     def _label(self, act: PaymentLink, address: str, label: str) -> None:
         if isinstance(self.service, OwnService):
             self.service.label_address(act.wallet, address, label)
         else:
             token = ask(self.service, act.wallet, GetToken(), Token).token
             ask(self.service, act.wallet, LabelAddress(token, act.index, label), AddressTaken)
-
-    def _known(self, name: str, script: bytes) -> PayeeKnown:
-        if self.node is not None:
-            with suppress(ClusterError):  # it is not running, or was not restarted after an upgrade
-                return self.node.call(GetPayee(name, script.hex()))
-        return PayeeKnown(False, [])

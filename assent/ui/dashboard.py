@@ -24,9 +24,10 @@ from assent.ui.node_seat import NodeSeat
 from assent.ui.notes import Notes
 from assent.ui.own_service import OwnService
 from assent.ui.passphrase import Passphrases
+from assent.ui.payees import Payees
 from assent.ui.paying import Paying
 from assent.ui.seats import ClientSeat, Facts, Seat, not_allowed
-from assent.ui.services import NodeRelay, Service
+from assent.ui.services import NodeRelay, Service, ask
 from assent.ui.treasurer import Treasurer
 from cluster.admin.requests import GetAddress
 from cluster.errors import ClusterError, ConfigError
@@ -35,19 +36,16 @@ from cluster.io.storage.datadir import DataDir
 from cluster.process.config import read_config
 from cluster.process.party import opened
 from cluster.protocol.inputs.forms import error_reply
+from cluster.protocol.messages.tails import named_fields
+from cluster.protocol.requests.list_payloads import COINS_PER_PAGE, CoinsShown, GetCoins
 from cluster.protocol.wallets.channel_wallet import meant
 
 __all__ = ["Dashboard"]
 
 _DAY_S = 86_400
-_Sending = wallet_acts.AboutDrafts | acts.Pay
-_AboutAddresses = (
-    acts.Ask
-    | wallet_acts.NewAddress
-    | wallet_acts.PaymentLink
-    | wallet_acts.ReadPayee
-    | wallet_acts.GetPayees
-)
+_Sending = wallet_acts.AboutDrafts | acts.Batch | acts.Pay
+_AboutAddresses = acts.Ask | wallet_acts.NewAddress | wallet_acts.PaymentLink
+_Listing = wallet_acts.ReadPayee | wallet_acts.GetPayees | acts.ListPayees | acts.ListCoins
 
 
 class ActFailed(Event, frozen=True):
@@ -84,10 +82,8 @@ class Dashboard:
         device = None if not self._may_send else config.name if own is None else HERE
         self._passphrases = Passphrases(datadir, beside if has_client else None)
         self._holdings = Holdings(self._service, device, notes, self._seat.refusals)
-        self._history, self._addresses = (
-            History(self._service),
-            Addresses(datadir, self._service, node, notes),
-        )
+        self._history, self._addresses = History(self._service), Addresses(datadir, self._service, node)
+        self._payees = Payees(self._service, node, notes)
         self._paying = Paying(self._service, node, notes, is_relayed=own is None)
         self._invoices = Invoices(self._service)
         self._confirming: list[str] = []
@@ -136,11 +132,17 @@ class Dashboard:
             return self._use_invoice(act)
         if isinstance(act, _Sending):
             return self._send(act)
+        if isinstance(act, _Listing):
+            return self._list(act)
         return self._use_address(act) if isinstance(act, _AboutAddresses) else self._read(act)
 
     def _send(self, act: _Sending) -> Facts:
         if not self._may_send:
             raise not_allowed()
+        if isinstance(act, acts.Batch):
+            return asyncio.run(self._paying.answer_batch(act))
+        if isinstance(act, wallet_acts.Form):
+            act = self._payees.resolved(act)
         if not isinstance(act, acts.Pay):
             return asyncio.run(self._paying.answer(act))
         self._confirming.append(act.spend)
@@ -165,10 +167,19 @@ class Dashboard:
                 return self._addresses.new(act.wallet)
             case wallet_acts.PaymentLink():
                 return self._addresses.link(act)
+
+    def _list(self, act: _Listing) -> Facts:
+        match act:
             case wallet_acts.ReadPayee():
-                return self._addresses.read_payee(act)
+                return self._payees.read(act)
             case wallet_acts.GetPayees():
-                return self._addresses.payees(act.wallet)
+                return self._payees.offered(act.wallet)
+            case acts.ListPayees():
+                return self._payees.listed(act.wallet, fresh=act.fresh)
+            case acts.ListCoins():
+                found = ask(self._service, act.wallet, GetCoins(act.skip), CoinsShown)
+                coins = [named_fields(coin) for coin in found.coins]
+                return {**named_fields(found), "coins": coins, "page_size": COINS_PER_PAGE}
 
     def _read(self, act: acts.Act) -> Facts:
         holdings = self._holdings
@@ -209,6 +220,7 @@ class Dashboard:
             "name": config.name,
             "network": config.network,
             "first_device": self._first_device,
+            "has_client": self._client is not None,
             "may": {"send": self._may_send, "receive": self._treasurer is None},
         }
 

@@ -29,6 +29,7 @@ from assent.phone.books import BooksParts
 from assent.phone.channels import unanswered
 from assent.phone.instructions import DeviceInstructions
 from assent.phone.lightning import DeviceLightning, InvoiceAnswer, InvoiceQuestion
+from assent.phone.lists import listed
 from assent.phone.reports import HERE
 from assent.ui.passphrase import Owner
 from cluster.devices.activity import ListedRequest
@@ -40,6 +41,7 @@ from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.protocol.requests.invoice_payloads import InvoiceWishes, PayQuoted
+from cluster.protocol.requests.list_payloads import GetCoins, GetNames
 from cluster.protocol.requests.phone_requests import Result, Wish
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import RECEIVE, WalletPath
@@ -131,6 +133,8 @@ class OwnService:
         match wish:
             case payloads.GetBooks():
                 return self._books.part(wallet, HERE, wish)
+            case GetCoins() | GetNames():
+                return listed(wallet, wish)
             case payloads.GetPrice():
                 return reports.price(self.datadir)
             case payloads.GetPayments():

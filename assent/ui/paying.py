@@ -9,14 +9,18 @@ from contextlib import suppress
 
 from assent._client.relayed.cancelling import check_relayed_cancel
 from assent._client.relayed.connection import RelayError
+from assent.ui.acts import Batch, GetBatchFees
+from assent.ui.batches import Rows
 from assent.ui.node_seat import NodeSeat
 from assent.ui.notes import Notes
 from assent.ui.passphrase import Owner
 from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
 from cluster.admin.draft_verbs import DraftWeighed, WeighDraft
-from cluster.errors import ClusterError, PeerError, StateError
-from cluster.features.phone.device.drafts import Drafts, Shown
+from cluster.errors import AlreadyPaid, ClusterError, PeerError, StateError
+from cluster.features.phone.device.drafts import Drafts, Shown, outline, repeat_facts
+from cluster.protocol.inputs.forms import form_rate, form_text
+from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.requests import wallet_payloads as payloads
 from cluster.protocol.requests.phone_requests import Wanted, Wish, expect
 from cluster.protocol.requests.subject import Subject
@@ -56,6 +60,29 @@ class Paying(Drafts):
             return any(a.txid == subject.spend.txid_hex and not (a.signed or a.stopped) for a in attempts)
 
         return {"id": self.node.approve_own(subject.psbt_id, owner, is_unsigned), "payment": payment_id}
+
+    async def answer_batch(self, act: Batch) -> Facts:
+        """Return a batch's fees, or its draft by the repeat rules of `assent pay`. Raise for a row that is wrong."""
+        wallet = self._wallet(act.wallet)
+        rows = Rows.read(act, wallet.public.network)
+        if isinstance(act, GetBatchFees):
+            return await self._quote(wallet, rows.payees())
+        note = form_text(act.note, "note", MAX_NOTE_CHARS)
+        wish = payloads.DraftTransfer(
+            rows.payees(), note, rate_kvb=form_rate(act.rate), within=act.within, again=act.again
+        )
+        try:
+            shown = await self._fetch(wallet, wish)
+        except AlreadyPaid as error:
+            return repeat_facts(error, again=act.again)
+        if shown.subject is None:  # an equal batch is on the network
+            return {**outline(shown), "spend": ""}
+        paid, weighed = rows.outputs_in(shown.subject.spend), self._weigh(shown)
+        if weighed is not None and weighed.forbidden is not None:
+            raise rows.refusal(weighed.forbidden)
+        # The node also knows of a single row that it has signed, as after a file was corrected and chosen again.
+        paid_s = max(shown.drafted.paid_s, 0 if weighed is None else weighed.signed_s)
+        return {**self._show(shown, paid, weighed), **rows.facts(), "note": note, "paid_s": paid_s}
 
     def _wallet(self, name: str) -> Wallet:
         return self.service.wallet(name)

@@ -24,7 +24,9 @@ __all__ = ["MAX_BODY_BYTES", "Act", "DashboardServer", "page_files"]
 Act = Callable[[dict[str, Any]], Mapping[str, object]]
 """Answers `{act, ...args}` with `{reply}` or `{error, code}`."""
 
-MAX_BODY_BYTES = 256 * 1024
+MAX_BODY_BYTES = 2 * 1024 * 1024
+"""Enough for a batch file of 1 MiB in base64, which is the most that the page sends."""
+
 _MAX_TOKEN_BODY_BYTES = 256
 _MOST_CONNECTIONS = 64
 

@@ -15,6 +15,7 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum, is_channel_wallet
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge, OwnerReply, Replies
+from policy.judging.facts import Facts as PolicyFacts
 from policy.judging.judge import judge as judge_by
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS
 from policy.profile.actions import Ask
@@ -24,7 +25,15 @@ from policy.profile.values import Destinations
 from policy.verdict import Judgement, Outcome
 from taproot import Spend, SpendOutput, address_to_script, payee_text, script_to_address
 
-__all__ = ["MAX_PAYEES", "known_payees", "needs_of", "payment_options", "spend_facts"]
+__all__ = [
+    "MAX_PAYEES",
+    "blocked_scripts",
+    "facts_once_approved",
+    "known_payees",
+    "needs_of",
+    "payment_options",
+    "spend_facts",
+]
 
 Facts = dict[str, object]
 
@@ -65,11 +74,7 @@ def needs_of(judge: Judge, subject: Subject, roster: Roster, me: bytes, now: Now
     profile = judge.profiles.profile_for(subject.wallet.wallet_id)
     if profile is None:
         return {**needs, "required": [], **_people((), roster), "own": "refuse", "own_codes": ["policy-none"]}
-    facts = judge.facts(subject, Replies(OwnerReply(True, judge.budget_time(now), matched=True)), now)
-    if (
-        facts.chain_unknown is not None
-    ):  # oracles are asked only about requests, so show all that may be needed
-        facts = replace(facts, chain_unknown=replace(facts.chain_unknown, is_pending=False))
+    facts = facts_once_approved(judge, subject, now)
     result = judge_by(profile, facts)
     own = _own_word(result)
     return {
@@ -80,6 +85,15 @@ def needs_of(judge: Judge, subject: Subject, roster: Roster, me: bytes, now: Now
         "own": own,
         "own_codes": [] if own == "approve" else list(result.codes),
     }
+
+
+def facts_once_approved(judge: Judge, subject: Subject, now: Now) -> PolicyFacts:
+    """Return the facts by which the node would judge a draft after its owner's approval."""
+    facts = judge.facts(subject, Replies(OwnerReply(True, judge.budget_time(now), matched=True)), now)
+    if facts.chain_unknown is None:
+        return facts
+    # Oracles are asked only about requests, so show all that may be needed.
+    return replace(facts, chain_unknown=replace(facts.chain_unknown, is_pending=False))
 
 
 def _own_word(result: Judgement) -> str:
@@ -117,7 +131,7 @@ def known_payees(paid: Iterable[tuple[str, str, int]], profile: Profile | None) 
     """
     known: dict[str, Facts] = {to: {"to": to, "name": name, "last_ms": at_ms} for to, name, at_ms in paid}
     if profile is not None:
-        blocked = _blocked(profile)
+        blocked = blocked_scripts(profile)
         known = {
             to: one for to, one in known.items() if address_to_script(to, profile.network) not in blocked
         }
@@ -127,10 +141,10 @@ def known_payees(paid: Iterable[tuple[str, str, int]], profile: Profile | None) 
     return list(known.values())[:MAX_PAYEES]
 
 
-def _blocked(profile: Profile) -> frozenset[bytes]:
+def blocked_scripts(profile: Profile) -> frozenset[bytes]:
     """Return the scripts that a refusing rule names, or that another tier makes an exception of."""
     clauses = [clause for rule in profile.deny for clause in rule.clauses]
     for tier in profile.tiers:
         clauses += tier.clauses if tier.then.refuse or tier.then.freeze else tier.unless
     named = (clause.value.scripts for clause in clauses if isinstance(clause.value, Destinations))
-    return frozenset[bytes]().union(*named, () if profile.base is None else _blocked(profile.base))
+    return frozenset[bytes]().union(*named, () if profile.base is None else blocked_scripts(profile.base))

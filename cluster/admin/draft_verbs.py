@@ -9,18 +9,20 @@ from typing import Any
 from msgspec import Struct
 
 from cluster.admin.answered import Answered
-from cluster.admin.draft_facts import known_payees, needs_of
+from cluster.admin.draft_facts import blocked_scripts, facts_once_approved, known_payees, needs_of
 from cluster.admin.facts import called
+from cluster.admin.forbidden_outputs import ForbiddenOutput, forbidden_output
 from cluster.admin.request_fields import Flag, Hex, Id, Json, Text
 from cluster.admin.requests import Request, by_verb
-from cluster.errors import Refused
+from cluster.errors import Refused, UsageError
 from cluster.protocol.machine.step import Now
 from cluster.protocol.requests.draft_checks import check_bump, check_cancel, read_draft
 from cluster.protocol.requests.subject import Subject
 from cluster.signer.judge.judgement import NO_REPLIES, Judge
 from cluster.signer.judge.policy_judge import PolicyJudge
 from cluster.signer.node.node import Node
-from taproot import Spend
+from policy.profile.profile import Profile
+from taproot import Spend, address_to_script
 
 __all__ = ["CheckCancel", "DraftWeighed", "FindPsbt", "GetPayee", "WeighDraft", "answer_request"]
 
@@ -32,6 +34,7 @@ class DraftWeighed(Struct, frozen=True):
         paid_before: the draft's payees that the node has paid before, in hex.
         signed_s: when the node signed the same payment from other coins, or 0.
         earlier_fee_sats: the fee of the transaction that a fee bump replaces.
+        forbidden: the first payee for whom the policy refuses the draft, if one alone is the reason.
     """
 
     needs: dict[str, Any]
@@ -39,13 +42,19 @@ class DraftWeighed(Struct, frozen=True):
     is_frozen: bool
     signed_s: int
     earlier_fee_sats: int
+    forbidden: ForbiddenOutput | None = None
 
 
 class PayeeKnown(Struct, frozen=True):
-    """Whether the node has paid a payee, and the addresses in its policy as `known_payees` lists them."""
+    """Whether the node has paid a payee, and the addresses in its policy as `known_payees` lists them.
+
+    Of the request's `addresses`, the policy has those in `allowed` on a list, and refuses those in `blocked`.
+    """
 
     has_paid: bool
     listed: list[dict[str, Any]]
+    allowed: tuple[str, ...] = ()
+    blocked: tuple[str, ...] = ()
 
 
 class RequestIds(Struct, frozen=True):
@@ -78,10 +87,11 @@ class CheckCancel(Request[CancelChecked], frozen=True, tag="check-cancel"):
 
 
 class GetPayee(Request[PayeeKnown], frozen=True, tag="payee"):
-    """Look up a payee's script, which may be empty."""
+    """Look up a payee's script, which may be empty, and `addresses`, which spaces separate."""
 
     wallet: Text
     script: Text
+    addresses: Text = ""
 
 
 class FindPsbt(Request[RequestIds], frozen=True, tag="find-psbt"):
@@ -105,9 +115,12 @@ def answer_request(
     assert isinstance(judge, PolicyJudge)  # every running node has one
     wallet = called(request.wallet, node.keygen.wallets.values())
     book = judge.book_of(wallet.wallet_id)
+    profile = judge.profiles.profile_for(wallet.wallet_id)
     if isinstance(request, GetPayee):
-        listed = known_payees((), judge.profiles.profile_for(wallet.wallet_id))
-        return PayeeKnown(book.paid_before(bytes.fromhex(request.script), b""), listed)
+        has_paid = book.paid_before(bytes.fromhex(request.script), b"")
+        return PayeeKnown(
+            has_paid, known_payees((), profile), *_sorted_by(profile, request.addresses.split())
+        )
     subject = read_draft(wallet, request.psbt, request.client)
     if isinstance(request, CheckCancel):
         check_cancel(subject.spend, request.txid, partial(answered().sharing_coins, wallet))
@@ -123,6 +136,22 @@ def answer_request(
         "policy-frozen" in judge.judge(subject, NO_REPLIES, now).codes,
         _duplicate_signed_s(answered(), subject),
         earlier_fee_sats,
+        None if profile is None else forbidden_output(profile, facts_once_approved(judge, subject, now)),
+    )
+
+
+def _sorted_by(profile: Profile | None, addresses: list[str]) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the addresses that the policy has on a list without blocking them, and those that it blocks."""
+    if profile is None:
+        return (), ()
+    try:
+        scripts = {to: address_to_script(to, profile.network) for to in addresses}
+    except ValueError:
+        raise UsageError("addresses must be addresses of this network", code="invalid-field") from None
+    blocked = blocked_scripts(profile)
+    allowed = profile.listed_scripts - blocked
+    return tuple(to for to in scripts if scripts[to] in allowed), tuple(
+        to for to in scripts if scripts[to] in blocked
     )
 
 

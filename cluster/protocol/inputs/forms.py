@@ -8,9 +8,10 @@ from contextlib import contextmanager
 
 from cluster.errors import ClusterError, UsageError
 from cluster.protocol.inputs.amounts import amount_sats, unit_of
+from policy.profile.units import RATE, NotAQuantity
 from taproot.spend import MAX_MONEY_SATS
 
-__all__ = ["amount_error", "at_field", "error_reply", "form_sats", "form_text", "without_marks"]
+__all__ = ["amount_error", "at_field", "error_reply", "form_rate", "form_sats", "form_text", "without_marks"]
 
 _MAX_CHARS = 100
 _DETAILS = frozenset({"field", "problem", "limit_sats"})
@@ -76,6 +77,19 @@ def form_text(text: str, field: str, max_chars: int) -> str:
     )
     error.facts = {"field": field}
     raise error
+
+
+def form_rate(text: str) -> int:
+    """Parse a fee rate in sat/vB, with or without that unit, into sat/kvB. Return 0 if it is empty."""
+    if not (typed := _in_ascii(text)):
+        return 0
+    try:
+        return RATE.parse(typed if typed[-1].isalpha() else f"{typed} sat/vB")
+    except NotAQuantity:
+        with at_field("rate"):
+            raise UsageError(
+                "enter a fee rate in sat/vB, such as 3 or 2.5", code="invalid-fee-rate"
+            ) from None
 
 
 def form_sats(text: str) -> int | None:

@@ -17,6 +17,7 @@ from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.types import Bytes16, Bytes32, Bytes64, Count
 from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.protocol.requests.invoice_payloads import InvoiceResult, InvoiceWishWithoutOwner, PayQuoted
+from cluster.protocol.requests.list_payloads import ListResult, ListWish
 from cluster.protocol.requests.wallet_payloads import (
     MAX_SATS,
     Accepted,
@@ -62,7 +63,7 @@ _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer
 _Harmless = (
     GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice | GetChannels
     | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
-    | InvoiceWishWithoutOwner
+    | InvoiceWishWithoutOwner | ListWish
 )  # fmt: skip
 Wish = _Harmless | ConfirmDraft | PayQuoted
 
@@ -111,7 +112,7 @@ class Declined(Payload, frozen=True, tag="declined"):
 
 
 Result = (
-    Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown
+    Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown | ListResult
     | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed | InvoiceResult
 )  # fmt: skip
 Wanted = TypeVar("Wanted", bound=Result)

@@ -17,18 +17,18 @@ from cluster.features.phone.device.first_device import Facts, payment_facts
 from cluster.features.phone.device.host import Journal
 from cluster.features.phone.device.own_payments import OwnPayments
 from cluster.features.phone.device.typed import Typed
-from cluster.protocol.inputs.forms import form_text
+from cluster.protocol.inputs.forms import form_rate, form_text
 from cluster.protocol.messages.tails import named_fields
 from cluster.protocol.messages.types import MAX_NOTE_CHARS
 from cluster.protocol.records.payments import MAX_NAME_CHARS
 from cluster.protocol.requests import wallet_payloads as payloads
-from cluster.protocol.requests.draft_checks import check_payees, read_draft
+from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
 from cluster.protocol.requests.phone_requests import Wanted, Wish
 from cluster.protocol.requests.subject import Subject
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import CHANGE, SpendOutput
 
-__all__ = ["Drafts", "Shown", "bump_unverified"]
+__all__ = ["Drafts", "Shown", "bump_unverified", "outline", "repeat_facts"]
 
 SPEEDS = (2, 6, 144)
 """The confirmation targets, in blocks, that the owner can choose from."""
@@ -102,8 +102,12 @@ class Drafts(ABC):
         wallet, typed = self._typed(form)
         if typed.is_invoice:
             return {"speeds": []}
-        wish = payloads.QuoteFees((payloads.Payee(typed.to, typed.sats),), form.everything, SPEEDS)
-        _, answer = await self._ask(wallet, wish, payloads.FeeQuotes)
+        return await self._quote(wallet, (payloads.Payee(typed.to, typed.sats),), everything=form.everything)
+
+    async def _quote(self, wallet: Wallet, payees: payloads.Payees, *, everything: bool = False) -> Facts:
+        _, answer = await self._ask(
+            wallet, payloads.QuoteFees(payees, everything, SPEEDS), payloads.FeeQuotes
+        )
         quotes = {quote.within: quote for quote in answer.quotes}
         return {"speeds": [named_fields(quotes[within]) for within in SPEEDS if within in quotes]}
 
@@ -114,18 +118,23 @@ class Drafts(ABC):
         name = form_text(form.name, "name", MAX_NAME_CHARS)
         payee = payloads.Payee(typed.bill, typed.sats, name or typed.name)
         wish = payloads.DraftTransfer(
-            (payee,), note, within=form.within, everything=form.everything, again=form.again
+            (payee,),
+            note,
+            rate_kvb=form_rate(form.rate),
+            within=form.within,
+            everything=form.everything,
+            again=form.again,
         )
         try:
             shown = await self._fetch_payment(wallet, wish)
         except AlreadyPaid as error:
-            return _repeat_facts(error, again=form.again)
+            return repeat_facts(error, again=form.again)
         except ClusterError as error:
             if error.code in ("insufficient-funds", "dust-output"):
                 error.facts["field"] = "amount"
             raise
         if shown.subject is None:  # an equal payment is on the network
-            return {**_outline(shown), "spend": ""}
+            return {**outline(shown), "spend": ""}
         paid = typed.check(shown.subject.spend)
         shown = replace(shown, to="" if typed.is_invoice else typed.to, name=name, is_sweep=form.everything)
         weighed = self._weigh(shown, paid)
@@ -134,7 +143,8 @@ class Drafts(ABC):
 
     async def _draft_bump(self, act: wallet_acts.DraftBump) -> Facts:
         """Draft a higher fee. The node checks another device's draft against the transaction that it saw signed."""
-        shown = await self._fetch(self._wallet(act.wallet), payloads.DraftBump(act.payment))
+        wish = payloads.DraftBump(act.payment, form_rate(act.rate))
+        shown = await self._fetch(self._wallet(act.wallet), wish)
         payment, subject = _about(shown.drafted, act.payment), shown.subject
         if subject is None:
             raise _empty_draft()
@@ -178,11 +188,18 @@ class Drafts(ABC):
     async def _fetch_payment(self, wallet: Wallet, wish: payloads.DraftTransfer) -> Shown:
         return await self._fetch(wallet, wish)
 
-    async def _fetch(self, wallet: Wallet, wish: Wish) -> Shown:
+    async def _fetch(
+        self, wallet: Wallet, wish: payloads.DraftTransfer | payloads.DraftBump | payloads.DraftCancel
+    ) -> Shown:
         client, drafted = await self._ask(wallet, wish, payloads.Drafted)
         if not drafted.psbt and drafted.payment is None:
             raise _empty_draft()
-        return Shown(wallet, read_draft(wallet, drafted.psbt, client) if drafted.psbt else None, drafted)
+        subject = read_draft(wallet, drafted.psbt, client) if drafted.psbt else None
+        # A payment that is continued keeps its fee, which the review shows.
+        is_new = isinstance(wish, payloads.DraftTransfer) and drafted.payment is None
+        if subject is not None and (is_new or isinstance(wish, payloads.DraftBump)) and wish.rate_kvb:
+            check_fee(subject.spend, wish.rate_kvb)
+        return Shown(wallet, subject, drafted)
 
     def _weigh(self, shown: Shown, payee: SpendOutput | None = None, bumps: str = "") -> DraftWeighed | None:
         """Ask the node about a draft. Raise Refused in a freeze, when confirming it would only reserve coins."""
@@ -193,7 +210,7 @@ class Drafts(ABC):
 
     def _show(self, shown: Shown, paid: Sequence[SpendOutput], weighed: DraftWeighed | None) -> Facts:
         """Return what the page shows of a checked draft, which can be confirmed from now on."""
-        facts = _outline(shown)
+        facts = outline(shown)
         if shown.subject is not None:
             known = [] if weighed is None else weighed.paid_before
             facts |= spend_facts(shown.subject.spend, paid, lambda payee: payee.hex() in known)
@@ -215,7 +232,8 @@ def _empty_draft() -> PeerError:
     return PeerError("the first device sent an empty draft", code="invalid-draft")
 
 
-def _outline(shown: Shown) -> Facts:
+def outline(shown: Shown) -> Facts:
+    """Return what the page shows of any draft, even of one without a transaction."""
     earlier = shown.drafted.payment
     return {
         "wallet": shown.wallet.charter.name,
@@ -231,7 +249,7 @@ def _about(drafted: payloads.Drafted, payment_id: str) -> payloads.PaymentShown:
     return drafted.payment
 
 
-def _repeat_facts(error: AlreadyPaid, *, again: bool) -> Facts:
+def repeat_facts(error: AlreadyPaid, *, again: bool) -> Facts:
     """Return the payment that a draft would repeat, so that the owner can ask for a second one."""
     earlier = error.facts.get("payment")
     if again or not isinstance(earlier, payloads.PaymentShown):

@@ -98,9 +98,10 @@ class Form(AboutWallet, frozen=True):
 
 
 class Draft(Form, frozen=True, tag="draft"):
-    """Draft a payment."""
+    """Draft a payment. A `rate` in sat/vB takes the place of the estimate for `within`."""
 
     within: Blocks = 6
+    rate: Short = ""
 
 
 class GetFees(Form, frozen=True, tag="fees"):
@@ -114,9 +115,10 @@ class DraftCancel(AboutWallet, frozen=True, tag="draft-cancel"):
 
 
 class DraftBump(AboutWallet, frozen=True, tag="draft-bump"):
-    """Draft a higher fee."""
+    """Draft a higher fee, at `rate` sat/vB if that is given."""
 
     payment: PaymentId
+    rate: Short = ""
 
 
 class GetLightning(AboutWallet, frozen=True, tag="lightning"):

@@ -1,0 +1,65 @@
+"""What the wallet service tells other devices about a wallet's coins and its payees' names."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from assent._client import holdings
+from assent._client.payments.coins import Use, classify
+from assent._client.state import SyncedWallet
+from assent.phone.reports import short
+from cluster.io.walletdb.database import Utxo
+from cluster.protocol.requests.list_payloads import (
+    COINS_PER_PAGE,
+    CoinShown,
+    CoinsShown,
+    GetCoins,
+    ListResult,
+    ListWish,
+    NameShown,
+    NamesShown,
+)
+from cluster.protocol.requests.wallet_payloads import MAX_LISTED
+from taproot import address_to_script, script_to_address
+
+__all__ = ["listed"]
+
+_MAX_NAME_BYTES = 800
+"""With this limit, the longest list fits into one relayed answer."""
+
+
+def listed(wallet: SyncedWallet, wish: ListWish) -> ListResult:
+    """Return a page of the coins, or the names. Raise ChainError if the coins are unknown."""
+    wallet.sync()  # it also derives the wallet's own addresses, whose labels name no payee
+    if isinstance(wish, GetCoins):
+        return _coins(wallet, wish.skip)
+    names = sorted(_names(wallet), key=lambda payee: (payee.name.casefold(), payee.address))
+    return NamesShown(tuple(names[:MAX_LISTED]), len(names[MAX_LISTED:]))
+
+
+def _coins(wallet: SyncedWallet, skip: int) -> CoinsShown:
+    holdings.require_known(wallet)
+    coins, labels = classify(wallet, wallet.ledger.state()), wallet.labels
+
+    def shown(use: Use, held: Utxo) -> CoinShown:
+        point, address = held.coin.outpoint, wallet.book.wallet.address(held.coin.path)
+        label = labels.get("output", str(point)) or labels.get("addr", address)
+        use = Use.FROZEN if use is Use.AVAILABLE and coins.is_refused(point) else use
+        txid, sats = point.txid[::-1].hex(), held.coin.amount_sats
+        return CoinShown(txid, point.vout, sats, address, short(label), held.confirmations, use.value)
+
+    found = [(use, held) for use, group in coins.by_use.items() for held in group]
+    found.sort(key=lambda pair: (-pair[1].coin.amount_sats, str(pair[1].coin.outpoint)))
+    page = tuple(shown(*pair) for pair in found[skip : skip + COINS_PER_PAGE])
+    return CoinsShown(page, len(found), sum(map(coins.total_sats, Use)), short(wallet.trouble))
+
+
+def _names(wallet: SyncedWallet) -> Iterator[NameShown]:
+    own, network = set(wallet.book.scripts()), wallet.book.wallet.network
+    for ref, label in wallet.labels.of("addr").items():
+        try:
+            script = address_to_script(ref, network)
+        except ValueError:  # an import takes any text as an address
+            continue
+        if label and script not in own and (address := script_to_address(script, network)):
+            yield NameShown(address, short(label).encode()[:_MAX_NAME_BYTES].decode(errors="ignore"))

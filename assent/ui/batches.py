@@ -1,0 +1,71 @@
+"""A CSV file that the owner has chosen in the page, read by the code of `assent pay --batch`."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import Self
+
+from assent._client.batch import Entry
+from assent._client.payees import Payee, uploaded_payees
+from assent.ui.acts import Batch
+from assent.ui.seats import Facts
+from cluster.admin.forbidden_outputs import ForbiddenOutput
+from cluster.errors import Refused
+from cluster.protocol.inputs.destinations import with_invoice
+from cluster.protocol.inputs.forms import at_field
+from cluster.protocol.requests import wallet_payloads as payloads
+from cluster.protocol.requests.draft_checks import check_payees
+from policy.profile.wording import sats, shown
+from taproot import Network, Payment, Spend, SpendOutput, script_to_address
+
+__all__ = ["Rows"]
+
+
+@dataclass(frozen=True, slots=True)
+class Rows:
+    """The payees of a batch in the order of its file, each with the entry that says where it stands."""
+
+    network: Network
+    rows: tuple[tuple[Entry, Payee], ...]
+    warnings: tuple[str, ...]
+
+    @classmethod
+    def read(cls, act: Batch, network: Network) -> Self:
+        """Parse the file. Raise UsageError, which names the line, for the first row that is wrong."""
+        with at_field("file"):
+            entries, found = uploaded_payees(act.file, shown(act.file_name, 60), network)
+        return cls(network, tuple(zip(entries, found.payees, strict=True)), found.warnings)
+
+    def payees(self) -> tuple[payloads.Payee, ...]:
+        """Return the payees for the wallet service."""
+        return tuple(
+            payloads.Payee(with_invoice(self._address(payee), payee.invoice), payee.sats, payee.name)
+            for _, payee in self.rows
+        )
+
+    def outputs_in(self, spend: Spend) -> list[SpendOutput]:
+        """Return each row's output. Raise Misbehaviour unless `spend` pays exactly the rows, and change."""
+        check_payees(spend, [Payment(payee.script, payee.sats) for _, payee in self.rows])
+        outputs = {(output.script_pubkey, output.amount_sats): output for output in spend.outputs}
+        return [outputs[payee.script, payee.sats] for _, payee in self.rows]
+
+    def refusal(self, forbidden: ForbiddenOutput) -> Refused:
+        """Return the error that names the row of an output which this device's policy forbids."""
+        paid = bytes.fromhex(forbidden.script), forbidden.sats
+        entry, payee = next(row for row in self.rows if (row[1].script, row[1].sats) == paid)
+        whom = shown(payee.name, 60) or self._address(payee)
+        error = Refused(
+            f"{entry.where}: this device's rules do not allow {sats(payee.sats)} to {whom} "
+            f"({shown(forbidden.reason, 200)}); correct or delete that row",
+            code="row-forbidden",
+        )
+        error.facts = {"field": "file"}
+        return error
+
+    def facts(self) -> Facts:
+        """Return each row's line and name, in the order of `outputs_in`, and the reader's warnings."""
+        rows = [{"line": entry.line, "name": payee.name} for entry, payee in self.rows]
+        return {"rows": rows, "file_warnings": list(self.warnings)}
+
+    def _address(self, payee: Payee) -> str:
+        return script_to_address(payee.script, self.network) or ""

@@ -1,0 +1,128 @@
+"""The payees that the dashboard knows: named at the first device, paid from here, or in this device's policy."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass, field
+from typing import Literal, TypeVar
+
+from msgspec import Struct, structs, to_builtins
+
+from assent.ui.node_seat import NodeSeat
+from assent.ui.notes import Notes
+from assent.ui.seats import Facts
+from assent.ui.services import Service, ask
+from cluster.admin.draft_verbs import GetPayee, PayeeKnown
+from cluster.errors import ClusterError, UsageError
+from cluster.features.phone.device.own_payments import OwnPayments
+from cluster.features.phone.device.typed import Typed
+from cluster.features.phone.device.wallet_acts import Form, ReadPayee
+from cluster.protocol.inputs.destinations import looks_like_payee, payee_name
+from cluster.protocol.inputs.forms import at_field, without_marks
+from cluster.protocol.records.payments import MAX_NAME_CHARS
+from cluster.protocol.requests.list_payloads import GetNames, NamesShown
+from taproot import address_to_script, script_to_address
+from taproot.uri import is_link
+
+__all__ = ["Payees"]
+
+Addressed = TypeVar("Addressed", bound=Form | ReadPayee)
+
+
+class PayeeShown(Struct, frozen=True):
+    """A payee. `named_by` says whose word its name is, and `rules` what this device's own policy says of it."""
+
+    to: str
+    name: str = ""
+    named_by: Literal["first-device", "owner", ""] = ""
+    last_ms: int = 0
+    rules: Literal["listed", "blocked", ""] = ""
+
+
+@dataclass(slots=True)
+class Payees:
+    """The acts about payees. A name only fills in an address, which the review then shows like any other."""
+
+    service: Service
+    node: NodeSeat | None
+    notes: Notes
+    _names: dict[str, NamesShown] = field(default_factory=dict)
+
+    def offered(self, wallet: str) -> Facts:
+        """Return the payees to choose from in the form, without waiting for the first device."""
+        return {"payees": to_builtins([payee for payee in self._all(wallet) if payee.rules != "blocked"])}
+
+    def listed(self, wallet: str, *, fresh: bool) -> Facts:
+        """Return all payees. `is_known` is False until the first device has sent its names, which `fresh` asks for."""
+        if fresh:
+            self._fetch(wallet)
+        names = self._names.get(wallet)
+        left_out = 0 if names is None else names.left_out
+        return {"payees": to_builtins(self._all(wallet)), "is_known": names is not None, "left_out": left_out}
+
+    def read(self, act: ReadPayee) -> Facts:
+        """Return what an address, link, invoice or name says. A link's name and note are the payee's own words."""
+        typed = Typed.payee(self.resolved(act).to, self.service.wallet(act.wallet).public.network)
+        return typed.payee_facts(has_paid=self._ask_node(GetPayee(act.wallet, typed.script.hex())).has_paid)
+
+    def resolved(self, act: Addressed) -> Addressed:
+        """Return the act with an address in place of a payee's name. Raise UsageError unless exactly one has it."""
+        name = payee_name(without_marks(act.to))
+        if not name or looks_like_payee(name) or is_link(name):  # or a label could redirect an address
+            return act
+        with suppress(UsageError):
+            Typed.payee(act.to, self.service.wallet(act.wallet).public.network)
+            return act
+        try:
+            self._fetch(act.wallet)
+        except ClusterError as error:
+            if error.code != "upgrade-needed":
+                raise
+        named = (*self._paid(act.wallet), *self._named(act.wallet))
+        found = {
+            payee.to: payee.name for payee in named if payee_name(payee.name).casefold() == name.casefold()
+        }
+        with at_field("to"):
+            if not found:
+                raise UsageError("this is neither an address nor a payee's name", code="unknown-payee")
+            if len(found) > 1:
+                raise UsageError(
+                    "several addresses have this name; enter the address", code="ambiguous-payee"
+                )
+        [(to, known_name)] = found.items()
+        changes = {"name": act.name or known_name[:MAX_NAME_CHARS]} if isinstance(act, Form) else {}
+        return structs.replace(act, to=to, **changes)
+
+    def _fetch(self, wallet: str) -> None:
+        self._names[wallet] = ask(self.service, wallet, GetNames(), NamesShown)
+
+    def _named(self, wallet: str) -> list[PayeeShown]:
+        network, named = self.service.wallet(wallet).public.network, []
+        for payee in self._names.get(wallet, NamesShown((), 0)).names:
+            with suppress(ValueError):  # the first device may send anything
+                if to := script_to_address(address_to_script(payee.address, network), network):
+                    named.append(PayeeShown(to, payee.name, "first-device"))
+        return named
+
+    def _paid(self, wallet: str) -> list[PayeeShown]:
+        stored = OwnPayments(self.notes, self.service.wallet(wallet).wallet_id).stored.payees
+        return [PayeeShown(to, name, "owner" if name else "", at_ms) for to, name, at_ms in stored]
+
+    def _all(self, wallet: str) -> list[PayeeShown]:
+        """Return those paid from here, newest first, then the other named ones, and then the policy's."""
+        payees = {payee.to: payee for payee in self._paid(wallet)}
+        for named in self._named(wallet):
+            if not (own := payees.get(named.to, PayeeShown(named.to))).name:
+                payees[named.to] = structs.replace(named, last_ms=own.last_ms)
+        known = self._ask_node(GetPayee(wallet, "", " ".join(payees)))
+        for to in (*known.allowed, *(entry["to"] for entry in known.listed)):
+            payees[to] = structs.replace(payees.get(to, PayeeShown(to)), rules="listed")
+        for to in known.blocked:
+            payees[to] = structs.replace(payees[to], rules="blocked")
+        return list(payees.values())
+
+    def _ask_node(self, request: GetPayee) -> PayeeKnown:
+        if self.node is not None:
+            with suppress(ClusterError):  # it is not running, or was not restarted after an upgrade
+                return self.node.call(request)
+        return PayeeKnown(False, [])
