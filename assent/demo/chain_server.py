@@ -43,7 +43,7 @@ class ChainServer:
             threading.Lock(),
         )
         self._coins = dict[OutPoint, str]()
-        self.turn = threading.RLock()
+        self.turn, self._is_closed = threading.RLock(), False
         answer = self._answer
 
         class Handler(StreamRequestHandler):
@@ -69,6 +69,8 @@ class ChainServer:
     def __exit__(self, *what: object) -> None:
         self._server.shutdown()
         self._server.server_close()
+        with self.turn:  # open connections outlive the server, but must not read the closed chain
+            self._is_closed = True
 
     def _answer(self, method: str, params: list[object]) -> dict[str, object]:
         methods: dict[str, Callable[..., object]] = {
@@ -83,6 +85,8 @@ class ChainServer:
         }
         try:
             with self.turn:
+                if self._is_closed:
+                    raise ConnectionAbortedError
                 return {"result": methods[method](*params)}
         except (ChainError, LookupError) as fault:
             return {"error": {"code": 1, "message": str(fault)}}

@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import signal
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from assent.demo.chain_server import ChainServer
@@ -30,6 +32,7 @@ def play(
     """
     folder.mkdir(mode=0o700, parents=True, exist_ok=True)
     with (
+        _deferred_interrupt() as is_interrupted,
         RegtestChain(folder / "chain", _start_time(folder / "begun")) as chain,
         ChainServer(chain, port) as server,
     ):
@@ -37,14 +40,28 @@ def play(
             with server.turn:
                 _, _, sats = chain.fund(address_to_script(address, Network.REGTEST))
             report(f"paid {sats:_}sat to {address}")
-        ready(server.url)
+        if not is_interrupted():
+            ready(server.url)
         mined: set[str] = set()
-        while True:
-            for txid in [txid for txid in server.sent if txid not in mined]:
+        while not is_interrupted():
+            for txid in [txid for txid in list(server.sent) if txid not in mined]:
                 mined.add(txid)
                 with server.turn:
                     _mine(chain, server, txid, report)
             time.sleep(POLL_S)
+
+
+@contextmanager
+def _deferred_interrupt() -> Iterator[Callable[[], bool]]:
+    """Raise Ctrl-C after the `with` block. In the kernel's callbacks and destructors, Python prints and drops it."""
+    received: list[int] = []
+    earlier = signal.signal(signal.SIGINT, lambda number, frame: received.append(number))
+    try:
+        yield lambda: bool(received)
+    finally:
+        signal.signal(signal.SIGINT, earlier)
+    if received:
+        raise KeyboardInterrupt
 
 
 def _mine(chain: RegtestChain, server: ChainServer, txid: str, report: Callable[[str], None]) -> None:
