@@ -186,7 +186,7 @@ SERVICE_SECTIONS = {
     "": Section(
         "service.yaml",
         "The optional settings of the wallet service, beside the client's `config.yaml`, also with mode 600. "
-        "The service reads them at start, and does not start if they are invalid. "
+        "The service reads them at start. While they are invalid, it pays with the defaults and is unhealthy. "
         "While the file exists, the service follows every wallet all the time. "
         "`assent service configure` checks and changes the file.",
         {

@@ -22,6 +22,7 @@ from assent._client.service_config import read_service_config, service_file
 from assent._device import losses
 from assent._device.anchors import is_on_data_disk
 from assent._device.checklist import Check, open_checks
+from assent._device.monitoring.readings import stopped_parts
 from assent._device.policies.own_addresses import wallet_with
 from assent._device.policies.profile_files import wall_ms
 from assent._device.policies.upgrade import report_upgrade
@@ -131,8 +132,12 @@ def _check_service(datadir: DataDir, progress: Progress) -> Iterator[Problem]:
 def _check_service_settings(client: DataDir) -> Iterator[Problem]:
     if fault := settings_fault(client):
         fix = "correct the file, and check it with `assent service configure`"
-        yield Problem(ProblemCode.SERVICE_SETTINGS, f"the wallet service cannot start: {fault}", fix)
+        yield Problem(
+            ProblemCode.SERVICE_SETTINGS, f"the wallet service cannot use its settings: {fault}", fix
+        )
         return
+    for text in stopped_parts(client):
+        yield Problem(ProblemCode.SERVICE_SETTINGS, text, "remove the cause; the service keeps trying")
     file, config = service_file(client), read_service_config(client)
     tls_files = () if config.http is None else (config.http.certificate, config.http.key)
     needed = [(path, os.R_OK, "read") for path in tls_files if path is not None]

@@ -8,10 +8,8 @@ import signal
 import sys
 from argparse import ArgumentParser, Namespace
 from collections.abc import Sequence
-from contextlib import ExitStack
 from pathlib import Path
 
-from assent._client.service_config import read_service_config
 from assent._device.locating import find_datadir
 from assent._device.processes.program import handed_seed
 from assent.errors import ClusterError, ConfigError, StateError
@@ -66,15 +64,9 @@ def _serve(options: Namespace) -> None:
     signal.signal(signal.SIGTERM, lambda number, frame: received.append(number))
     signal.pthread_sigmask(signal.SIG_SETMASK, ())  # `assent run` blocks signals, and a restart inherits that
     seed, datadir = handed_seed(options.seed_fd), find_datadir(options.datadir, options.network, "client")
-    log = EventLog()
-    with ExitStack() as stack:
 
-        def on_ready() -> None:
-            if (config := read_service_config(datadir).http) is not None:
-                from assent.http.server import serving_http
+    def on_ready() -> None:
+        print(json.dumps({"ready": True}), flush=True)
 
-                stack.enter_context(serving_http(log, datadir, seed.keys(datadir.network), config))
-            print(json.dumps({"ready": True}), flush=True)
-
-        serve(log, datadir, seed, on_ready, is_stopped=lambda: bool(received))
+    serve(EventLog(), datadir, seed, on_ready, is_stopped=lambda: bool(received))
     os._exit(0)  # a normal exit would free libraries that threads waiting for the network still use

@@ -38,14 +38,14 @@ def drive_wallet(
     datadir: DataDir,
     keys: ConnectionKeys,
     requests: OpenRequests,
-    settings: ServiceConfig,
+    settings: Callable[[], ServiceConfig],
     wallet_id: bytes,
     roster: Callable[[], Roster | None] = lambda: None,
 ) -> None:
     """Drive a wallet's payments, and return once none needs it.
 
-    It starts over if config.yaml, the database or `roster()` changes. With a service.yaml it never returns, because
-    programs wait for deposits.
+    It starts over if config.yaml, the database, `settings()` or `roster()` changes. With a service.yaml it never
+    returns, because programs wait for deposits.
     """
     while True:
         try:
@@ -59,15 +59,16 @@ def _drive_until_outdated(
     datadir: DataDir,
     keys: ConnectionKeys,
     requests: OpenRequests,
-    settings: ServiceConfig,
+    settings: Callable[[], ServiceConfig],
     wallet_id: bytes,
     roster: Callable[[], Roster | None],
 ) -> None:
-    config, database, members = file_stamp(datadir.config_file), None, roster()
+    config, database, members, in_force = file_stamp(datadir.config_file), None, roster(), settings()
 
     def check_files() -> None:
         is_replaced = database is not None and file_id(datadir.coins_file(wallet_id)) != database
-        if is_replaced or file_stamp(datadir.config_file) != config or roster() is not members:
+        is_changed = roster() is not members or settings() != in_force
+        if is_replaced or is_changed or file_stamp(datadir.config_file) != config:
             raise _Outdated
 
     def report(event: Event) -> None:
@@ -82,7 +83,7 @@ def _drive_until_outdated(
         with open_wallet(report, datadir, KnownWallet.of(client.book.of_wallet(wallet_id)), party) as wallet:
             database = file_id(datadir.coins_file(wallet_id))
             tidy = _tidying(client, wallet)
-            worker = WalletWorker(client, wallet, requests, settings)
+            worker = WalletWorker(client, wallet, requests, in_force)
             late = LateDeposits(client, wallet)
             if client.book.of_wallet(wallet_id).is_moved:
                 worker.step()  # this syncs it, which no everyday command does any more

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing, suppress
 from datetime import UTC, datetime
 from threading import Thread
@@ -12,6 +12,7 @@ from typing import NamedTuple
 from msgspec import json
 
 from assent._client.members.boards import catch_up, known_members, node_beside, store_members_file
+from assent._client.node_alarms import alarm_text, is_often_brief, worth_telling
 from assent._client.records import wallets_of_client
 from assent._client.service_config import NotifyConfig, ServiceConfig
 from assent._client.session import ClientSession
@@ -54,11 +55,22 @@ OwnChannels = Callable[[], Sequence[ChannelHealth]]
 
 
 def start_following(
-    progress: Progress, datadir: DataDir, keys: Keys, settings: ServiceConfig, own: OwnChannels
+    progress: Progress, datadir: DataDir, keys: Keys, settings: Callable[[], ServiceConfig], own: OwnChannels
 ) -> None:
     """Start the thread that stores new links in the client's records. The rest of the service finds them there."""
-    follower = MemberFollower(progress, datadir, keys, settings, own)
-    Thread(target=follower.run, name="members", daemon=True).start()
+
+    def follow() -> None:
+        while True:
+            in_force = settings()
+            follower = MemberFollower(progress, datadir, keys, in_force, own)
+            while settings() == in_force:
+                try:
+                    follower.step()
+                except Exception as error:
+                    progress(ServiceTrouble.of("members", error))
+                time.sleep(_ASK_NODE_EVERY_S)
+
+    Thread(target=follow, name="members", daemon=True).start()
 
 
 class _MemberNotice(NamedTuple):
@@ -96,15 +108,6 @@ class MemberFollower:
         self._done_before: set[tuple[str, int]] | None = None
         self._ask_coordinator_at = time.monotonic() + _ASK_COORDINATOR_EVERY_S
 
-    def run(self) -> None:
-        """Follow until the process exits."""
-        while True:
-            try:
-                self.step()
-            except Exception as error:
-                self._progress(ServiceTrouble.of("members", error))
-            time.sleep(_ASK_NODE_EVERY_S)
-
     def step(self) -> None:
         """Store the links that are new, and send the notifications that are due."""
         node = node_beside(self._datadir)
@@ -136,7 +139,7 @@ class MemberFollower:
         self._tell((*_notices(shown), *_resharing_notices(shown, self._done_before)))
 
     def _notify_alarms(self, node: Node | None) -> None:
-        """Send every alarm about oracles or Lightning channels once, and again if it returns after it has ended."""
+        """Send every alarm and every finding about channels once, and again if it returns after it has ended."""
         if not self._channels or time.monotonic() < self._ask_alarms_at:
             return
         self._ask_alarms_at = time.monotonic() + _ASK_ALARMS_EVERY_S
@@ -145,16 +148,17 @@ class MemberFollower:
             PeerError, StateError
         ):  # it has just stopped or hangs, and the service's findings remain
             status = None if node is None else node.status()
-        notices = (*_alarm_notices(status.heads.alarms if status else ()), *self._lasting_findings(status))
+        at_once = (alarm for alarm in (status.heads.alarms if status else ()) if not is_often_brief(alarm))
+        notices = (*_alarm_notices(at_once), *self._lasting_findings(status))
         if node is None or status is not None:
             raised = {notice.key for notice in notices}
             self._told = {news for news in self._told if news[1] != "alarm" or news[1:] in raised}
         self._tell(notices)
 
     def _lasting_findings(self, status: NodeStatus | None) -> list[_MemberNotice]:
-        """Return the findings about channels that the last look had too, since every restart causes brief ones."""
+        """Return the alarms and findings that the last look had too, among those that every restart causes briefly."""
         known = {health.wallet: ("The wallet service", health) for health in self._own()}
-        found: list[_MemberNotice] = []
+        found = list(_alarm_notices(filter(is_often_brief, status.heads.alarms if status else ())))
         for member in (status.channels or ()) if status else ():
             # A member that has left the wallet or lost its records may know of no channel.
             if status and member.health and member.health.channels:
@@ -204,18 +208,9 @@ def _resharing_notices(shown: MembersShown, skipped: set[tuple[str, int]]) -> It
             yield _MemberNotice(key, resharing, text, needs_reply=is_stuck)
 
 
-def _alarm_notices(alarms: Sequence[Alarm]) -> Iterator[_MemberNotice]:
-    for alarm in alarms:
-        if alarm.code == "oracle-conflict":
-            what = "has proof that one of its oracles lied"
-        elif alarm.code == "restart-needed":
-            what = "could not load the code that a wallet needs, and must be restarted"
-        elif alarm.code.startswith("policy-chain-"):
-            what = f"has no fresh view of the chain ({alarm.code}), so rules that need the chain wait"
-        else:
-            continue
-        text = f"Node {alarm.about} {what}. For details, run there: assent doctor"
-        yield _MemberNotice(("alarm", alarm.code), alarm, text, needs_reply=False)
+def _alarm_notices(alarms: Iterable[Alarm]) -> Iterator[_MemberNotice]:
+    for alarm in worth_telling(alarms):
+        yield _MemberNotice(("alarm", alarm.code, alarm.about), alarm, alarm_text(alarm), needs_reply=False)
 
 
 def _finding_notices(who: str, health: ChannelHealth) -> Iterator[_MemberNotice]:

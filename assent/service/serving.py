@@ -14,16 +14,17 @@ from collections.abc import Callable, Iterator
 from contextlib import closing, contextmanager
 from threading import Thread
 
-from assent._client.service_config import ServiceConfig, read_service_config
+from msgspec.structs import replace
+
 from assent._device.monitoring.service_status import ServiceStatus
 from assent.events import Progress
 from assent.service.changes import LogWatch
 from assent.service.completing import start_completing
-from assent.service.delivery.destinations import start_deliveries
 from assent.service.devices import DeviceRequests
 from assent.service.driving import drive_wallet
 from assent.service.events import ServiceTrouble
 from assent.service.members import start_following
+from assent.service.optional_parts import OptionalParts
 from assent.service.requests import OpenRequests
 from assent.service.retrying import Retry
 from assent.service.status import StatusBoard
@@ -65,20 +66,21 @@ def serve(
             keys = party.keys(seed)
             if party.roster is not None:
                 check_member(party)
-        settings = read_service_config(datadir)
-        start_deliveries(progress, datadir, settings)
+        parts = OptionalParts(progress, datadir, keys)
+        parts.start()
         start_completing(progress, datadir, keys)
         requests = OpenRequests(progress, datadir, keys)
-        wallets = _Wallets(progress, datadir, keys, requests, settings)
-        start_following(progress, datadir, keys, settings, wallets.board.channels)
+        wallets = _Wallets(progress, datadir, keys, requests, parts)
+        start_following(progress, datadir, keys, lambda: parts.settings, wallets.board.channels)
         devices = DeviceRequests(progress, datadir, keys, wallets.roster)
 
         def answer(request: Request) -> Reply | Deferred:
             return wallets.status() if request.get("do") == "status" else devices.accept(request)
 
-        with closing(ControlServer(datadir.control_socket, answer)) as server:
+        with closing(ControlServer(datadir.control_socket, answer)) as server, closing(parts):
             on_ready()
             while not is_stopped():
+                parts.start()
                 wallets.start_workers()
                 requests.poll()
                 idle_ms = _CONNECTED_MS if requests.is_connected else _IDLE_MS
@@ -119,9 +121,9 @@ class _Wallets:
         datadir: DataDir,
         keys: Keys,
         requests: OpenRequests,
-        settings: ServiceConfig,
+        parts: OptionalParts,
     ) -> None:
-        self._settings = settings
+        self._parts = parts
         self._progress, self._datadir, self._keys, self._requests = progress, datadir, keys, requests
         self._log, self._retry = LogWatch(datadir), Retry(_LONGEST_RETRY_S)
         self._threads: dict[bytes, Thread] = {}
@@ -131,7 +133,8 @@ class _Wallets:
         self.board = StatusBoard(progress)
 
     def status(self) -> ServiceStatus:
-        return self.board.status(self._threads, has_coordinator=self._requests.has_coordinator)
+        status = self.board.status(self._threads, has_coordinator=self._requests.has_coordinator)
+        return replace(status, stopped=self._parts.stopped)
 
     def roster(self) -> Roster | None:
         return self._log.roster
@@ -197,7 +200,7 @@ class _Wallets:
                     self._datadir,
                     self._keys,
                     self._requests,
-                    self._settings,
+                    lambda: self._parts.settings,
                     wallet_id,
                     self.roster,
                 )

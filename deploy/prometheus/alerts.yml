@@ -136,6 +136,12 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The {{ $labels.role }} {{ $labels.name }} cannot work on a wallet."
+      - alert: AssentServiceIncomplete
+        expr: assent_unhealthy_reason{code=~"settings-unusable|http-not-listening"} == 1
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.role }} {{ $labels.name }} runs without a part of service.yaml."
       - alert: AssentWalletUnreadable
         expr: assent_wallets_readable == 0
         for: 10m

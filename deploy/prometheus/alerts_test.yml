@@ -304,6 +304,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: critical, role: service, name: a, code: wallet-failing}
             exp_annotations: {summary: "The service a cannot work on a wallet."}
+  - name: AssentServiceIncomplete
+    interval: 1m
+    input_series:
+      - series: assent_unhealthy_reason{role="service", name="a", code="http-not-listening"}
+        values: _x10 1+0x20
+    alert_rule_test:
+      - {alertname: AssentServiceIncomplete, eval_time: 14m, exp_alerts: []}
+      - alertname: AssentServiceIncomplete
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: critical, role: service, name: a, code: http-not-listening}
+            exp_annotations: {summary: "The service a runs without a part of service.yaml."}
   - name: AssentWalletUnreadable
     interval: 1m
     input_series:

@@ -41,7 +41,7 @@ def test_an_idle_service_reports_a_late_deposit_until_it_is_moved(solo):
         for _ in range(6):
             solo.bitcoin.confirm()
         settings, wallet_id = read_service_config(solo.datadir), solo.wallets["savings"].wallet_id
-        drive_wallet(events.append, solo.datadir, keys, requests, settings, wallet_id)
+        drive_wallet(events.append, solo.datadir, keys, requests, lambda: settings, wallet_id)
         return [event.code for event in events if isinstance(event, ServiceTrouble)]
 
     solo.earn(5_000_000)

@@ -20,6 +20,7 @@ from e2e.chaos_proxy import ChaosProxy
 from msgspec.structs import replace
 from standardwebhooks import Webhook
 from worlds.btcd import Btcd
+from worlds.http_api import ApiClient
 from worlds.ports import free_port
 from worlds.receiver import receiving
 from worlds.served import FRIEND, PASSPHRASE, STRANGER, ServedCluster, ServedWallet
@@ -35,6 +36,7 @@ from assent._client.payments.starting import PaymentPlanner
 from assent._client.service_config import ServiceConfig, service_file
 from assent._client.signing.verdicts import NodeVerdict
 from assent._client.state import SyncedWallet
+from assent._device.monitoring import health
 from assent._device.processes.program import started
 from assent.demo.local_cluster import CLIENT, COORDINATOR
 from assent.events import ignore
@@ -121,29 +123,46 @@ def test_a_killed_service_delivers_every_event_and_announces_only_the_request_th
     assert not [text for text in ("HIDDEN", secret[6:], "topic") if text in cluster.service_log()]
 
 
-def test_an_invalid_file_stops_only_the_service_and_only_until_it_is_corrected(
+def health_codes(cluster: ServedCluster) -> set[str]:
+    return {reason.code for reason in health([cluster.client]).reasons}
+
+
+def test_payments_go_on_with_an_invalid_file_and_its_webhook_catches_up_once_it_is_corrected(
+    wallet: ServedWallet, settings: Path
+) -> None:
+    cluster = wallet.cluster
+    with receiving() as shop:
+        cluster.run(CLIENT, "service", "configure", "--webhook", shop.url).need()
+        cluster.start_service()
+        cluster.stop_service()
+        valid = settings.read_bytes()
+        write_private(settings, b"batch_size: 0\n" + valid)
+        ran = cluster.run(CLIENT, "service", "run", "--background", passphrase=True)
+        assert (ran.need()["parties"], f"{settings}:1: batch_size" in ran.talk) == (["client"], True)
+        assert "settings-unusable" in health_codes(cluster)
+        wallet.fund(1_000_000)
+        wallet.ask_to_pay(56_000)
+        wallet.approve()
+        eventually(lambda: 56_000 in wallet.paid_sats(STRANGER))
+        assert not shop.requests
+
+        write_private(settings, valid)
+        eventually(lambda: any(b"deposit.confirmed" in posted.body for posted in shop.accepted))
+        assert "settings-unusable" not in health_codes(cluster)
+
+
+def test_a_busy_port_stops_only_the_api_and_only_until_it_is_free(
     cluster: ServedCluster, settings: Path
 ) -> None:
-    write_private(settings, b"http: true\nbatch_size: 0\n")
-    refused = cluster.run(CLIENT, "service", "run", "--background", passphrase=True)
-    assert f"{settings}:2: batch_size" in refused.facts["error"]["text"]
-    with cluster.running_whole_device() as parties:
-        assert (parties, cluster.node("home").is_running()) == (["node"], True)
-        assert (cluster.datadir("home") / "run.log").read_text().count(f"{settings}:2: batch_size") == 1
-        write_private(settings, b"batch_size: 1\n")
-        eventually(cluster.service_pid)
-
-
-def test_a_busy_port_stops_only_the_service_and_is_reported(cluster: ServedCluster, settings: Path) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as taken:
-        write_private(settings, f"http: {taken.getsockname()[1]}\n".encode())
-        cluster.stop("home")
-        try:
-            ran = cluster.run("home", "run", "--background", passphrase=True)
-        finally:
-            cluster.run("home", "stop")
-            cluster.start("home")
-    assert (ran.need()["parties"], "cannot listen" in ran.talk) == (["node"], True)
+    port = free_port()
+    write_private(settings, f"http: {port}\n".encode())
+    with socket.create_server(("127.0.0.1", port)):
+        ran = cluster.run(CLIENT, "service", "run", "--background", passphrase=True)
+        assert (ran.need()["parties"], "cannot listen" in ran.talk) == (["client"], True)
+        assert "http-not-listening" in health_codes(cluster)
+        assert "cannot listen" in str(cluster.run(CLIENT, "doctor").facts)
+    eventually(lambda: "http-not-listening" not in health_codes(cluster))
+    assert ApiClient(port).get("/v1/wallets").error == (401, "missing-token")
 
 
 def test_a_payment_approved_after_the_service_was_killed_is_mined(wallet: ServedWallet) -> None:
@@ -173,7 +192,7 @@ def test_a_wallet_without_open_payments_contacts_nobody(wallet: ServedWallet) ->
         cluster.configure("chain", f"127.0.0.1:{backend.getsockname()[1]}")
         requests = OpenRequests(ignore, cluster.client, client.keys)
         drive_wallet(
-            ignore, cluster.client, client.keys, requests, ServiceConfig(), bytes.fromhex(wallet.wallet_id)
+            ignore, cluster.client, client.keys, requests, ServiceConfig, bytes.fromhex(wallet.wallet_id)
         )
         assert not requests.is_connected
         assert select.select([backend], [], [], 0)[0] == []

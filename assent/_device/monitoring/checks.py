@@ -12,7 +12,7 @@ from enum import StrEnum
 from msgspec import Struct
 
 from assent._device.monitoring.readings import OracleStatus, Reading, Role, read_parties
-from assent._device.monitoring.service_status import ServiceStatus
+from assent._device.monitoring.service_status import ServiceStatus, StoppedPart
 from cluster.admin.status_replies import NodeStatus, StoreShown
 from cluster.errors import ClusterError
 from cluster.io.storage.datadir import DataDir
@@ -44,6 +44,8 @@ class ReasonCode(StrEnum):
     OWN_ORACLE_SILENT = "own-oracle-silent"
     DEVICE_REMOVED = "device-removed"
     RESTART_NEEDED = "restart-needed"
+    SETTINGS_UNUSABLE = "settings-unusable"
+    HTTP_NOT_LISTENING = "http-not-listening"
 
 
 # Anybody who can connect may read these, so they are fixed texts without names, paths or addresses.
@@ -68,6 +70,10 @@ _TEXTS = {
     ReasonCode.DEVICE_REMOVED: "this device has been removed from the cluster; see `assent member list`",
     ReasonCode.RESTART_NEEDED: "the node cannot load all of its code, as after an upgrade; restart it",
     ReasonCode.WALLET_FAILING: "the wallet service cannot work on a wallet; read its log",
+    ReasonCode.SETTINGS_UNUSABLE: (
+        "the wallet service runs without its HTTP API, webhooks and notifications; see `assent doctor`"
+    ),
+    ReasonCode.HTTP_NOT_LISTENING: "the wallet service runs without its HTTP API; see `assent doctor`",
     ReasonCode.VIEW_NOT_FRESH: "a wallet has no fresh view of the chain, so rules on it wait; see `assent doctor`",
     ReasonCode.OWN_ORACLE_SILENT: "the node is an oracle, but signs nothing; see `assent status`",
 }
@@ -160,6 +166,8 @@ def _node_faults(node: NodeStatus) -> Iterator[ReasonCode]:
 
 
 def _service_faults(service: ServiceStatus, network: str) -> Iterator[ReasonCode]:
+    for part in service.stopped:
+        yield ReasonCode.HTTP_NOT_LISTENING if part is StoppedPart.HTTP else ReasonCode.SETTINGS_UNUSABLE
     if service.has_coordinator is False:
         yield ReasonCode.COORDINATOR_UNREACHABLE
     for wallet in service.wallets.values():

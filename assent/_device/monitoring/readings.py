@@ -23,7 +23,7 @@ from cluster.process.party import opened, public_file
 from cluster.protocol.roster.public_part import read_public_part
 from cluster.protocol.roster.roster import RosterError
 
-__all__ = ["OracleStatus", "Reading", "Role", "device_parties", "read_parties"]
+__all__ = ["stopped_parts", "OracleStatus", "Reading", "Role", "device_parties", "read_parties"]
 
 _Reply = TypeVar("_Reply", bound=Struct)
 
@@ -170,6 +170,15 @@ def _is_removed(client: DataDir) -> bool:
 
 def _call(datadir: DataDir, request: requests.Request[_Reply]) -> _Reply:
     return request.parse_reply(control_call(datadir.control_socket, request.to_json(), TIMEOUT_S))
+
+
+def stopped_parts(client: DataDir) -> list[str]:
+    """Return a line for each part that a running wallet service could not start."""
+    try:
+        status = _service_status(client)
+    except ClusterError:
+        return []
+    return [f"{part.consequence}: {why}" for part, why in (status.stopped.items() if status else ())]
 
 
 def _service_status(datadir: DataDir) -> ServiceStatus | None:

@@ -2,11 +2,27 @@
 
 from __future__ import annotations
 
+from enum import StrEnum
+
 from msgspec import Struct
 
 from cluster.admin.channel_replies import ChannelHealth
 
-__all__ = ["FollowedWallet", "ServiceStatus"]
+__all__ = ["FollowedWallet", "ServiceStatus", "StoppedPart"]
+
+
+class StoppedPart(StrEnum):
+    """A part of the wallet service that could not start. The service keeps trying."""
+
+    SETTINGS = "settings"
+    HTTP = "http"
+
+    @property
+    def consequence(self) -> str:
+        """What is off, and until when."""
+        if self is StoppedPart.HTTP:
+            return "payments go on, but the HTTP API is off until it can listen"
+        return "payments go on, but the HTTP API, webhooks and notifications are off until this is corrected"
 
 
 class FollowedWallet(Struct, frozen=True):
@@ -30,8 +46,10 @@ class ServiceStatus(Struct, frozen=True):
         wallets: the followed wallets, by id in hex.
         has_coordinator: whether a coordinator can be reached, or None while no request needs one.
         channels: what the hosts last said of the channel wallets.
+        stopped: why each part that service.yaml asks for is not running.
     """
 
     wallets: dict[str, FollowedWallet]
     has_coordinator: bool | None
     channels: tuple[ChannelHealth, ...] = ()
+    stopped: dict[StoppedPart, str] = {}

@@ -15,7 +15,6 @@ from typing import Any, ClassVar
 from assent._device.processes.program import started
 from assent._device.processes.run_log import errors_in, first_error, lines_after
 from assent._device.renewal.retiring import stop_retired
-from assent._device.service_settings import settings_fault
 from assent.events import Event, Level, Progress
 from cluster.errors import ConfigError, StateError, UsageError
 from cluster.io.storage.datadir import DataDir
@@ -23,7 +22,6 @@ from cluster.process.config import read_config
 from cluster.process.control_socket import process_at
 
 __all__ = [
-    "ONCE_CORRECTED",
     "STOP_S",
     "ServiceEnded",
     "ServiceState",
@@ -38,8 +36,6 @@ __all__ = [
 
 STOP_S = 20.0
 """Seconds that a process has to exit after SIGTERM."""
-
-ONCE_CORRECTED = "the service starts by itself once the file is corrected"
 
 _READY = b'"ready": true'
 
@@ -73,6 +69,17 @@ class ServiceEnded(Event, frozen=True):
         return (
             f"the wallet service is not running, so open payments wait; the node still signs: {self.reason}"
         )
+
+
+class ServiceIncomplete(Event, frozen=True):
+    """The wallet service runs without a part that service.yaml asks for."""
+
+    level: ClassVar[Level] = Level.WARNING
+    text: str
+
+    def describe(self) -> str:
+        """Return what is off, and why."""
+        return self.text
 
 
 def stop_device(datadir: DataDir) -> list[str]:
@@ -151,9 +158,12 @@ def in_background(progress: Progress, datadir: DataDir, passphrase: bytes) -> li
     log = log_file(datadir)
     offset = _size(log)
     roles = list(detached(["run"], datadir, passphrase)["parties"])
-    if "client" not in roles and (fault := settings_fault(datadir.beside("client"))):
-        progress(ServiceEnded(f"{fault}; {ONCE_CORRECTED}"))
-    elif "client" not in roles and (logged := errors_in(lines_after(log, offset))):
+    if "client" in roles:
+        from assent._device.monitoring.readings import stopped_parts
+
+        for text in stopped_parts(parties_of(datadir)["client"]):
+            progress(ServiceIncomplete(text))
+    elif logged := errors_in(lines_after(log, offset)):
         progress(ServiceEnded(logged[0]))
     return roles
 

@@ -12,10 +12,9 @@ from msgspec import Struct
 from assent._client.members.news import members_if_known
 from assent._device.locating import RETIRED
 from assent._device.pending import enter_if_admitted, is_equipped
-from assent._device.processes.processes import ONCE_CORRECTED, STOP_S, ServiceEnded, is_ready, parties_of
+from assent._device.processes.processes import STOP_S, ServiceEnded, is_ready, parties_of
 from assent._device.processes.program import started
 from assent._device.renewal.retiring import advance, is_renewing, watching
-from assent._device.service_settings import settings_fault
 from assent.events import Progress
 from cluster.errors import AuthenticationError, ClusterError, StateError, WrongPassphrase
 from cluster.io.storage.datadir import DataDir
@@ -122,7 +121,6 @@ class _Service:
         self._progress, self._client = progress, client
         self.process: subprocess.Popen[bytes] | None = None
         self._started_at = self._delay_s = 0.0
-        self._fault = ""
         try:
             self._seed = b"" if client is None else _secret("client", client, passphrase)[1]
         except ClusterError as error:
@@ -130,7 +128,7 @@ class _Service:
             progress(ServiceEnded(str(error)))
 
     def start(self) -> None:
-        """Start the process. If one is running already, or service.yaml is invalid, look again later."""
+        """Start the process. If one is running already, or the client is no member yet, look again later."""
         if self._client is None or self.process is not None:
             return
         if process_at(self._client.control_socket) or not self._may_start(self._client):
@@ -144,15 +142,9 @@ class _Service:
 
     def _may_start(self, client: DataDir) -> bool:
         try:
-            return is_equipped(client) and enter_if_admitted(client) and self._has_valid_settings(client)
+            return is_equipped(client) and enter_if_admitted(client)
         except ClusterError:
             return False  # a command may have the data directory
-
-    def _has_valid_settings(self, client: DataDir) -> bool:
-        earlier, self._fault = self._fault, settings_fault(client)
-        if self._fault and self._fault != earlier:
-            self._progress(ServiceEnded(f"{self._fault}; {ONCE_CORRECTED}"))
-        return not self._fault
 
     def is_ready(self) -> bool:
         """Wait until the process is ready and return True, or return False if it did not start."""

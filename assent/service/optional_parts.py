@@ -1,0 +1,67 @@
+"""The parts of the wallet service that service.yaml turns on. Payments and refunds go on while one cannot start."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+
+from assent._client.service_config import ServiceConfig, read_service_config
+from assent._device.monitoring.service_status import StoppedPart
+from assent.events import Progress
+from assent.service.delivery.destinations import start_deliveries
+from assent.service.events import ServiceTrouble
+from assent.service.retrying import Retry
+from cluster.errors import ClusterError
+from cluster.io.storage.datadir import DataDir
+from cluster.protocol.keys.seed import Keys
+
+__all__ = ["OptionalParts"]
+
+_LONGEST_RETRY_S = 5.0
+
+
+class OptionalParts:
+    """Starts the deliveries and the HTTP API. `settings` has the defaults until service.yaml is valid."""
+
+    def __init__(self, progress: Progress, datadir: DataDir, keys: Keys) -> None:
+        self._progress, self._datadir, self._keys = progress, datadir, keys
+        self.settings = ServiceConfig()
+        self.stopped: dict[StoppedPart, str] = {}
+        """Why each part that should run does not."""
+        self._running: set[StoppedPart] = set()
+        self._retry, self._stack = Retry(_LONGEST_RETRY_S), ExitStack()
+
+    def start(self) -> None:
+        """Start what is not running, if another try is due. Call this again and again."""
+        if not self._retry.is_due:
+            return
+        starts = {StoppedPart.SETTINGS: self._read_settings, StoppedPart.HTTP: self._listen}
+        for part in (part for part in starts if part not in self._running):
+            try:
+                starts[part]()
+            except ClusterError as error:
+                self._note_failure(part, error)
+                return
+            self._running.add(part)
+            self.stopped = {}
+
+    def close(self) -> None:
+        """Stop the HTTP API."""
+        self._stack.close()
+
+    def _read_settings(self) -> None:
+        # The defaults never reach the deliveries, which would forget how far each webhook has come.
+        settings = read_service_config(self._datadir)
+        start_deliveries(self._progress, self._datadir, settings)
+        self.settings = settings
+
+    def _listen(self) -> None:
+        if (config := self.settings.http) is not None:
+            from assent.http.server import serving_http
+
+            self._stack.enter_context(serving_http(self._progress, self._datadir, self._keys, config))
+
+    def _note_failure(self, part: StoppedPart, error: ClusterError) -> None:
+        if self.stopped.get(part) != str(error):
+            self._progress(ServiceTrouble(part.consequence, error.code, str(error)))
+        self.stopped = {part: str(error)}
+        self._retry.postpone()
