@@ -8,15 +8,16 @@ from dataclasses import replace
 from assent._calls import check_type
 from assent._client.channels.payments.choosing import Via
 from assent._client.fees import Fee
+from assent._client.intents import decode_intent
 from assent._client.payees import listed_payees
-from assent._client.payments.order import Order
+from assent._client.payments.order import Intending, Order
 from assent._client.payments.repeats import exact_id
 from assent._client.payments.unstored import reading_bill
 from assent._client.state import SyncedWallet
 from assent._client.values import rate_kvb
 from cluster.protocol.records.payments import PaymentKind
 
-__all__ = ["Payees", "check_payees", "completed", "fee_of", "order_of", "way_of"]
+__all__ = ["Payees", "check_payees", "completed", "fee_of", "intending_of", "order_of", "way_of"]
 
 Payees = str | Sequence[tuple[str, int] | tuple[str, int, str]]
 """One address or `bitcoin:` link, or a list of `(address, sats)` or `(address, sats, name)`."""
@@ -53,6 +54,13 @@ def fee_of(fee: str, within: int) -> Fee:
     if not 1 <= within <= _MAX_WITHIN:
         raise ValueError(f"within must be between 1 and {_MAX_WITHIN} blocks")
     return Fee(rate_kvb(fee, "fee") if fee else None, within)
+
+
+def intending_of(intent: str | None, *, signs: bool = False) -> Intending:
+    """Return where an intent comes from: the text of its file, or this call's own signature."""
+    check_type(str, optional=True, intent=intent)
+    check_type(bool, sign_intent=signs)
+    return Intending(None if intent is None else decode_intent(intent, "`intent`"), signs)
 
 
 def order_of(key: str, note: str, fee: str, within: int, replaces: str | None) -> Order:

@@ -45,7 +45,7 @@ from assent._client.psbt.text import psbt_of
 from assent._client.records import wallet_of, wallets_of_client
 from assent._client.session import ClientSession
 from assent._client.state import KnownWallet
-from assent._orders import Payees, check_payees, completed, fee_of, order_of, way_of
+from assent._orders import Payees, check_payees, completed, fee_of, intending_of, order_of, way_of
 from assent._results import InvoiceReceipt, SignedPsbt, channel_receipt_of, receipt_of, signed_psbt_of
 from assent._wallet_access import WalletAccess
 from assent.events import Progress, ignore
@@ -250,12 +250,22 @@ class Wallet(WalletAccess):
 
     # Paying.
 
-    def preview(self, to: Payees, sats: int | None = None, *, fee: str = "", within: int = 6) -> Preview:
+    def preview(
+        self,
+        to: Payees,
+        sats: int | None = None,
+        *,
+        fee: str = "",
+        within: int = 6,
+        intent: str | None = None,
+    ) -> Preview:
         """Return the coins and the fee of a new payment, and how each node would decide. Nothing is stored."""
         listed, wanted_fee = check_payees(to, sats), fee_of(fee, within)
         with self._paying() as command:
             # With a new key, the order is no repeat of an equal payment.
-            order = Order(PaymentKind.PAY, fee=wanted_fee, key=os.urandom(16).hex())
+            order = Order(
+                PaymentKind.PAY, fee=wanted_fee, key=os.urandom(16).hex(), intent=intending_of(intent)
+            )
             return preview_order(command, completed(order, command.wallet, listed))
 
     def pay(
@@ -268,13 +278,17 @@ class Wallet(WalletAccess):
         fee: str = "",
         within: int = 6,
         replaces: str | None = None,
+        intent: str | None = None,
+        sign_intent: bool = False,
         wait_s: float = 0,
     ) -> PaymentResult:
         """Pay one or many payees in one transaction, once for this `key`, and return when it is broadcast.
 
         Raises Waiting if an approval is still missing after `wait_s` seconds; call again with the same key.
+        If the policies demand an intent, give the text of its file as `intent`, or have this client `sign_intent`.
         """
         listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces)
+        order = replace(order, intent=intending_of(intent, signs=sign_intent))
         with self._paying(wait_s, key=key) as command:
             return pay_order(command, completed(order, command.wallet, listed), until_confirmed=False)
 
@@ -289,14 +303,17 @@ class Wallet(WalletAccess):
         fee: str = "",
         within: int = 6,
         replaces: str | None = None,
+        intent: str | None = None,
     ) -> PaymentInfo:
         """Store a payment for the running wallet service, once for this `key`, and return without using the network.
 
         With `batch`, it waits to share a transaction with others. A known key returns its payment, even a stopped
-        one. Raises StateError (`not-running`) and stores nothing if no service runs.
+        one. Raises StateError (`not-running`) and stores nothing if no service runs. A payment with an `intent` is
+        not batched.
         """
         check_type(bool, batch=batch)
         listed, order = check_payees(to, sats), order_of(key, note, fee, within, replaces)
+        order = replace(order, intent=intending_of(intent))
         with self._paying(key=key) as command:
             return queue_payment(command, completed(order, command.wallet, listed), batch=batch)
 
@@ -333,16 +350,33 @@ class Wallet(WalletAccess):
             parsed, order = parse_invoice(invoice, network), order.with_link(invoice, network)
             return receipt_of(pay_invoice(command, InvoicePayment(parsed, order, provider)))
 
-    def bump_fee(self, payment: str, *, fee: str = "", within: int = 2, wait_s: float = 0) -> PaymentResult:
+    def bump_fee(
+        self,
+        payment: str,
+        *,
+        fee: str = "",
+        within: int = 2,
+        intent: str | None = None,
+        sign_intent: bool = False,
+        wait_s: float = 0,
+    ) -> PaymentResult:
         """Raise the fee of the unconfirmed payment with this key or id (RBF). Give `fee` to make a repeat harmless."""
         check_type(str, payment=payment)
-        wanted_fee = fee_of(fee, within)
+        wanted_fee, intending = fee_of(fee, within), intending_of(intent, signs=sign_intent)
         with self._paying(wait_s) as own, at_named(own, payment) as (command, payment_id):
-            plan = start_bump(command, payment_id, wanted_fee)
+            plan = start_bump(command, payment_id, wanted_fee, intending)
             return command.settle(plan, until_confirmed=False)
 
     def cancel(
-        self, payment: str, *, on_chain: bool = False, fee: str = "", within: int = 2, wait_s: float = 0
+        self,
+        payment: str,
+        *,
+        on_chain: bool = False,
+        fee: str = "",
+        within: int = 2,
+        intent: str | None = None,
+        sign_intent: bool = False,
+        wait_s: float = 0,
     ) -> PaymentResult:
         """Withdraw an unsigned payment, or replace a signed one by a transaction back to this wallet.
 
@@ -351,9 +385,9 @@ class Wallet(WalletAccess):
         """
         check_type(str, payment=payment)
         check_type(bool, on_chain=on_chain)
-        wanted_fee = fee_of(fee, within)
+        wanted_fee, intending = fee_of(fee, within), intending_of(intent, signs=sign_intent)
         with self._paying(wait_s) as own, at_named(own, payment) as (command, payment_id):
-            plan = start_cancel(command, payment_id, wanted_fee, on_chain=on_chain)
+            plan = start_cancel(command, payment_id, wanted_fee, on_chain=on_chain, intent=intending)
             return settle_cancel(command, plan, until_confirmed=False)
 
     def sign_psbt(

@@ -1,6 +1,6 @@
 # Intents, for any node of a 2-of-3. Every spend must match an unused intent signed by one of your devices, so a thief
 # who controls the computer that builds PSBTs can neither change nor repeat a payment. Create the intent on the phone
-# with `assent intent make`, and send it with `assent sign --intent FILE`.
+# with `assent intent make`, and send it with `assent pay --intent FILE`.
 
 schema: 1
 name: intents

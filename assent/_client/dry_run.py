@@ -40,7 +40,7 @@ def preview_plan(client: ClientSession, wallet: SyncedWallet, plan: Plan) -> Pre
         raise UsageError(
             "this payment has already started, so it cannot be previewed", code="already-started"
         )
-    subject = read_payment(wallet, attempt.psbt, attempt.leaf)
+    subject = read_payment(wallet, attempt.psbt, attempt.leaf, intent=plan.intent.given)
     for event in (SpendPrepared(subject.spend), *plan.notices):
         client.progress(event)
     forecasts, trouble = forecast(client, subject)

@@ -11,7 +11,7 @@ from assent._client.payments.accepting import Submission, accept
 from assent._client.payments.authority import Authority
 from assent._client.payments.command import PaymentCommand
 from assent._client.payments.following import at_repeated, synced_earlier
-from assent._client.payments.order import Order
+from assent._client.payments.order import Intending, Order
 from assent._client.payments.plan import Plan
 from assent._client.payments.replacing import ReplacementPlanner, payment_to_bump, payment_to_cancel
 from assent._client.payments.results import PaymentInfo, PaymentResult
@@ -93,14 +93,18 @@ def _previewed_plan(command: PaymentCommand, order: Order) -> Plan:
     return planner()
 
 
-def start_bump(command: PaymentCommand, name: str, fee: Fee) -> Plan:
+def start_bump(command: PaymentCommand, name: str, fee: Fee, intent: Intending | None = None) -> Plan:
     """Sync, and store a fee bump of the payment that `payment_to_bump` finds."""
     command.sync()
     command.payment_id = payment_to_bump(command.wallet, name)
-    return command.instruct(ReplacementPlanner(command.wallet, command.payment_id, Role.BUMP, fee))
+    return command.instruct(
+        ReplacementPlanner(command.wallet, command.payment_id, Role.BUMP, fee, intent=intent or Intending())
+    )
 
 
-def start_cancel(command: PaymentCommand, name: str, fee: Fee, *, on_chain: bool) -> Plan:
+def start_cancel(
+    command: PaymentCommand, name: str, fee: Fee, *, on_chain: bool, intent: Intending | None = None
+) -> Plan:
     """Sync, and store the withdrawal or cancellation of the payment that `payment_to_cancel` finds.
 
     Pass the plan to `settle_cancel`.
@@ -108,7 +112,9 @@ def start_cancel(command: PaymentCommand, name: str, fee: Fee, *, on_chain: bool
     command.sync()
     command.payment_id = payment_to_cancel(command.wallet, name)
     return command.instruct(
-        ReplacementPlanner(command.wallet, command.payment_id, Role.CANCEL, fee, on_chain)
+        ReplacementPlanner(
+            command.wallet, command.payment_id, Role.CANCEL, fee, on_chain, intent=intent or Intending()
+        )
     )
 
 

@@ -7,13 +7,24 @@ from pathlib import Path
 
 import click
 
-from assent._client.intents import VerifiedIntent, make_intent, verify_intent_file, write_intent_file
+from assent._client.intents import (
+    VerifiedIntent,
+    drafted_terms,
+    make_intent,
+    verify_intent_file,
+    write_intent_file,
+)
+from assent._client.payees import read_payees
+from assent._client.state import SyncedWallet
 from assent._client.values import coin_of, duration_s, intended_payment
 from assent.cli.call import Call, common, passphrase_options
-from assent.cli.client import as_client, client_datadir
+from assent.cli.client import client_datadir
+from assent.cli.money.paying import unlockable
 from assent.cli.psbt_files import need_free
+from assent.events import Level
 from cluster.errors import UsageError
 from cluster.protocol.inputs.amounts import amount_sats
+from cluster.protocol.inputs.destinations import looks_like_payee
 from policy.judging.granting import until
 from policy.profile.wording import sats
 from taproot import OutPoint, payee_text
@@ -33,9 +44,15 @@ def intent() -> None:
 @intent.command("make")
 @common
 @passphrase_options
+@click.argument("named", nargs=-1, metavar="PAYEE AMOUNT ...")
 @click.option("--wallet", default="", help="Wallet name (needed only if there are several).")
+@click.option("--batch", type=click.Path(path_type=Path), help="CSV file of payments, as for `assent pay`.")
 @click.option(
-    "--to", "payees", multiple=True, metavar="ADDRESS", help="Address to pay (repeat for each payment)."
+    "--to",
+    "payees",
+    multiple=True,
+    metavar="ADDRESS",
+    help="Instead of PAYEE: an address, a name or node:KEY (repeat for each payment).",
 )
 @click.option(
     "--amount",
@@ -44,18 +61,23 @@ def intent() -> None:
     metavar="AMOUNT",
     help="Amount to pay, such as 0.01btc. Give one amount for each --to address, in the same order.",
 )
-@click.option("--max-fee", required=True, metavar="AMOUNT", help="Highest acceptable fee, such as 2_000sat.")
+@click.option(
+    "--max-fee",
+    default="",
+    metavar="AMOUNT",
+    help="Highest acceptable fee, such as 2_000sat (default: three times the present fee).",
+)
 @click.option(
     "--coin",
-    required=True,
+    default="",
     metavar="TXID:INDEX",
-    help="A UTXO that the transaction must spend. A UTXO can be spent only once, so the intent cannot be reused.",
+    help="A UTXO that the transaction must spend, so that the intent cannot be reused (default: one that fits).",
 )
 @click.option(
     "--expires",
     default="2h",
     show_default=True,
-    help="How long the signed intent stays valid, such as 30m or 2h.",
+    help="How long the signed intent stays valid, such as 30m or 3d. The nodes must have signed by then.",
 )
 @click.option(
     "--out",
@@ -66,7 +88,9 @@ def intent() -> None:
 def intent_make(
     call: Call,
     *,
+    named: tuple[str, ...],
     wallet: str,
+    batch: Path | None,
     payees: tuple[str, ...],
     amounts: tuple[str, ...],
     max_fee: str,
@@ -76,24 +100,55 @@ def intent_make(
 ) -> None:
     """Create a payment intent: a signed statement of payees, amounts and maximum fee.
 
-    Some policies require an intent before a node signs. Pass the resulting file to `assent sign --intent`.
+    Some policies require an intent before a node signs. Pass the resulting file to `assent pay --intent`, or to
+    `bump`, `cancel` or `sign`. To sign and pay on one device, use `assent pay --sign-intent` instead.
+
+    \b
+    Examples:
+      assent intent make acme 0.5 BTC --out acme.intent
     """
     if len(payees) != len(amounts):
         raise UsageError(
             f"got {len(payees)} --to but {len(amounts)} --amount; give one of each for every payment",
             code="missing-option",
         )
-    life_s, outpoint = duration_s(expires, "--expires"), coin_of(coin, "--coin")
-    network, max_fee_sats = call.locate("client").network, amount_sats(max_fee, "--max-fee")
-    payments = [
-        intended_payment(payee, amount, network) for payee, amount in zip(payees, amounts, strict=True)
-    ]
+    life_s, outpoint = duration_s(expires, "--expires"), coin_of(coin, "--coin") if coin else None
+    max_fee_sats = amount_sats(max_fee, "--max-fee") if max_fee else None
     need_free(out)
-    with as_client(call) as client:
-        signed = make_intent(client, wallet, outpoint, payments, max_fee_sats=max_fee_sats, life_s=life_s)
+    with unlockable(call, wallet, "sign intents", needs_passphrase=True) as command:
+        payments = [_option_payment(command.wallet, *pair) for pair in zip(payees, amounts, strict=True)]
+        payments += _payments(command.wallet, named, batch) if named or batch else []
+        if outpoint is None or max_fee_sats is None:
+            command.wallet.sync()
+            command.wallet.online()
+            drafted, fee_sats, is_shared = drafted_terms(command.wallet, payments)
+            if is_shared and outpoint is None:
+                call.output.talk(
+                    "another unused intent names the same coin, so only one can be paid", Level.WARNING
+                )
+            outpoint, max_fee_sats = outpoint or drafted, max_fee_sats or fee_sats
+        signed = make_intent(
+            command.unlock(), command.wallet, outpoint, payments, max_fee_sats=max_fee_sats, life_s=life_s
+        )
     write_intent_file(out, signed.message)
     call.output.talk(_text(signed))
     call.output.give({**_facts(signed), "file": str(out)}, str(out))
+
+
+def _option_payment(wallet: SyncedWallet, payee: str, amount: str) -> tuple[bytes, int]:
+    if not looks_like_payee(payee) and wallet.labels.addresses_named(payee):
+        return _payments(wallet, (payee, amount), None)[0]
+    return intended_payment(payee, amount, wallet.book.wallet.network.value)
+
+
+def _payments(wallet: SyncedWallet, words: tuple[str, ...], batch: Path | None) -> list[tuple[bytes, int]]:
+    asked = read_payees(words, wallet.book.wallet.network, wallet.labels, batch=batch)
+    if asked.invoice:
+        raise UsageError(
+            "a swap's amount is not known in advance; use `assent pay INVOICE --sign-intent`",
+            code="invalid-payment",
+        )
+    return [(payee.script, payee.sats) for payee in asked.payees]
 
 
 @intent.command("show")

@@ -20,12 +20,13 @@ from assent._client.payments.unstored import invoice_bill, reading_bill
 from assent._client.values import coin_of, duration_s
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.lightning.paying import InvoiceOptions, pay_an_invoice
+from assent.cli.money.intents import advising_on_intents, intending_of, intent_options
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment, print_preview
 from assent.events import Level
 from cluster.errors import AlreadyPaid, ClusterError, UsageError
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.payments import PaymentKind, Role
 from taproot import OutPoint
 
 __all__ = ["pay"]
@@ -98,6 +99,7 @@ __all__ = ["pay"]
     metavar="ID",
     help="Id or key of the stopped payment that this one retries. At most one of the two can be mined.",
 )
+@intent_options
 @wait_option
 @yes_option
 def pay(
@@ -120,6 +122,8 @@ def pay(
     key: str | None,
     note: str,
     replaces: str | None,
+    intent: Path | None,
+    sign_intent: bool,
     wait: str,
     yes: bool,
 ) -> None:
@@ -142,6 +146,7 @@ def pay(
         wait_s = duration_s(wait, "--wait", zero=True)
         inputs, kind = _coins_of(coins), PaymentKind.SWEEP if everything else PaymentKind.PAY
         order = Order(kind, (), fee_of(fee, within), b"", inputs, leaf, offline, again, key, note, replaces)
+        order = replace(order, intent=intending_of(intent, signs=sign_intent))
         options = InvoiceOptions.of(order, wallet, via, provider, max_fee)
     is_invoice = bool(provider or via) or max_fee is not None
     read = partial(read_payees, payees, batch=batch, everything=everything, prefer_invoice=is_invoice)
@@ -151,14 +156,24 @@ def pay(
         pay_relayed(call, wallet, order, read, wait_s=wait_s, yes=yes, dry_run=dry_run)
         return
     options = options.with_wallet(call, payees)
-    with paying(call, options.wallet, wait_s=wait_s, confirms=not yes and not dry_run, key=key) as command:
+    confirms, signs = not yes and not dry_run, sign_intent and not dry_run
+    with (
+        paying(
+            call, options.wallet, wait_s=wait_s, confirms=confirms, needs_passphrase=signs, key=key
+        ) as command,
+        advising_on_intents(command, Role.PAY),
+    ):
         network = command.wallet.book.wallet.network
         with reading_bill(order, payees, has_file=batch is not None):
             asked = read(network, command.wallet.labels)
             order = order.with_link(payees[0], network) if asked.invoice else order.paying(asked.payees)
         command.bill = invoice_bill(order, asked.invoice, network) if asked.invoice else order
         is_link = len(order.outputs) == len(order.links) == 1
-        way = prefers_invoice(command, order, is_named=bool(wallet)) if batch is None else None
+        way = (
+            prefers_invoice(command, order, is_named=bool(wallet))
+            if batch is None and not order.intent
+            else None
+        )
         if way is not None:
             asked, options = PayeeList(invoice=order.links[0].invoice.text), replace(options, via=way)
         with _as_for_an_address(order) if is_link else nullcontext():

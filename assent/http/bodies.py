@@ -61,6 +61,7 @@ PaymentHash = Annotated[str, Meta(pattern="^[0-9a-f]{64}$", max_length=64)]
 _Key = Annotated[str, Meta(min_length=1, max_length=MAX_KEY_CHARS)]
 _Name = Annotated[str, Meta(max_length=MAX_NAME_CHARS)]
 _FeeRate = Annotated[float, Meta(ge=0.1, le=10_000)]  # the most that Bitcoin Core sends by default
+_Intent = Annotated[str, Meta(min_length=1, max_length=65_536)]
 _Blocks = Annotated[int, Meta(ge=1, le=1008)]
 
 
@@ -89,6 +90,7 @@ class PreviewRequest(_Strict, frozen=True):
     outputs: _Outputs
     fee_rate: _FeeRate | None = None
     within: _Blocks | None = None
+    intent: _Intent | None = None
 
 
 class PaymentRequest(_Strict, frozen=True):
@@ -101,6 +103,7 @@ class PaymentRequest(_Strict, frozen=True):
     within: _Blocks | None = None
     batch: bool = False
     replaces: _Key | None = None
+    intent: _Intent | None = None
 
 
 class InvoicePaymentRequest(_Strict, frozen=True):
@@ -132,6 +135,7 @@ class BumpRequest(_Strict, frozen=True):
     """A new fee rate. It is required, because a repeat at a later estimate would raise the fee again."""
 
     fee_rate: _FeeRate
+    intent: _Intent | None = None
 
 
 class CancelRequest(_Strict, frozen=True):
@@ -139,6 +143,7 @@ class CancelRequest(_Strict, frozen=True):
 
     fee_rate: _FeeRate | None = None
     on_chain: bool = False
+    intent: _Intent | None = None
 
 
 class AddressRequest(_Strict, frozen=True):

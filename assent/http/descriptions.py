@@ -68,6 +68,7 @@ _FEE = {
     "fee_rate": "The fee rate in sat/vB, with at most three decimals.",
     "within": "Instead of `fee_rate`: estimate the rate for a confirmation within this many blocks. The default is 6.",
 }
+_INTENT = {"intent": "The text of a file from `assent intent make`, for policies that demand an intent."}
 _SYNC = {
     "height": "The height of the last block that the service has scanned.",
     "synced_time": "The Unix time of that block, if it is known. An old time means that the figures may be stale.",
@@ -124,11 +125,12 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "in_swaps_sats": "Sent for Lightning invoices that are neither paid nor refunded.",
         **_SYNC,
     },
-    "BumpRequest": {"": "A higher fee.", "fee_rate": _FEE["fee_rate"]},
+    "BumpRequest": {"": "A higher fee.", "fee_rate": _FEE["fee_rate"], **_INTENT},
     "CancelRequest": {
         "": "How to cancel.",
         "fee_rate": "The fee rate in sat/vB of a cancelling transaction. The default is an estimate that can replace.",
         "on_chain": "Spend the coins even of an unsigned or stopped payment, so that its result becomes final.",
+        **_INTENT,
     },
     "CoinList": {"": "A wallet's coins.", "coins": "The unspent outputs.", **_SYNC},
     "ErrorReply": {
@@ -268,6 +270,8 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         **_FEE,
         "batch": "Wait for other payments of this token, and share a transaction with them.",
         "replaces": "The id or key of a stopped payment that this one retries. At most one of the two is mined.",
+        "intent": f"{_INTENT['intent']} Such a payment is not batched. While it is `queued`, "
+        "a repeat may bring a new one.",
     },
     "Preview": {
         "": "A draft of a payment.",
@@ -278,7 +282,7 @@ SCHEMAS: Mapping[str, Mapping[str, str]] = {
         "verdicts": "What each node that can sign it would decide.",
         "trouble": "Why the nodes could not be asked; otherwise empty.",
     },
-    "PreviewRequest": {"": "A payment to preview.", "outputs": "The payees.", **_FEE},
+    "PreviewRequest": {"": "A payment to preview.", "outputs": "The payees.", **_FEE, **_INTENT},
     "Reason": {
         "": "One thing that is wrong.",
         "code": "A stable code for programs.",

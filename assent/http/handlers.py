@@ -42,7 +42,7 @@ from assent.http.channels import ChannelReader
 from assent.http.intake import Intake
 from assent.http.invoice_intake import InvoiceIntake
 from assent.http.openapi import openapi_document
-from assent.http.orders import fee_of, preview_order
+from assent.http.orders import fee_of, intending_of, preview_order
 from assent.http.sharing import Shared
 from assent.http.threads import WorkThread, busy, stop_threads
 from assent.http.wallets import WalletThread
@@ -205,19 +205,23 @@ class Handlers:
 
     async def bump_payment(self, call: Call[bodies.BumpRequest]) -> Reply:
         """Store a replacement at a higher fee rate."""
-        return await self._change(call, Role.BUMP, fee_of(call.given.fee_rate))
+        return await self._change(call, Role.BUMP, fee_of(call.given.fee_rate), call.given.intent)
 
     async def cancel_payment(self, call: Call[bodies.CancelRequest]) -> Reply:
         """Withdraw a payment, or store its cancellation."""
         return await self._change(
-            call, Role.CANCEL, fee_of(call.given.fee_rate), on_chain=call.given.on_chain
+            call, Role.CANCEL, fee_of(call.given.fee_rate), call.given.intent, on_chain=call.given.on_chain
         )
 
-    async def _change(self, call: Call[_Input], role: Role, fee: Fee, *, on_chain: bool = False) -> Reply:
+    async def _change(
+        self, call: Call[_Input], role: Role, fee: Fee, intent: str | None, *, on_chain: bool = False
+    ) -> Reply:
         """Try without the chain backend first, so that a withdrawal works while the backend hangs."""
 
         def change(wallet: SyncedWallet) -> PaymentInfo:
-            planner = ReplacementPlanner(wallet, call.payment_id, role, fee, on_chain)
+            planner = ReplacementPlanner(
+                wallet, call.payment_id, role, fee, on_chain, intent=intending_of(intent)
+            )
             return change_payment(planner, self._authority(wallet), call.token)
 
         holder = await self._holder(call)

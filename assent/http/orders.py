@@ -7,8 +7,9 @@ from collections.abc import Sequence
 
 from assent._client.channels.payments.orders import channel_order
 from assent._client.fees import Fee
+from assent._client.intents import decode_intent
 from assent._client.payees import Payee, listed_payees
-from assent._client.payments.order import Order
+from assent._client.payments.order import Intending, Order
 from assent._client.state import SyncedWallet
 from assent._client.values import rate_kvb
 from assent.http.bodies import InvoicePaymentRequest, OutputRequest, PaymentRequest, PreviewRequest
@@ -16,7 +17,7 @@ from cluster.errors import UsageError
 from cluster.protocol.records.payments import Origin, PaymentKind
 from cluster.protocol.records.tokens import TokenRecord
 
-__all__ = ["fee_of", "invoice_order", "payment_order", "preview_order"]
+__all__ = ["fee_of", "intending_of", "invoice_order", "payment_order", "preview_order"]
 
 
 def payment_order(wallet: SyncedWallet, token: TokenRecord, request: PaymentRequest) -> Order:
@@ -29,6 +30,7 @@ def payment_order(wallet: SyncedWallet, token: TokenRecord, request: PaymentRequ
         replaces=request.replaces,
         origin=Origin.TOKEN,
         device=token.name,
+        intent=intending_of(request.intent),
     ).paying(_payees(wallet, request.outputs))
 
 
@@ -47,7 +49,13 @@ def invoice_order(wallet: SyncedWallet, token: TokenRecord, request: InvoicePaym
 def preview_order(wallet: SyncedWallet, request: PreviewRequest) -> Order:
     """Return the order to preview. Its unused key makes it a new payment, whatever was paid before."""
     fee = fee_of(request.fee_rate, request.within)
-    return Order(PaymentKind.PAY, fee=fee, key=os.urandom(16).hex()).paying(_payees(wallet, request.outputs))
+    order = Order(PaymentKind.PAY, fee=fee, key=os.urandom(16).hex(), intent=intending_of(request.intent))
+    return order.paying(_payees(wallet, request.outputs))
+
+
+def intending_of(intent: str | None) -> Intending:
+    """Decode a request's intent. The service never signs one for a token."""
+    return Intending(None if intent is None else decode_intent(intent, "`intent`"))
 
 
 def fee_of(fee_rate: float | None, within: int | None = None) -> Fee:

@@ -14,7 +14,9 @@ from cluster.protocol.wallets.channel_wallet import is_channel_wallet
 
 __all__ = ["LogWatch"]
 
-_PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-renewed", "payment-stop", "final"})
+_PAYMENT_KINDS = frozenset(
+    {"payment", "payment-attempt", "payment-intent", "payment-renewed", "payment-stop", "final"}
+)
 
 
 class LogWatch:

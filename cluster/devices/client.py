@@ -194,10 +194,11 @@ class Client(InquiringDevice):
         turn = self._turn(now, entropy)
         nonce = turn.random()
         subject = read.as_in(self.roster).asked_with(nonce)
+        intent = None if subject.intent is None else subject.intent.signed
         turn.send(
             Kind.TRIAL,
             self.coordinator,
-            Request(subject.psbt, subject.note, nonce, None, subject.route.name),
+            Request(subject.psbt, subject.note, nonce, intent, subject.route.name),
             wallet_id=subject.wallet.wallet_id,
             request_id=subject.request_id,
         )

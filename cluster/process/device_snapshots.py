@@ -20,6 +20,7 @@ from cluster.protocol.records.payments import (
     CHANNEL_KINDS,
     AddressKeyRecord,
     AttemptRecord,
+    IntentRecord,
     PaymentLinkRecord,
     PaymentRecord,
     QueuedRecord,
@@ -54,6 +55,7 @@ def _client_needs(entry: Body, _: bytes) -> bool:
         | PaymentLinkRecord
         | QueuedRecord
         | AttemptRecord
+        | IntentRecord
         | RenewedRecord
         | StopRecord
         | SettledRecord

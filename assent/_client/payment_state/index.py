@@ -9,12 +9,14 @@ from typing import Any
 from msgspec import msgpack
 
 from assent._client.payment_state.channel_index import ChannelIndex, InvoiceIndex
+from assent._client.payment_state.intents import NEXT_INTENT
 from assent._client.payment_state.model import Attempt, OpenRequest, Payment, Queued
 from assent._client.payment_state.queue import PaymentQueue, Stage
 from assent._client.payment_state.tables import TABLES
 from assent._client.signing.verdicts import NodeVerdict
 from cluster.io.walletdb.database import WalletDb
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.records.payments import (
     AttemptRecord,
     PaymentKind,
@@ -28,11 +30,11 @@ __all__ = ["PaymentIndex"]
 
 _HEX = re.compile(r"[0-9a-f]{1,64}")
 
-_PAYMENT = """
-SELECT p.body, p.number, p.stop, p.settled, q.body, q.stage, q.batch, t.is_revoked, q.obstacle
+_PAYMENT = f"""
+SELECT p.body, p.number, p.stop, p.settled, {NEXT_INTENT}, q.body, q.stage, q.batch, t.is_revoked, q.obstacle
 FROM payment_record p LEFT JOIN payment_queue q ON q.payment = p.id LEFT JOIN payment_token t ON t.id = q.token
 WHERE p.id = ?
-"""
+"""  # noqa: S608
 
 _ACTIVE = """
 SELECT id FROM payment_record p WHERE NOT is_closed AND NOT (stop IS NULL
@@ -50,11 +52,15 @@ FROM payment_record p CROSS JOIN payment_attempt a ON a.payment = p.id WHERE NOT
 
 _ATTEMPTS = """
 SELECT a.body, a.number, a.stop, a.raw, a.was_offered, a.was_broadcast, a.has_evidence, a.checked, a.verdicts,
-    a.is_delayed, r.id, r.height, r.expires_ms
-FROM payment_attempt a LEFT JOIN payment_request r ON r.id =
-    (SELECT id FROM payment_request WHERE psbt_hash = a.psbt_hash AND is_open ORDER BY height DESC LIMIT 1)
+    a.is_delayed, i.signed, r.id, r.height, r.expires_ms
+FROM payment_attempt a
+LEFT JOIN payment_intent i ON i.height =
+    (SELECT max(height) FROM payment_intent WHERE payment = a.payment AND txid = a.txid)
+LEFT JOIN payment_request r ON r.id = (SELECT id FROM payment_request
+    WHERE psbt_hash = a.psbt_hash AND is_open AND height > coalesce(i.height, -1) ORDER BY height DESC LIMIT 1)
 WHERE a.payment = ? ORDER BY a.number
 """
+"""A request from before an attempt's intent does not carry that intent, so it is not resumed."""
 
 _VERDICTS_OF_REQUEST = """
 SELECT a.txid, a.verdicts FROM payment_request r CROSS JOIN payment_attempt a USING (psbt_hash) WHERE r.id = ?
@@ -71,7 +77,7 @@ class PaymentIndex:
 
     def load(self, payment_id: bytes) -> Payment | None:
         """Return the payment with this id, or None. A member of a batch has no attempts of its own."""
-        for body, number, stop, settled, *queued in self._book.rows(_PAYMENT, payment_id):
+        for body, number, stop, settled, next_intent, *queued in self._book.rows(_PAYMENT, payment_id):
             record = decode(body, PaymentRecord)
             return Payment(
                 record,
@@ -81,6 +87,7 @@ class PaymentIndex:
                 settled and decode(settled, SettledRecord),
                 queued=_queued(*queued) if queued[0] else None,
                 channel=self.channels.load(payment_id) if record.kind is PaymentKind.INVOICE else None,
+                next_intent=next_intent and decode(next_intent, SignedMessage),
             )
         return None
 
@@ -237,6 +244,7 @@ def _attempt(row: Sequence[Any]) -> Attempt:
         checked,
         verdicts,
         is_delayed,
+        intent,
         *request,
     ) = row
     return Attempt(
@@ -251,4 +259,5 @@ def _attempt(row: Sequence[Any]) -> Attempt:
         OpenRequest(*request) if request[0] and not raw else None,
         msgpack.decode(verdicts, type=tuple[NodeVerdict, ...]) if verdicts else (),
         bool(is_delayed),
+        intent and decode(intent, SignedMessage),
     )

@@ -294,7 +294,15 @@ class PaymentState:
         return self.graph.is_current and payment.is_waiting and self.due_stop(payment) is None
 
     def to_redraft(self, payment: Payment) -> Attempt | None:
-        """Return the attempt that our own transaction displaced and that must be drafted again, or None."""
+        """Return the attempt that our own transaction displaced and that can be drafted again now, or None."""
+        return None if self.needs_intent(payment) else self._displaced(payment)
+
+    def needs_intent(self, payment: Payment) -> bool:
+        """Return True if a displaced attempt had an intent, and its next draft waits for a new one."""
+        displaced = self._displaced(payment)
+        return displaced is not None and displaced.intent is not None and payment.next_intent is None
+
+    def _displaced(self, payment: Payment) -> Attempt | None:
         if not self.graph.is_current or self.status(payment) not in HOLDING or self.wanted(payment):
             return None
         if payment.stop is not None and payment.attempts[-1].stop is not None:

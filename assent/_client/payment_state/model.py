@@ -9,6 +9,7 @@ from functools import cached_property
 
 from assent._client.payment_state.by_channel import ByChannel
 from assent._client.signing.verdicts import NodeVerdict
+from cluster.protocol.messages.kinds import SignedMessage
 from cluster.protocol.messages.offline import ROUND_TRIP_MS
 from cluster.protocol.records.payments import (
     AttemptRecord,
@@ -143,6 +144,7 @@ class Attempt:
         has_evidence: the latest broadcast gave such evidence.
         checked: names the chain backend and the tip at the latest broadcast.
         is_delayed: a node's policy has made its request wait.
+        intent: the signed intent that its request carries, if any.
     """
 
     record: AttemptRecord
@@ -156,6 +158,7 @@ class Attempt:
     request: OpenRequest | None = None
     verdicts: tuple[NodeVerdict, ...] = ()
     is_delayed: bool = False
+    intent: SignedMessage | None = None
 
     @property
     def txid(self) -> bytes:
@@ -216,7 +219,7 @@ class Payment:
     """A payment with its attempts, oldest first. `number` is its position among the wallet's payments.
 
     A member of a batch has the attempts of its batches. Those are payments too, and only they are driven.
-    A payment through channels has `channel` instead of attempts.
+    A payment through channels has `channel` instead of attempts. `next_intent` is for its next draft.
     """
 
     record: PaymentRecord
@@ -227,6 +230,7 @@ class Payment:
     lockups: tuple[Lockup, ...] = ()
     queued: Queued | None = None
     channel: ByChannel | None = None
+    next_intent: SignedMessage | None = None
 
     @property
     def id(self) -> bytes:

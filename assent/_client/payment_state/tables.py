@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from assent._client.payment_state import channel_tables, queue
 from assent._client.payment_state.address_keys import ADDRESS_KEY_TABLE, index_address_key
+from assent._client.payment_state.intents import INTENT_TABLE, index_intent
 from assent._client.payment_state.links import LINK_TABLE, index_link
 from assent._client.payment_state.model import fingerprint
 from cluster.protocol.messages.codec import decode, encode, open_inner
@@ -26,6 +27,7 @@ from cluster.protocol.records.payments import (
     AddressKeyRecord,
     AttemptRecord,
     ChannelOrderRecord,
+    IntentRecord,
     PaymentKind,
     PaymentLinkRecord,
     PaymentRecord,
@@ -89,6 +91,7 @@ TABLES = (
     + _SWAP_PSBTS
     + ADDRESS_KEY_TABLE
     + LINK_TABLE
+    + INTENT_TABLE
     + queue.QUEUE_TABLES
     + channel_tables.CHANNEL_TABLES
 )
@@ -97,7 +100,7 @@ TABLES = (
 _REBUILT = (
     *("payment_log", "payment_record", "payment_attempt", "payment_request"),
     *("payment_queue", "batch_member", "payment_token", "unsigned_attempt", "address_key"),
-    *("channel_payment", "own_invoice", "payment_link", "retry_elsewhere"),
+    *("channel_payment", "own_invoice", "payment_link", "payment_intent", "retry_elsewhere"),
 )
 
 _INSTRUCTED: tuple[tuple[str, str, type[AttemptRecord | QueuedRecord | ChannelOrderRecord]], ...] = (
@@ -107,7 +110,9 @@ _INSTRUCTED: tuple[tuple[str, str, type[AttemptRecord | QueuedRecord | ChannelOr
 )
 """Each table that holds instructions, with the SQL for a row's txid and the type of its body."""
 
-_PAYMENT_KINDS = frozenset({"payment", "payment-attempt", "payment-stop", "final", "token-revoked"})
+_PAYMENT_KINDS = frozenset(
+    {"payment", "payment-attempt", "payment-intent", "payment-stop", "final", "token-revoked"}
+)
 """The kinds of record after which a payment that was planned earlier must be planned again."""
 
 INDEXED_KINDS = _PAYMENT_KINDS | {
@@ -135,6 +140,8 @@ def index_record(db: Connection, height: int, record: Record, *, is_restored: bo
         case AttemptRecord():
             _index_attempt(db, entry, record.body)
             _queue_swaps(db, height, entry.psbt, is_own=True)
+        case IntentRecord():
+            index_intent(db, entry, height)
         case StopRecord():
             _index_stop(db, entry, record.body, is_restored=is_restored)
         case SettledRecord():

@@ -9,7 +9,8 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
-from assent._client.payment_state.model import Payment, life_ms
+from assent._client.payment_state.machine import PaymentState
+from assent._client.payment_state.model import Payment, Status, life_ms
 from assent._client.payment_state.reporting import Reporter
 from assent._client.payment_state.turns import TURN_S
 from assent._client.payments import bills
@@ -18,6 +19,7 @@ from assent._client.payments.authority import Authority
 from assent._client.payments.bills import Earlier, Match
 from assent._client.payments.coins import unfrozen_sats
 from assent._client.payments.errors import already_paid, in_other_wallet
+from assent._client.payments.intending import check_payees, verified_intent
 from assent._client.payments.once import checked_repeat
 from assent._client.payments.order import Order
 from assent._client.payments.repeats import Repeat
@@ -26,7 +28,7 @@ from assent._client.state import SyncedWallet
 from cluster.errors import AuthenticationError, ChainError, ClusterError, Refused, UsageError
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.records.log import Body
-from cluster.protocol.records.payments import PaymentKind, PaymentRecord, QueuedRecord
+from cluster.protocol.records.payments import IntentRecord, PaymentKind, PaymentRecord, QueuedRecord
 from cluster.protocol.records.tokens import TokenRecord
 from policy.profile.wording import sats
 from taproot import CHANGE, WalletPath
@@ -188,18 +190,28 @@ class _Intake:
             or order.coins
             or order.leaf
             or order.offline
+            or order.intent.signs
         ):
             raise UsageError("only a plain payment with a key can be queued", code="invalid-payment")
         repeat = checked_repeat(self._wallets, order, lambda state: False, for_draft=False)
         if repeat.match is not None and repeat.is_too_late:
             raise already_paid(repeat.state, repeat.match, "nothing more was paid")
         if repeat.match is not None:
+            if _takes_intent(repeat.state, repeat.match, submission):
+                self._records += self._intent_records(order, repeat.match.id)
             return repeat.match.id, False
         check_outputs(order)
         if token is not None:
             self._check_token(token, (repeat.replaces or repeat.elsewhere) if order.replaces else None)
         self._check_funds(order)
         return self._queue(submission, repeat), True
+
+    def _intent_records(self, order: Order, payment_id: bytes) -> list[Body]:
+        if (intent := verified_intent(self._wallet, order.intent.given)) is None:
+            return []
+        check_payees(intent, order.outputs)
+        self._keys.add(order.key)
+        return [IntentRecord(self._wallet.ledger.now_ms(), payment_id, b"", intent.signed)]
 
     def _add_invoice(self, order: Order, token: TokenRecord | None) -> tuple[bytes, bool]:
         channels = self._need_channels()
@@ -282,20 +294,35 @@ class _Intake:
         deadline_ms = state.now_ms + life_ms(offline=False)
         payment = repeat.new_record(order, os.urandom(16), order.fee.rate_kvb or 0, deadline_ms)
         # A batch can conflict with only one earlier payment, so a retry that needs the conflict rule goes alone.
-        batch = submission.batch and (retried is None or not state.guards(retried))
+        batch = submission.batch and not order.intent and (retried is None or not state.guards(retried))
         within = 0 if payment.rate_kvb else order.fee.within
         queued = QueuedRecord(state.now_ms, payment.id, token_id, within, batch, (), None)
         try:  # a record that cannot be read again would make the whole log unreadable
             decode(encode(payment), PaymentRecord), decode(encode(queued), QueuedRecord)
         except ValueError as error:
             raise UsageError(f"invalid payment: {error}", code="invalid-payment") from None
-        self._records += payment, self._authority.sign(payment, queued), *order.link_records(payment)
+        intents = self._intent_records(order, payment.id)
+        self._records += (
+            payment,
+            self._authority.sign(payment, queued),
+            *order.link_records(payment),
+            *intents,
+        )
         self._hashes.update(invoice.payment_hash for invoice in order.invoices)
         self._queued[token_id] += 1
         self._owed_sats += sum(output.sats for output in order.outputs)
         self._keys.add(order.key)
         self._has_retry |= bool(payment.replaces)
         return payment.id
+
+
+def _takes_intent(state: PaymentState, payment: Payment, submission: Submission) -> bool:
+    """Return True if a repeat brings a new intent for its own payment, which has no transaction that can be mined."""
+    known = (None, payment.next_intent, *(attempt.intent for attempt in payment.attempts))
+    is_own = submission.token is None or submission.token.id == payment.token
+    is_alone = payment.queued is None or not payment.queued.record.batch
+    is_new = submission.order.intent.given not in known
+    return is_new and is_own and is_alone and state.status(payment) is Status.QUEUED
 
 
 def _check_not_revoked(wallet: SyncedWallet, token: TokenRecord) -> None:

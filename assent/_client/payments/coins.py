@@ -6,6 +6,7 @@ from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from enum import Enum
 
+from assent._client.payment_state.intents import promised_coins
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Payment
 from assent._client.payment_state.refused_coins import Objection
@@ -39,6 +40,7 @@ class CoinSet:
 
     `taken` maps the reserved coins that other clients are spending to those clients' names. `objections` has
     the coins that the nodes may refuse. These keep their use, because a policy can have changed, but are tried last.
+    So are the coins that are `promised` to an unused intent.
     """
 
     wallet: SyncedWallet
@@ -46,6 +48,7 @@ class CoinSet:
     by_use: dict[Use, list[Utxo]]
     taken: dict[OutPoint, str]
     objections: dict[OutPoint, Objection]
+    promised: set[OutPoint]
 
     @property
     def available(self) -> dict[OutPoint, Utxo]:
@@ -55,6 +58,17 @@ class CoinSet:
     def objection(self, outpoint: OutPoint) -> Objection:
         """Return how sure it is that the nodes refuse to spend a coin."""
         return self.objections.get(outpoint, Objection.NONE)
+
+    def reluctance(self, outpoint: OutPoint) -> Objection:
+        """Return how much a coin is to be avoided: for its objection, or because an unused intent names it."""
+        return self.objection(outpoint) or (
+            Objection.POSSIBLE if outpoint in self.promised else Objection.NONE
+        )
+
+    @property
+    def avoided(self) -> set[OutPoint]:
+        """The coins that are tried last."""
+        return self.promised | self.objections.keys()
 
     def is_refused(self, outpoint: OutPoint) -> bool:
         """Return True if the nodes are known to refuse every transaction with this coin."""
@@ -156,7 +170,8 @@ def classify(
             taken[outpoint] = elsewhere[outpoint]
         else:
             by_use[Use.AVAILABLE if _is_ready(state, held) else Use.UNCONFIRMED].append(held)
-    return CoinSet(wallet, state, by_use, taken, _objections(wallet, state, utxos))
+    promised = promised_coins(wallet.book, state.now_ms) & utxos.keys()
+    return CoinSet(wallet, state, by_use, taken, _objections(wallet, state, utxos), promised)
 
 
 def unfrozen_sats(wallet: SyncedWallet) -> int:

@@ -10,12 +10,14 @@ from assent._client.fees import terms_of
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import Attempt, Payment
 from assent._client.payments.coins import classify
+from assent._client.payments.intending import check_fits, intent_coin
 from assent._client.payments.selection import Selector, unlocked_coins
 from assent._client.state import SyncedWallet
 from cluster.errors import UsageError
-from cluster.protocol.messages.kinds import NO_ID, Request
-from cluster.protocol.records.payments import AttemptRecord, PaymentKind, PaymentRecord, Role
+from cluster.protocol.messages.kinds import NO_ID, Request, SignedMessage
+from cluster.protocol.records.payments import AttemptRecord, IntentRecord, PaymentKind, PaymentRecord, Role
 from cluster.protocol.requests.bad_request import BadRequest
+from cluster.protocol.requests.intents import SignedIntent
 from cluster.protocol.requests.subject import Subject, read_once
 from taproot import CHANGE, Coin, OutPoint
 from taproot import Payment as Output
@@ -34,6 +36,13 @@ class AttemptTerms:
     leaf: str = ""
     offline: bool = False
     coins: frozenset[OutPoint] = frozenset()
+    intent: SignedIntent | None = None
+
+    def intent_records(self, attempt: AttemptRecord) -> list[IntentRecord]:
+        """Return the records to store with an attempt that was drafted on these terms."""
+        if self.intent is None:
+            return []
+        return [IntentRecord(attempt.at_ms, attempt.payments[0], attempt.txid, self.intent.signed)]
 
     @classmethod
     def of(cls, attempt: Attempt) -> AttemptTerms:
@@ -63,9 +72,11 @@ def draft_payment(
     selector: Selector, payment: PaymentRecord, terms: AttemptTerms, guards: Sequence[Attempt], most: int
 ) -> Draft:
     """Build a transaction for `payment` that conflicts with all `guards`. A consolidation merges up to `most` coins."""
+    required = [*sorted(terms.coins), *intent_coin(selector, terms.intent, terms.coins)]
     if payment.kind is PaymentKind.CONSOLIDATE:
-        return _consolidation(selector if terms.coins else selector.without_refused(), most)
-    required = selector.conflicting(guards, sorted(terms.coins))
+        named = [] if terms.coins else _coins(selector, required)
+        return _consolidation(selector if terms.coins else selector.without_refused(), named, most)
+    required = selector.conflicting(guards, required)
     if payment.kind is PaymentKind.SWEEP:
         allowed = selector.without_refused().candidates
         spare = [held.coin for outpoint, held in allowed.items() if outpoint not in required]
@@ -75,10 +86,11 @@ def draft_payment(
     return selector.pay(_coins(selector, required), [Output(o.script, o.sats) for o in payment.outputs])
 
 
-def _consolidation(selector: Selector, most: int) -> Draft:
+def _consolidation(selector: Selector, required: Sequence[Coin], most: int) -> Draft:
     economical = selector.terms.worth([held.coin for held in selector.candidates.values()])
-    smallest = sorted(economical, key=lambda coin: coin.amount_sats)[:most]
-    if len(smallest) < 2:
+    others = (coin for coin in economical if coin not in required)
+    smallest = sorted(others, key=lambda coin: coin.amount_sats)[: most - len(required)]
+    if len(required) + len(smallest) < 2:
         problem = (
             "nothing to consolidate: fewer than two spendable coins are worth more than the fee to spend them"
         )
@@ -86,7 +98,7 @@ def _consolidation(selector: Selector, most: int) -> Draft:
             "; ".join(filter(None, (problem, selector.coins.explain_unavailable()))),
             code="nothing-to-consolidate",
         )
-    return selector.sweep([], smallest, selector.terms.wallet.script(selector.terms.change))
+    return selector.sweep(required, smallest, selector.terms.wallet.script(selector.terms.change))
 
 
 def _coins(selector: Selector, outpoints: Sequence[OutPoint]) -> list[Coin]:
@@ -96,6 +108,8 @@ def _coins(selector: Selector, outpoints: Sequence[OutPoint]) -> list[Coin]:
 def record_of(wallet: SyncedWallet, payment_id: bytes, psbt: bytes, terms: AttemptTerms) -> AttemptRecord:
     """Return the record of an attempt, which `Authority.sign` has yet to sign. Raise UsageError for an invalid PSBT."""
     spend = read_payment(wallet, psbt, terms.leaf).spend
+    if terms.intent is not None:
+        check_fits(terms.intent, spend)
     paths = (output.path for output in spend.outputs)
     return AttemptRecord(
         wallet.ledger.now_ms(),
@@ -118,12 +132,14 @@ def record_of(wallet: SyncedWallet, payment_id: bytes, psbt: bytes, terms: Attem
     )
 
 
-def read_payment(wallet: SyncedWallet, psbt: bytes, leaf: str, note: str = "") -> Subject:
+def read_payment(
+    wallet: SyncedWallet, psbt: bytes, leaf: str, note: str = "", intent: SignedMessage | None = None
+) -> Subject:
     """Parse a payment's PSBT as the nodes will. Raise UsageError if they would reject it."""
     party = wallet.ledger.party
     client = NO_ID if party is None else party.part.identity
     with as_usage_error():
-        return read_once(wallet.known.wallet, Request(psbt, note, NO_ID, None, leaf), client)
+        return read_once(wallet.known.wallet, Request(psbt, note, NO_ID, intent, leaf), client)
 
 
 @contextmanager

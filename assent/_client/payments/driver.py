@@ -21,6 +21,7 @@ from assent._client.payments.drafting import (
     selector_for,
 )
 from assent._client.payments.events import BatchSplit, PaymentRedrafted
+from assent._client.payments.intending import verified_intent
 from assent._client.payments.plan import superseding
 from assent._client.payments.queued import draft_one
 from assent._client.payments.replacing import draft_cancel
@@ -98,21 +99,24 @@ class Driver:
             if displaced is None:
                 return
             self.authority.check(payment, displaced.record)
-            draft = self._draft_again(state, payment, displaced)
+            terms = replace(
+                AttemptTerms.of(displaced), intent=verified_intent(self.wallet, payment.next_intent)
+            )
+            draft = self._draft_again(state, payment, displaced, terms)
             if _sweeps_more(payment, displaced, draft):
                 ledger.append([StopRecord(state.now_ms, payment_id, b"", StopReason.CONFLICT, _SWEEPS_MORE)])
                 return
-            attempt = record_of(
-                self.wallet, payment_id, self.wallet.psbt_of(draft), AttemptTerms.of(displaced)
-            )
-            ledger.append([*superseding(state, payment), self.authority.sign(payment.record, attempt)])
+            attempt = record_of(self.wallet, payment_id, self.wallet.psbt_of(draft), terms)
+            instructed = self.authority.sign(payment.record, attempt)
+            ledger.append([*superseding(state, payment), instructed, *terms.intent_records(attempt)])
         self.wallet.progress(PaymentRedrafted(payment.short_id))
 
-    def _draft_again(self, state: PaymentState, payment: Payment, displaced: Attempt) -> Draft:
-        terms = AttemptTerms.of(displaced)
+    def _draft_again(
+        self, state: PaymentState, payment: Payment, displaced: Attempt, terms: AttemptTerms
+    ) -> Draft:
         selector = selector_for(self.wallet, state, terms, [payment])
         if not displaced.pays:
-            return draft_cancel(selector, payment)
+            return draft_cancel(selector, payment, terms.intent)
         if payment.record.kind in (PaymentKind.SWEEP, PaymentKind.CONSOLIDATE):
             # The owner did not agree to move coins that have arrived since.
             related = state.graph.conflicting(displaced.txid, selector.candidates)
@@ -128,7 +132,7 @@ class Driver:
             return
         self.authority.check(payment, attempt.record)
         subject = read_payment(
-            self.wallet, attempt.record.psbt, attempt.record.leaf, note_of(payment, attempt)
+            self.wallet, attempt.record.psbt, attempt.record.leaf, note_of(payment, attempt), attempt.intent
         )
         try:
             if not conforms(payment.record, attempt.record, subject.spend):

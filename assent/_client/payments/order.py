@@ -11,7 +11,7 @@ from assent._client.payees import Payee
 from assent._client.payment_state.model import fingerprint
 from cluster.errors import UsageError
 from cluster.protocol.inputs.destinations import read_destination
-from cluster.protocol.messages.types import MAX_NOTE_CHARS
+from cluster.protocol.messages.types import MAX_NOTE_CHARS, SignedMessage
 from cluster.protocol.records.payments import (
     MAX_KEY_CHARS,
     MAX_NAME_CHARS,
@@ -23,7 +23,7 @@ from cluster.protocol.records.payments import (
 )
 from taproot import MAX_INPUTS, Invoice, Network, OutPoint
 
-__all__ = ["Link", "Order", "output_of"]
+__all__ = ["Intending", "Link", "Order", "output_of"]
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,6 +33,21 @@ class Link:
     script: bytes
     sats: int
     invoice: Invoice
+
+
+@dataclass(frozen=True, slots=True)
+class Intending:
+    """Where an instruction's intent comes from: it is `given`, or the user's own command `signs` one, or neither."""
+
+    given: SignedMessage | None = None
+    signs: bool = False
+
+    def __post_init__(self) -> None:
+        if self.given is not None and self.signs:
+            raise UsageError("give an intent, or have one signed here, but not both", code="invalid-intent")
+
+    def __bool__(self) -> bool:
+        return self.signs or self.given is not None
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,6 +70,7 @@ class Order:
         swapped: the invoice to pay by a swap, if any.
         links: the links that the order pays, by either half.
         is_move: the order is a part of a wallet move, whose key counts only in that wallet.
+        intent: where its intent comes from, for a policy that demands one.
     """
 
     kind: PaymentKind
@@ -77,6 +93,7 @@ class Order:
     swapped: Invoice | None = None
     links: tuple[Link, ...] = ()
     is_move: bool = False
+    intent: Intending = field(default_factory=Intending)
 
     def __post_init__(self) -> None:
         # An empty key is usually a script's unset variable, and must not silently mean "no key".

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from msgspec import structs
 
@@ -14,9 +14,11 @@ from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.all_wallets import all_wallets
 from assent._client.payments.authority import Authority
 from assent._client.payments.batches import batch_without
+from assent._client.payments.drafting import read_payment
 from assent._client.payments.events import AncestorsUsed, PaymentWithdrawn
+from assent._client.payments.intending import intent_for
 from assent._client.payments.once import check_unpaid
-from assent._client.payments.order import Order
+from assent._client.payments.order import Intending, Order
 from assent._client.payments.repeats import was_broadcast
 from assent._client.payments.selection import ancestors_of, fee_shortfall
 from assent._client.payments.wording import shown_txid, summarise
@@ -27,6 +29,7 @@ from cluster.protocol.members.predecessors import earlier_keys
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import (
     AttemptRecord,
+    IntentRecord,
     PaymentKind,
     PaymentRecord,
     Role,
@@ -64,6 +67,7 @@ class Plan:
         was_broadcast: the payment was broadcast or confirmed before this instruction.
         notices: what the user should know, apart from the transaction itself.
         order: what a new payment was planned from, if it pays a bill.
+        intent: where the intent of the new attempt comes from.
     """
 
     role: Role
@@ -77,6 +81,7 @@ class Plan:
     notices: tuple[Event, ...] = ()
     leaves_batch: bool = False
     order: Order | None = None
+    intent: Intending = field(default_factory=Intending)
 
     @property
     def transaction(self) -> AttemptRecord | None:
@@ -152,6 +157,7 @@ def commit(
         records += plan.stops
         if plan.attempt is not None:
             records.append(authority.sign(plan.payment, plan.attempt))
+            records += _intent_records(wallet, plan.intent, plan.attempt, authority)
         else:
             records += _renewed(ledger, plan, authority)
         wallet.locks.take(plan.payment.id)
@@ -159,6 +165,15 @@ def commit(
             ledger.append(records)
             refresh(ledger)
     return plan
+
+
+def _intent_records(
+    wallet: SyncedWallet, intending: Intending, attempt: AttemptRecord, authority: Authority
+) -> list[Body]:
+    intent = intending.given
+    if intending.signs:
+        intent = intent_for(authority, attempt, read_payment(wallet, attempt.psbt, attempt.leaf).spend)
+    return [] if intent is None else [IntentRecord(attempt.at_ms, attempt.payments[0], attempt.txid, intent)]
 
 
 def _renewed(ledger: Ledger, plan: Plan, authority: Authority) -> list[Body]:

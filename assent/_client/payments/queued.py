@@ -16,10 +16,12 @@ from assent._client.payment_state.upkeep import refresh
 from assent._client.payments.authority import Authority
 from assent._client.payments.coins import classify
 from assent._client.payments.drafting import AttemptTerms, draft_payment, record_of
+from assent._client.payments.intending import verified_intent
 from assent._client.payments.request_share import RequestShare
 from assent._client.payments.selection import Selector
 from assent._client.state import SyncedWallet
 from cluster.errors import ClusterError
+from cluster.protocol.records.log import Body
 from cluster.protocol.records.payments import AttemptRecord, Role
 from taproot import MAX_INPUTS
 
@@ -48,13 +50,14 @@ class _Drafter:
         self._share = RequestShare(wallet.ledger)
         self._rates: dict[Fee, int] = {}
         self.drafted: list[AttemptRecord] = []
+        self.records: list[Body] = []
 
     @property
     def has_taken_all_coins(self) -> bool:
         return bool(self.drafted) and not self._candidates
 
     def draft(self, payment: Payment) -> None:
-        """Add a signed attempt to `drafted`. Raise ClusterError if the payment cannot be drafted now."""
+        """Add a signed attempt to `drafted` and `records`. Raise ClusterError if the payment cannot be drafted now."""
         wallet, state, record = self._wallet, self._state, payment.record
         assert payment.queued is not None
         self._authority.check(payment, payment.queued.record)
@@ -62,12 +65,18 @@ class _Drafter:
         fee = Fee(record.rate_kvb or None, payment.queued.record.within)
         if fee not in self._rates:
             self._rates[fee] = choose_rate(wallet, fee)
-        terms = AttemptTerms(Role.PAY, self._rates[fee], record.deadline_ms)
+        terms = AttemptTerms(
+            Role.PAY,
+            self._rates[fee],
+            record.deadline_ms,
+            intent=verified_intent(wallet, payment.next_intent),
+        )
         change_index = wallet.next_change(state, [attempt.change_index for attempt in self.drafted])
         building = replace(terms_of(wallet, terms.rate_kvb, change_index), first_candidates=_FIRST_CANDIDATES)
         selector = Selector(self._coins, building, self._candidates)
         draft = draft_payment(selector, record, terms, state.guards(payment), MAX_INPUTS)
         self.drafted.append(self._authority.sign(record, record_of(wallet, payment.id, draft.psbt, terms)))
+        self.records += self.drafted[-1], *terms.intent_records(self.drafted[-1])
         self._share.add(payment.token, self.drafted[-1])
         for coin in draft.coins:
             del self._candidates[coin.outpoint]
@@ -78,7 +87,7 @@ def draft_one(wallet: SyncedWallet, authority: Authority, state: PaymentState, p
     if payment.queued is not None and not payment.queued.record.batch:
         drafter = _Drafter(wallet, authority, state)
         drafter.draft(payment)
-        wallet.ledger.append(drafter.drafted)
+        wallet.ledger.append(drafter.records)
 
 
 def next_to_draft(wallet: SyncedWallet, state: PaymentState, skip: Collection[bytes]) -> list[bytes]:
@@ -137,5 +146,5 @@ def _draft_some(
         if drafter.has_taken_all_coins or time.monotonic() > end:
             break
     if drafter.drafted:
-        wallet.ledger.append(drafter.drafted)
+        wallet.ledger.append(drafter.records)
     return errors

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 
 from assent._client.fees import Fee, choose_rate
 from assent._client.payment_state.machine import PaymentState
@@ -13,6 +13,8 @@ from assent._client.payments.authority import conforms
 from assent._client.payments.drafting import AttemptTerms, read_payment, record_of, selector_for
 from assent._client.payments.errors import already_paid
 from assent._client.payments.events import AttemptSuperseded
+from assent._client.payments.intending import intent_coin, outdates, verified_intent
+from assent._client.payments.order import Intending
 from assent._client.payments.plan import Plan, ancestor_notices, superseding, uninstructed
 from assent._client.payments.repeats import find_named, was_broadcast
 from assent._client.payments.selection import Selector
@@ -21,6 +23,7 @@ from assent._client.state import SyncedWallet
 from chain.source import ChainTx
 from cluster.errors import ChainError, UsageError
 from cluster.protocol.records.payments import PaymentKind, Role, StopReason, StopRecord
+from cluster.protocol.requests.intents import SignedIntent
 from taproot import Coin, OutPoint
 from taproot import Payment as Output
 from taproot.choose import Draft
@@ -78,6 +81,7 @@ class ReplacementPlanner:
     fee: Fee
     on_chain: bool = False
     raises_estimate: bool = False
+    intent: Intending = field(default_factory=Intending)
     _rate_kvb: int | None = None
 
     def __call__(self, earlier: Plan | None = None) -> Plan:
@@ -162,6 +166,8 @@ class ReplacementPlanner:
         """Return True if the instruction repeats the one that made `pending`, instead of asking for a new attempt."""
         record, rate_kvb = pending.record, self.fee.rate_kvb
         if not pending.raw:
+            if outdates(self.intent, self.wallet, pending):
+                return False
             spend = read_payment(self.wallet, record.psbt, record.leaf).spend
             return payment.has_rate(pending, rate_kvb) and conforms(payment.record, record, spend)
         if self.role is Role.BUMP and pending.has_evidence:
@@ -181,7 +187,14 @@ class ReplacementPlanner:
             self._rate_kvb = choose_rate(self.wallet, self.fee)
         record = original.record
         deadline_ms = state.now_ms + life_ms(offline=record.offline)
-        terms = AttemptTerms(plan.role, self._rate_kvb, deadline_ms, record.leaf, record.offline)
+        terms = AttemptTerms(
+            plan.role,
+            self._rate_kvb,
+            deadline_ms,
+            record.leaf,
+            record.offline,
+            intent=self._new_intent(payment),
+        )
         draft = self._draft(state, payment, original, terms)
         while (least_kvb := _least_rate_kvb(evicted, terms.rate_kvb, draft)) is not None:
             if (self.role is Role.BUMP and not self.raises_estimate) or self.fee.rate_kvb is not None:
@@ -200,19 +213,31 @@ class ReplacementPlanner:
         stops = superseding(state, payment)
         if plan.role is Role.CANCEL:
             stops += (StopRecord(state.now_ms, payment.id, b"", StopReason.CANCEL, ""),)
-        return replace(plan, attempt=attempt, stops=stops, notices=notices)
+        return replace(plan, attempt=attempt, stops=stops, notices=notices, intent=self.intent)
+
+    def _new_intent(self, payment: Payment) -> SignedIntent | None:
+        """Return the given intent. Raise UsageError if a signed attempt had one, and there is no new one."""
+        used = [attempt.intent for attempt in payment.attempts if attempt.raw and attempt.intent is not None]
+        if used and not self.intent.signs and self.intent.given in (None, *used):
+            raise UsageError(
+                f"payment {payment.short_id} was signed under an intent, which serves one transaction, so its "
+                "replacement needs a new one; nothing was changed",
+                code="intent-needed",
+            )
+        return verified_intent(self.wallet, self.intent.given)
 
     def _draft(self, state: PaymentState, payment: Payment, original: Attempt, terms: AttemptTerms) -> Draft:
         selector = selector_for(self.wallet, state, terms, [payment])
         if terms.role is Role.CANCEL:
-            return draft_cancel(selector, payment)
+            return draft_cancel(selector, payment, terms.intent)
         if original not in state.wanted(payment):
             raise ChainError(
                 f"the coins of payment {payment.short_id} were replaced, so it must be drafted again before a bump; "
                 "repeat its command, or start `assent run`",
                 code="payment-queued",
             )
-        inputs, record = _coins(self.wallet, sorted(original.inputs)), payment.record
+        outpoints = [*sorted(original.inputs), *intent_coin(selector, terms.intent, original.inputs)]
+        inputs, record = _coins(self.wallet, outpoints), payment.record
         if record.kind in SWEEPING:
             return selector.sweep(inputs, [], record.outputs[0].script)
         if not record.outputs:
@@ -226,7 +251,7 @@ def _can_withdraw(state: PaymentState, payment: Payment) -> bool:
     return is_known and state.standing(payment) is None
 
 
-def draft_cancel(selector: Selector, payment: Payment) -> Draft:
+def draft_cancel(selector: Selector, payment: Payment, intent: SignedIntent | None) -> Draft:
     """Build a transaction that sends a payment's remaining inputs back to the wallet, frozen or not.
 
     Raise ChainError if none remains, because other payments have taken them.
@@ -250,6 +275,7 @@ def draft_cancel(selector: Selector, payment: Payment) -> Draft:
             "chain; it becomes final once such a payment has six confirmations",
             code="nothing-to-cancel",
         )
+    inputs += intent_coin(selector, intent, inputs)
     return selector.sweep(_coins(wallet, inputs), [], selector.terms.wallet.script(selector.terms.change))
 
 

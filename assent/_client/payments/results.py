@@ -15,6 +15,7 @@ from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Attempt, InvoiceStage, Payment, Status
 from assent._client.payments.repeats import retry_of
 from assent._client.payments.wording import (
+    NEEDS_INTENT,
     describe,
     explain_channel,
     explain_queued,
@@ -195,6 +196,8 @@ def stored_info(ledger: Ledger, state: PaymentState, payment: Payment) -> Paymen
     explanation = explain_stop(stop) if stop else explain_stage(payment, stage) or explain_queued(carrier)
     if status is Status.CANCELLING:
         explanation = "it can still be mined instead of its cancellation"
+    elif state.needs_intent(payment):
+        explanation = NEEDS_INTENT
     retry = None if payment.stop is None or payment.members else _retry(ledger, payment)
     return PaymentInfo(
         id=record.id.hex(),

@@ -62,7 +62,7 @@ class Selector:
         if not (abandoned := list(_abandoned(state))):
             return []
         busy = {*required, *state.reserved}
-        worth = {coin.outpoint for coin in self.terms.worth(self._confirmed())} - self.coins.objections.keys()
+        worth = {coin.outpoint for coin in self.terms.worth(self._confirmed())} - self.coins.avoided
         for attempt in abandoned:
             fitting = attempt.inputs & worth
             if fitting and not state.graph.conflicting(attempt.txid, busy):
@@ -74,9 +74,9 @@ class Selector:
     ) -> Draft:
         """Pay `outputs` from `required`, adding confirmed coins as needed, and then the wallet's own change.
 
-        Coins that the nodes may refuse are added only if all the others, ready or not, are too few.
+        Coins that are to be avoided are added only if all the others, ready or not, are too few.
         """
-        for doubted in sorted(set(self.coins.objections.values())):
+        for doubted in sorted(set(map(self.coins.reluctance, self.coins.avoided))):
             try:
                 return self._below(doubted)._select(required, outputs, confirmed_only=confirmed_only)
             except ChainError:
@@ -91,7 +91,7 @@ class Selector:
 
     def _below(self, objection: Objection) -> Selector:
         kept = {
-            point: held for point, held in self.candidates.items() if self.coins.objection(point) < objection
+            point: held for point, held in self.candidates.items() if self.coins.reluctance(point) < objection
         }
         return replace(self, candidates=kept)
 
@@ -99,7 +99,7 @@ class Selector:
         """Return True if the coins below `objection` would pay `outputs`, but some of them are not ready."""
         unfrozen = (held.coin for use in Use if use is not Use.FROZEN for held in self.coins.by_use[use])
         coins = self.terms.worth(
-            [coin for coin in unfrozen if self.coins.objection(coin.outpoint) < objection]
+            [coin for coin in unfrozen if self.coins.reluctance(coin.outpoint) < objection]
         )
         is_enough = sum(coin.amount_sats for coin in coins) > sum(output.amount_sats for output in outputs)
         return is_enough and any(coin.outpoint not in self.candidates for coin in coins)
@@ -156,7 +156,7 @@ class Selector:
 
     def _preference(self, outpoint: OutPoint) -> tuple[int, bool, int, OutPoint]:
         held = self.candidates[outpoint]
-        return -self.coins.objection(outpoint), bool(held.height), held.coin.amount_sats, outpoint
+        return -self.coins.reluctance(outpoint), bool(held.height), held.coin.amount_sats, outpoint
 
     @contextmanager
     def _explaining_shortfall(self, coins: Sequence[Coin]) -> Iterator[None]:
@@ -169,6 +169,8 @@ class Selector:
                 parts.append(
                     f"a payment can spend at most {MAX_INPUTS} coins, so merge small ones with `assent consolidate`"
                 )
+            if kept := self.coins.promised - {coin.outpoint for coin in coins}:
+                parts.append(f"coin {min(kept)} is kept for an unused intent, until that expires")
             parts.append(self.coins.explain_unavailable())
             raise ChainError("; ".join(filter(None, parts)), code="insufficient-funds") from None
 

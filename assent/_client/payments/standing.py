@@ -7,7 +7,7 @@ from assent._client.payment_state.duplicates import paid_for, reported_stop
 from assent._client.payment_state.machine import PaymentState
 from assent._client.payment_state.model import HOLDING, Payment, Status
 from assent._client.payments.errors import already_paid, channel_failure, stop_error
-from assent._client.payments.wording import explain_channel, explain_queued
+from assent._client.payments.wording import NEEDS_INTENT, explain_channel, explain_queued
 from cluster.errors import ChainError, ClusterError, Waiting
 from cluster.protocol.records.payments import Role, StopReason
 
@@ -75,6 +75,8 @@ def still_open(state: PaymentState, payment: Payment) -> ClusterError:
         return Waiting(text, code="payment-pending")
     if (carrier := state.carrier(payment)).is_waiting:
         return Waiting(f"the payment is queued: {explain_queued(carrier)}", code="payment-queued")
+    if state.needs_intent(payment):
+        return Waiting(f"the payment waits: {NEEDS_INTENT}", code="intent-needed")
     if state.to_request(payment) is not None:
         return Waiting("the payment is not signed yet", code="awaiting-approval")
     if state.is_outranked(carrier):

@@ -22,8 +22,9 @@ from assent._client.payments.drafting import (
 )
 from assent._client.payments.errors import already_paid
 from assent._client.payments.events import AttemptSuperseded, FundsLeft, PaymentResumed, TermsIgnored
+from assent._client.payments.intending import outdates, verified_intent
 from assent._client.payments.once import checked_repeat
-from assent._client.payments.order import Order
+from assent._client.payments.order import Intending, Order
 from assent._client.payments.other_clients import check_not_repeated
 from assent._client.payments.plan import (
     Plan,
@@ -130,13 +131,22 @@ class PaymentPlanner:
         if payment.stop is not None and not is_sent:
             return plan
         plan = replace(plan, notices=(resumed,))
-        if state.status(payment) not in OPEN or newest is None or payment.batch_id:
+        if state.status(payment) not in OPEN or payment.batch_id:
             return plan
+        if newest is None:
+            if not self.order.intent or payment.members:
+                return plan
+            return self._with_attempt(plan, state, self._terms(state, None), payment, earlier)
         if signed is not None:
             ignored = TermsIgnored(payment.short_id, signed.record.rate_kvb)
             return replace(plan, notices=(resumed, ignored)) if self._differs(payment, signed) else plan
+        intent = self.order.intent
+        if state.needs_intent(payment) and not intent.signs and intent.given in (None, newest.intent):
+            return plan
         if (
             self._differs(payment, newest)
+            or (intent.signs and not state.wanted(payment))
+            or outdates(intent, self.wallet, newest)
             or (self.order.offline and not newest.record.offline)
             or self._is_bad(payment, newest)
         ):
@@ -167,7 +177,9 @@ class PaymentPlanner:
             self._rate_kvb = choose_rate(self.wallet, order.fee)
         deadline_ms = state.now_ms + life_ms(offline=offline)
         deadline_ms = min(deadline_ms, order.expires_ms or deadline_ms)
-        return AttemptTerms(Role.PAY, self._rate_kvb, deadline_ms, order.leaf, offline, coins)
+        given = order.intent.given if order.intent or superseded is None else superseded.intent
+        intent = verified_intent(self.wallet, given)
+        return AttemptTerms(Role.PAY, self._rate_kvb, deadline_ms, order.leaf, offline, coins, intent)
 
     def _with_attempt(
         self, plan: Plan, state: PaymentState, terms: AttemptTerms, line: Payment | None, earlier: Plan | None
@@ -193,7 +205,8 @@ class PaymentPlanner:
             and (left := selector.coins.explain_unavailable())
         ):
             notices.append(FundsLeft(left))
-        plan = replace(plan, attempt=kept, notices=tuple(notices))
+        intent = self.order.intent if terms.intent is None else Intending(terms.intent.signed)
+        plan = replace(plan, attempt=kept, notices=tuple(notices), intent=intent)
         return withdrawing(plan, state, displaced, wallet.book.wallet.network)
 
 

@@ -13,6 +13,7 @@ from policy.profile.wording import sats
 from taproot import Network, script_to_address
 
 __all__ = [
+    "NEEDS_INTENT",
     "date_of",
     "describe",
     "explain_channel",
@@ -50,6 +51,10 @@ _STAGES = {
     InvoiceStage.REFUNDED: "the provider did not claim the coins, and they are back in the wallet",
 }
 
+
+NEEDS_INTENT = (
+    "its coins were replaced, and a new transaction needs a new intent; repeat the payment with one"
+)
 
 _PROGRESS = {UNDECIDED: "it waits for an approval or a delay", SENDING: "its HTLCs are on their way"}
 

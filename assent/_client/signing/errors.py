@@ -96,6 +96,8 @@ def _policy_advice(view: SigningView) -> str:
     codes = {code for verdict in refusals for code in verdict.codes if code.startswith("policy-")}
     if not codes:
         return ""
+    if codes == {"policy-intent"}:
+        return "; the policies demand a signed intent"
     explain = f"; for the reason, run `assent explain {short_request_id(view)}` on a node that refused"
     payees = [place(output) for output in view.subject.spend.outputs_to_others if output.address]
     if "policy-destination" not in codes or not payees:

@@ -48,11 +48,13 @@ class InvoiceOptions:
     ) -> InvoiceOptions:
         """Read the options. Raise UsageError if some are for a channel, and others for a swap."""
         by_channel = via == Via.CHANNEL or max_fee is not None
-        by_swap = bool(via == Via.SWAP or provider or order.coins or order.fee.rate_kvb or order.replaces)
+        by_swap = bool(
+            via == Via.SWAP or provider or order.coins or order.fee.rate_kvb or order.replaces or order.intent
+        )
         if by_channel and by_swap:
             raise UsageError(
-                "--via channel and --max-fee are for a channel, and --via swap, --provider, --fee, --coins and "
-                "--replaces for a swap; give only one kind",
+                "--via channel and --max-fee are for a channel, and --via swap, --provider, --fee, --coins, "
+                "--replaces and intents for a swap; give only one kind",
                 code="invalid-payment",
             )
         cap_sats = (

@@ -64,9 +64,9 @@ def pay_relayed(
         service = command.service
         with WalletDb.opened(service.node.datadir, service.wallet) as book:
             asked = read(service.wallet.public.network, Labels(book))
-        if asked.invoice or order.coins or order.leaf or order.offline:
+        if asked.invoice or order.coins or order.leaf or order.offline or order.intent:
             raise ConfigError(
-                "invoices, --coins, --leaf and --offline need the wallet's client; "
+                "invoices, --coins, --leaf, --offline and intents need the wallet's client; "
                 f"run this command on {client_device(service.node.datadir)}",
                 code="wrong-role",
             )

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+from pathlib import Path
+
 import click
 
 from assent._client.paying import settle_cancel, start_bump, start_cancel, start_payment
 from assent._client.payments.order import Order
 from assent._client.values import duration_s
 from assent.cli.call import Call, common, passphrase_options
+from assent.cli.money.intents import advising_on_intents, intending_of, intent_options
 from assent.cli.money.options import fee_of, fee_options, is_relayed, wait_option, wallet_option, yes_option
 from assent.cli.money.paying import paying, unpaid_on_usage_error
 from assent.cli.money.results import print_payment
-from cluster.protocol.records.payments import PaymentKind
+from cluster.protocol.records.payments import PaymentKind, Role
 from cluster.protocol.requests.wallet_payloads import DraftCancel
 
 __all__ = ["bump", "cancel", "consolidate"]
@@ -23,9 +26,21 @@ __all__ = ["bump", "cancel", "consolidate"]
 @click.argument("txid", default="", metavar="[ID]")
 @wallet_option
 @fee_options(within=2)
+@intent_options
 @wait_option
 @yes_option
-def bump(call: Call, *, txid: str, wallet: str, fee: str, within: int, wait: str, yes: bool) -> None:
+def bump(
+    call: Call,
+    *,
+    txid: str,
+    wallet: str,
+    fee: str,
+    within: int,
+    intent: Path | None,
+    sign_intent: bool,
+    wait: str,
+    yes: bool,
+) -> None:
     """Raise the fee of an unconfirmed payment (RBF).
 
     ID is the payment's id or txid, or their first digits, or its key. The default is the newest signed payment,
@@ -36,16 +51,20 @@ def bump(call: Call, *, txid: str, wallet: str, fee: str, within: int, wait: str
       assent bump
       assent bump 3f2a9c --fee 20sat/vB
     """
-    wanted_fee = fee_of(fee, within)
-    with paying(
-        call,
-        wallet,
-        wait_s=duration_s(wait, "--wait", zero=True),
-        confirms=not yes,
-        replacing=True,
-        payment=txid or None,
-    ) as command:
-        print_payment(call.output, command.settle(start_bump(command, txid, wanted_fee)))
+    wanted_fee, intending = fee_of(fee, within), intending_of(intent, signs=sign_intent)
+    with (
+        paying(
+            call,
+            wallet,
+            wait_s=duration_s(wait, "--wait", zero=True),
+            confirms=not yes,
+            replacing=True,
+            needs_passphrase=sign_intent,
+            payment=txid or None,
+        ) as command,
+        advising_on_intents(command, Role.BUMP),
+    ):
+        print_payment(call.output, command.settle(start_bump(command, txid, wanted_fee, intending)))
 
 
 @click.command()
@@ -59,10 +78,21 @@ def bump(call: Call, *, txid: str, wallet: str, fee: str, within: int, wait: str
     help="Spend the coins back to this wallet even if the payment is unsigned, so that it can never be mined.",
 )
 @fee_options(within=2)
+@intent_options
 @wait_option
 @yes_option
 def cancel(
-    call: Call, *, txid: str, wallet: str, on_chain: bool, fee: str, within: int, wait: str, yes: bool
+    call: Call,
+    *,
+    txid: str,
+    wallet: str,
+    on_chain: bool,
+    fee: str,
+    within: int,
+    intent: Path | None,
+    sign_intent: bool,
+    wait: str,
+    yes: bool,
 ) -> None:
     """Withdraw a payment that waits for approval, or cancel a signed one (RBF).
 
@@ -78,22 +108,26 @@ def cancel(
       assent cancel
       assent cancel 3f2a9c --fee 20sat/vB
     """
-    wanted_fee = fee_of(fee, within)
-    if is_relayed(call):
+    wanted_fee, intending = fee_of(fee, within), intending_of(intent, signs=sign_intent)
+    if is_relayed(call) and not intending:
         from assent.cli.money.relayed import cancel_relayed
 
         wish = DraftCancel(txid, on_chain, wanted_fee.rate_kvb or 0, within)
         cancel_relayed(call, wallet, wish, wait_s=duration_s(wait, "--wait", zero=True), yes=yes)
         return
-    with paying(
-        call,
-        wallet,
-        wait_s=duration_s(wait, "--wait", zero=True),
-        confirms=not yes,
-        replacing=True,
-        payment=txid,
-    ) as command:
-        plan = start_cancel(command, txid, wanted_fee, on_chain=on_chain)
+    with (
+        paying(
+            call,
+            wallet,
+            wait_s=duration_s(wait, "--wait", zero=True),
+            confirms=not yes,
+            replacing=True,
+            needs_passphrase=sign_intent,
+            payment=txid,
+        ) as command,
+        advising_on_intents(command, Role.CANCEL),
+    ):
+        plan = start_cancel(command, txid, wanted_fee, on_chain=on_chain, intent=intending)
         print_payment(call.output, settle_cancel(command, plan))
 
 
@@ -110,9 +144,21 @@ def cancel(
     help="Maximum number of UTXOs to merge, smallest first.",
 )
 @fee_options(within=144)
+@intent_options
 @wait_option
 @yes_option
-def consolidate(call: Call, *, wallet: str, most: int, fee: str, within: int, wait: str, yes: bool) -> None:
+def consolidate(
+    call: Call,
+    *,
+    wallet: str,
+    most: int,
+    fee: str,
+    within: int,
+    intent: Path | None,
+    sign_intent: bool,
+    wait: str,
+    yes: bool,
+) -> None:
     """Merge small UTXOs into one.
 
     Do this while fees are low, so that later payments need fewer inputs and cost less.
@@ -123,6 +169,14 @@ def consolidate(call: Call, *, wallet: str, most: int, fee: str, within: int, wa
     """
     with unpaid_on_usage_error():
         wait_s = duration_s(wait, "--wait", zero=True)
-        order = Order(PaymentKind.CONSOLIDATE, fee=fee_of(fee, within), most=most)
-    with paying(call, wallet, wait_s=wait_s, confirms=not yes) as command:
+        order = Order(
+            PaymentKind.CONSOLIDATE,
+            fee=fee_of(fee, within),
+            most=most,
+            intent=intending_of(intent, signs=sign_intent),
+        )
+    with (
+        paying(call, wallet, wait_s=wait_s, confirms=not yes, needs_passphrase=sign_intent) as command,
+        advising_on_intents(command, Role.PAY),
+    ):
         print_payment(call.output, command.settle(start_payment(command, order)))

@@ -147,6 +147,17 @@ class AttemptRecord(Body, frozen=True):
     instruction: SignedMessage | None
 
 
+class IntentRecord(Body, frozen=True):
+    """A signed intent is sent with the attempt `txid` or, if that is empty, with the payment's next draft.
+
+    `payment` is empty if this client has made the intent for later use.
+    """
+
+    payment: bytes
+    txid: bytes
+    intent: SignedMessage
+
+
 class RenewedRecord(Body, frozen=True):
     """The client's new key signed an instruction of its old key again. Nothing else about the payment changes.
 
@@ -262,6 +273,7 @@ RECORD_KINDS: dict[str, type[Body]] = {
     "payment-link": PaymentLinkRecord,
     "payment-queued": QueuedRecord,
     "payment-attempt": AttemptRecord,
+    "payment-intent": IntentRecord,
     "payment-renewed": RenewedRecord,
     "payment-stop": StopRecord,
     "payment-settled": SettledRecord,
