@@ -223,6 +223,18 @@ class Book:
         """Return a ledger with only the payments through channels, or with only the transactions."""
         return replace(self, _ledger=Ledger(), size=0) if by_channel else replace(self, payments=None)
 
+    def unasked(self) -> Book:
+        """Return a ledger, for totals only, without the spends for which the policy asked and got an approval.
+
+        They are left out before the largest under each coin is taken, so no spend hides behind an approved rival.
+        """
+        ledger = self._own_ledger().unasked()
+        supposed = None if self.supposed is None or self.supposed.asked else self.supposed
+        payments = None if self.payments is None else self.payments.unasked()
+        if ledger is self._ledger and supposed is self.supposed and payments is self.payments:
+            return self
+        return replace(self, _ledger=ledger, size=ledger.length, supposed=supposed, payments=payments)
+
     def _with_payments(
         self, usage: Usage, start_ms: int, scope: Scope, booking: Booking | None = None
     ) -> Usage:

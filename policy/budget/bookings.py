@@ -20,7 +20,8 @@ class Booking(Struct, frozen=True, dict=True):
     `payments` has the script and amount of each output to others. `initiator` is the requesting client, and
     `height` the chain height at signing, if known. `grant` (a pre-approval) and `intent` (a signed payment
     intent) are 32-byte ids, or empty. `by_others` is True if this node did not sign the spend; it then counts
-    in every total, but not for the `paid_before` condition.
+    in every total, but not for the `paid_before` condition. `asked` is True if the policy asked for an approval and
+    got it, so that windows with `counts: unasked` leave the spend out.
     """
 
     spend_id: bytes
@@ -34,6 +35,7 @@ class Booking(Struct, frozen=True, dict=True):
     grant: bytes = b""
     intent: bytes = b""
     by_others: bool = False
+    asked: bool = False
 
     def __post_init__(self) -> None:
         if not self.outpoints or self.leaving_sats < 0:

@@ -47,6 +47,7 @@ class Ledger:
         "_asked", "_askers", "_by_others", "_coin_users", "_coins", "_coins_end", "_fees", "_founders", "_granted",
         "_grants", "_heights", "_initiators", "_intents", "_leaving", "_paid_sats", "_paying", "_payments_end",
         "_positions", "_scripts", "_seen", "_standing", "_unders", "_wallet", "intents", "spend_ids", "times",
+        "_approved", "_unasked", "_whole",
     )  # fmt: skip
 
     def __init__(self) -> None:
@@ -70,6 +71,10 @@ class Ledger:
 
         self.intents: dict[bytes, int] = {}
         self._by_others: set[int] = set()
+        self._approved: set[int] = set()
+        # The copy that `unasked` returns, with the number of entries that it has seen. The copy refers back.
+        self._unasked: tuple[Ledger, int] | None = None
+        self._whole: Ledger | None = None
         self._positions: dict[bytes, int] = {}
         self._coin_users: dict[bytes, int | list[int]] = {}
         self._standing: dict[bytes, int] = {}
@@ -94,6 +99,21 @@ class Ledger:
         """The number of spends in the ledger."""
         return len(self.spend_ids)
 
+    def unasked(self) -> Ledger:
+        """Return a ledger of only the spends that nobody was asked about. Do not append to it.
+
+        Each stays filed under the same coin, so no total of that ledger exceeds this one's.
+        """
+        if not self._approved:
+            return self
+        part, seen = self._unasked or (Ledger(), 0)
+        for position in range(seen, self.length):
+            if position not in self._approved:
+                entry = self.booked(position)
+                part.add(entry.booking, entry.under)
+        part._whole, self._unasked = self, (part, self.length)
+        return part
+
     # Adding.
 
     def add(self, booking: Booking, under: OutPoint | None = None) -> None:
@@ -116,7 +136,8 @@ class Ledger:
 
     def founder_of(self, booking: Booking) -> int | None:
         """Return the ledger index of the original spend that `booking` would replace, or None if it replaces none."""
-        newest = self._filing_coin([_coin(outpoint) for outpoint in booking.outpoints])[1]
+        coins = [_coin(outpoint) for outpoint in booking.outpoints]
+        newest = self._newest_under((self._whole or self)._filing_coin(coins)[0])
         return None if newest is None else self._founders[newest]
 
     def _filing_coin(self, coins: Sequence[bytes]) -> tuple[bytes, int | None]:
@@ -155,6 +176,8 @@ class Ledger:
             self.intents.setdefault(booking.intent, self.length)
         if booking.by_others:
             self._by_others.add(self.length)
+        if booking.asked:
+            self._approved.add(self.length)
         self.spend_ids.append(booking.spend_id)
         self._leaving = push(self._leaving, booking.leaving_sats)
         self._fees = push(self._fees, booking.fee_sats)
@@ -308,6 +331,7 @@ class Ledger:
             self._grants[position],
             self._intents[position],
             position in self._by_others,
+            position in self._approved,
         )
 
     def booked(self, position: int) -> Booked:

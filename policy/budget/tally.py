@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections.abc import Callable, Iterable, Iterator
-from copy import copy
+from copy import copy, deepcopy
 
 from msgspec import Struct
 
@@ -20,6 +20,7 @@ class Paid(Struct, frozen=True, array_like=True):
     """`count` payments that one client made to one payee, the last of them at `at_ms`. Amounts exclude `fee_sats`.
 
     `is_by_all` is True if every member had to approve them, so that every honest member has counted them.
+    `asked` is as in a `Booking`.
     """
 
     at_ms: int
@@ -30,17 +31,18 @@ class Paid(Struct, frozen=True, array_like=True):
     sats: int
     fee_sats: int
     count: int = 1
+    asked: bool = False
 
 
 def rolled_up(rows: Iterable[Paid], span_ms: int = MINUTE_MS) -> list[Paid]:
     """Merge the rows that differ only in their amounts, and in their time within a span. Return them oldest first."""
-    merged: dict[tuple[int, bytes, str, bytes, bool], Paid] = {}
+    merged: dict[tuple[int, bool, bytes, str, bytes, bool], Paid] = {}
     for row in rows:
         parties = row.payee, row.initiator, row.grant, row.is_by_all
-        key = row.at_ms // span_ms, *parties
+        key = row.at_ms // span_ms, row.asked, *parties
         old = merged.get(key, Paid(0, *parties, 0, 0, 0))
         sums = old.sats + row.sats, old.fee_sats + row.fee_sats, old.count + row.count
-        merged[key] = Paid(max(old.at_ms, row.at_ms), *parties, *sums)
+        merged[key] = Paid(max(old.at_ms, row.at_ms), *parties, *sums, row.asked)
     return sorted(merged.values(), key=lambda row: row.at_ms)
 
 
@@ -91,11 +93,18 @@ class Tally:
         self._by_all: dict[bytes, _Minutes] = {}
         self._payees: dict[Scope, tuple[dict[bytes, int], _Minutes]] = {}
         """The newest minute in which each payee was paid, and the number of payees by that minute."""
+        self._unasked: Tally | None = None
+        """The totals without the `asked` rows, from the first such row on."""
         for row in rows:
             self.add(row)
 
     def add(self, row: Paid, height: int | None = None) -> None:
         """Count a row. `height` is that of the chain when it was approved."""
+        if row.asked and self._unasked is None:
+            self._unasked = Tally()
+            self._unasked._scopes, self._unasked._payees = deepcopy((self._scopes, self._payees))
+        elif not row.asked and self._unasked is not None:
+            self._unasked.add(row, height)
         self._change(row, 1)
         for scope in (WALLET, Scope.initiator(row.initiator)):
             newest, minutes = self._payees.setdefault(scope, ({}, _Minutes()))
@@ -110,6 +119,17 @@ class Tally:
     def remove(self, row: Paid) -> None:
         """Take back a row that was added. Its payee still counts as a recipient."""
         self._change(row, -1)
+        if not row.asked and self._unasked is not None:
+            self._unasked.remove(row)
+
+    def unasked(self) -> Tally:
+        """Return a view, for totals only, without the payments for which the policy asked and got an approval."""
+        if self._unasked is None:
+            return self
+        view = copy(self)
+        view._scopes, view._payees, view._unasked = self._unasked._scopes, self._unasked._payees, None
+        view.open_before = lambda at_ms: (row for row in self.open_before(at_ms) if not row.asked)
+        return view
 
     def _change(self, row: Paid, sign: int) -> None:
         for minutes, sats in self._series(row):

@@ -63,6 +63,7 @@ def velocity_words(rule: Velocity) -> str:
     parts += [] if rule.fees_sats is None else [f"fees {sats(rule.fees_sats)}"]
     parts += [] if rule.recipients is None else [f"recipients {rule.recipients:_}"]
     parts += [] if rule.per is None else [f"per {rule.per.value}"]
+    parts += ["not counting approved spends"] if rule.only_unasked else []
     return ", ".join(parts)
 
 

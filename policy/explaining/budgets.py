@@ -14,7 +14,14 @@ from policy.budget.book import Book
 from policy.budget.bookings import WALLET, Booking, Scope, Usage
 from policy.budget.clock import ClockReading
 from policy.judging.facts import WalletFacts
-from policy.judging.velocity import as_counted, evil_nodes, fewest_signers, node_part, payments_part
+from policy.judging.velocity import (
+    as_counted,
+    counted_by,
+    evil_nodes,
+    fewest_signers,
+    node_part,
+    payments_part,
+)
 from policy.profile.profile import Profile
 from policy.profile.windows import Calendar, Lifetime, Per, Rolling, Velocity
 from policy.profile.wording import remaining, sats
@@ -76,6 +83,7 @@ class Budget:
     exhausted: bool
     more_ms: int | None
     all_ms: int | None
+    only_unasked: bool = False
 
     @property
     def left(self) -> int:
@@ -97,6 +105,7 @@ class Budget:
         whose = f" ({self.whose})" if self.whose else ""
         where = f"tier `{self.rule}`, " if self.rule else ""
         head = f"{where}line {self.line}: {self.measure.key} per {self.window}{whose}"
+        head += ", without approved spends" if self.only_unasked else ""
         return head, f"{self.bar} {self._usage_text()}"
 
     def _usage_text(self) -> str:
@@ -190,7 +199,7 @@ def stand(
     start_ms = rule.window.start_ms(clock.now_ms, in_doubt=clock.rolls)
     counted, by_channel = as_counted(profile, wallet, start_ms), whose == THROUGH_CHANNELS
     part = payments_part if by_channel and counted is wallet else node_part
-    book = book.of_kind(by_channel=by_channel) if rule.per is Per.KIND else book
+    book = counted_by(rule, book, by_channel=by_channel)
     if by_channel and book.payments is not None:
         book = dataclasses.replace(book, payments=book.payments.with_open_made(clock.now_ms))
     used = measure.used(book.usage(start_ms, scope))
@@ -211,6 +220,7 @@ def stand(
         exhausted,
         more_ms,
         all_ms,
+        rule.only_unasked,
     )
 
 

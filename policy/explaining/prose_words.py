@@ -58,7 +58,8 @@ def velocity_words(rule: Velocity) -> str:
     whose = "" if rule.per is None else f" for each {rule.per.value}"
     whose += " (transactions, and payments through channels)" if rule.per is Per.KIND else ""
     window = "over its lifetime" if str(rule.window) == "lifetime" else f"per {rule.window}"
-    return f"at most {listed(parts)} {window}{whose}"
+    left_out = ", not counting approved spends" if rule.only_unasked else ""
+    return f"at most {listed(parts)} {window}{whose}{left_out}"
 
 
 # Builders, one for each kind of value.

@@ -8,6 +8,7 @@ from policy.explaining.advice import advice
 from policy.explaining.grounds import layer_of
 from policy.explaining.prose import quorum_words
 from policy.judging.facts import Facts
+from policy.judging.passed_over import passed_over
 from policy.profile.profile import Profile
 from policy.quorum import Conditions
 from policy.verdict import Judgement, Outcome, Reason
@@ -68,6 +69,9 @@ def explain(judgement: Judgement, profile: Profile, facts: Facts) -> tuple[str, 
         where += f" of {reason.profile}" if reason.line and reason.profile else ""
         lines.append(f"{reason.outcome.name.lower()}: {reason.text} [{reason.tag}, {where}]")
         lines += [f"  what would change it: {reason.advice}"] if reason.advice else []
+    lines += [
+        f"because {reason.text} [line {reason.line}]" for reason in passed_over(judgement, profile, facts)
+    ]
     if judgement.outcome is not Outcome.REFUSE:
         lines += _quorum(judgement.conditions, facts)
     return tuple(lines)

@@ -72,6 +72,9 @@ def _merged(judged: Sequence[Layer], profile: Profile, facts: Facts) -> Judgemen
             booking = facts.booking(
                 facts.clock.now_ms, next((result.grant for result in decided if result.grant), b"")
             )
+            # Each file with an allowance must have asked, or an extension could free the allowance of its base.
+            if {layer.asked for layer in layers} - {None} == {True}:
+                booking = replace(booking, asked=True)
         question = describe(facts.spend) if asks else ()
     except Exception as error:
         outcome, asks = Outcome.REFUSE, False

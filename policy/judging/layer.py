@@ -8,6 +8,7 @@ from msgspec import Struct
 from msgspec.structs import replace
 
 from policy.judging import tags
+from policy.judging.asked import has_allowance, was_asked
 from policy.judging.condition import Said
 from policy.judging.conditions import CONDITIONS, said_of
 from policy.judging.deciding import Decided, decide
@@ -26,12 +27,16 @@ _CHECKS = tuple((tag.name, tag.check) for tag in RULES if tag.check is not None)
 
 
 class Layer(Struct, frozen=True):
-    """How one policy file judged a spend, before merging with its parent profile. `decided` has the tiers' results."""
+    """How one policy file judged a spend, before merging with its parent profile. `decided` has the tiers' results.
+
+    `asked` is True if the file's allowances leave the spend out, and None if it has no allowance.
+    """
 
     reasons: tuple[Reason, ...]
     decided: tuple[Decided, ...] = ()
     notices: tuple[str, ...] = ()
     freezes: bool = False
+    asked: bool | None = None
 
 
 def error_reason(tag: str, error: Exception, line: int = 0) -> Reason:
@@ -58,6 +63,7 @@ def judge_layer(profile: Profile, facts: Facts) -> Layer:
         tuple(f"rule `{name}` of {profile.name} matched a spend" for name in notifying),
         # An undecidable rule refuses the spend, but is not enough to freeze the wallet.
         any(result.freezes for result in decided) or any(rule.freeze and hit.surely for rule, hit in denied),
+        (fitting is not None and was_asked(fitting, decided[0], facts)) if has_allowance(profile) else None,
     )
 
 
@@ -150,11 +156,11 @@ def matching_tiers(profile: Profile, facts: Facts) -> Tiers:
             return Tiers(tier, (), tuple(undecided))
         if exempt is not True:
             undecided.append(tier)
-    missed = (reason for tier in profile.tiers for reason in _why_not(tier, profile, facts))
+    missed = (reason for tier in profile.tiers for reason in why_not(tier, profile, facts))
     return Tiers(None, tuple(missed), tuple(undecided))
 
 
-def _why_not(tier: Tier, profile: Profile, facts: Facts) -> list[Reason]:
+def why_not(tier: Tier, profile: Profile, facts: Facts) -> list[Reason]:
     """Return why a tier does not certainly match: its conditions, or else its `unless`."""
     if missed := _misses(tier, tier.clauses, "does not match", profile, facts):
         return missed

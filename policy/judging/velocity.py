@@ -64,6 +64,12 @@ def as_counted(profile: Profile, wallet: WalletFacts, start_ms: int) -> WalletFa
     return min((wallet, *earlier), key=lambda each: node_part(_LARGE, profile, each)) if earlier else wallet
 
 
+def counted_by(rule: Velocity, book: Book, *, by_channel: bool) -> Book:
+    """Return the part of `book` that `rule` counts for a transaction, or for a payment through channels."""
+    book = book.unasked() if rule.only_unasked else book
+    return book.of_kind(by_channel=by_channel) if rule.per is Per.KIND else book
+
+
 # The quantities that a window can limit.
 
 
@@ -137,7 +143,7 @@ def _findings(measure: _Measure, rule: Velocity, profile: Profile, facts: Facts)
         )
         return
     by_channel = facts.spend.channel_payment is not None
-    book = facts.book.of_kind(by_channel=by_channel) if rule.per is Per.KIND else facts.book
+    book = counted_by(rule, facts.book, by_channel=by_channel)
     check = _WindowCheck(measure, rule, facts, facts.clock, book, facts.booking(facts.clock.now_ms))
     if facts.book.is_exhausted(check.start_ms):
         yield Finding(rule.line, check.used_up())
@@ -224,9 +230,8 @@ class _WindowCheck(Struct, frozen=True):
         alone = self.measure.used(Book().usage_with(self.booking, self.booking.at_ms, scope))
         if alone > part:
             return f"this spend alone takes {self.measure.show(alone)}{whose}", "; waiting does not help"
-        return f"{self.rule.window.past}{whose} would total {self.measure.show(used)}", self._when(
-            scope, part
-        )
+        what = f"{'spends without approval in ' * self.rule.only_unasked}{self.rule.window.past}{whose}"
+        return f"{what} would total {self.measure.show(used)}", self._when(scope, part)
 
     def _when(self, scope: Scope, part: int) -> str:
         now_ms, window = self.clock.now_ms, self.rule.window

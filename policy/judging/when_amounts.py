@@ -117,7 +117,7 @@ def _velocity(rule: Velocity, profile: Profile, facts: Facts) -> Said:
 
 
 def _read_velocity(node: Node, context: Context) -> Value:
-    return read_velocity(node, context.readers.zone, context.zone)
+    return read_velocity(node, context.readers.zone, context.zone, selects_tier=True)
 
 
 _SHARE_UP_TO, _SHARE_ABOVE = measured(

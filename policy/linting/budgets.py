@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from policy.judging.asked import has_allowance, spares_allowance
 from policy.judging.facts import WalletFacts
 from policy.judging.velocity import evil_nodes, node_part
 from policy.linting.remarks import Known, Remark
@@ -15,6 +16,7 @@ from policy.profile.wording import sats
 
 def budgets(profile: Profile, known: Known) -> Iterator[Remark]:
     """Yield remarks on the profile's velocity limits."""
+    yield from _allowances(profile)
     if profile.base is not None and profile.velocity is None:
         return  # it defers to its base
     auto = [
@@ -31,6 +33,18 @@ def budgets(profile: Profile, known: Known) -> Iterator[Remark]:
             )  # fmt: skip
         for tier in profile.tiers:
             yield from _part(profile, tier, known.wallet, automatic=tier in auto)
+
+
+def _allowances(profile: Profile) -> Iterator[Remark]:
+    """Note each tier that asks, and whose spends a window with `counts: unasked` counts all the same."""
+    for index, tier in enumerate(profile.tiers if has_allowance(profile) else ()):
+        if tier.then.ask is not None and not spares_allowance(tier):
+            yield Remark.note(
+                tier.line,
+                f"tiers[{index}]",
+                f"tier `{tier.name}` has a budget of its own, so `counts: unasked` still counts its spends",
+                "to leave those spends out, move its window to `limits.velocity`",
+            )
 
 
 def _unbounded(profile: Profile, auto: list[Tier]) -> Iterator[Remark]:

@@ -61,7 +61,7 @@ class CaseSpent:
     """An earlier spend that this node signed, in a test case.
 
     `grant` is the 1-based index of the case's grant (pre-approval) that covered it, or 0. If `replaced` is
-    True, the spend under test replaces this one, with the same coins and payments.
+    True, the spend under test replaces this one, with the same coins and payments. `asked` is as in a `Booking`.
     """
 
     ago_ms: int
@@ -71,6 +71,7 @@ class CaseSpent:
     grant: int = 0
     replaced: bool = False
     by_channel: bool = False
+    asked: bool = False
 
 
 @dataclass(frozen=True, slots=True)

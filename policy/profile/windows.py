@@ -187,13 +187,16 @@ class Lifetime:
 
 Window = Rolling | Calendar | Lifetime
 
+UNASKED = "unasked"
+"""The only value of a window's `counts`."""
+
 
 @dataclass(frozen=True, slots=True)
 class Velocity:
     """A limit on spending within a time window: for the whole wallet, or per recipient or requesting client.
 
     Each node enforces its own part of the limit. None means no limit of that kind. Per recipient, `sum_sats`
-    limits the amount received; otherwise it includes fees.
+    limits the amount received; otherwise it includes fees. With `only_unasked`, approved spends do not count.
     """
 
     window: Window
@@ -203,16 +206,19 @@ class Velocity:
     recipients: int | None = None
     per: Per | None = None
     line: int = field(default=0, compare=False)
+    only_unasked: bool = False
 
     def plain(self) -> Plain:
         """Return the canonical form used for the profile's digest, which omits the line."""
         per = None if self.per is None else self.per.value
-        return (self.window.plain(), self.sum_sats, self.count, self.fees_sats, self.recipients, per)
+        plain = (self.window.plain(), self.sum_sats, self.count, self.fees_sats, self.recipients, per)
+        return (*plain, UNASKED) if self.only_unasked else plain
 
     def implies(self, other: Velocity) -> bool:
         """Return True if this spending limit is provably at least as strict as `other`."""
         return (
             self.per in {None, other.per}
+            and (other.only_unasked or not self.only_unasked)
             and self.window.covers(other.window)
             and all(
                 theirs is None or (ours is not None and ours <= theirs)
@@ -228,16 +234,18 @@ class Velocity:
 
 # Parsing.
 
-_KEYS = ("window", "zone", "sum", "count", "fees", "recipients", "per")
+_KEYS = ("window", "zone", "sum", "count", "fees", "recipients", "per", "counts")
 _LIMITS = "`sum:`, `count:`, `fees:` or `recipients:`"
 _WORDS = (*(period.value for period in Period), "lifetime")
 
 
-def read_velocity(node: Node, zones: Callable[[str], Zone], zone: Zone | None = None) -> Velocity:
+def read_velocity(
+    node: Node, zones: Callable[[str], Zone], zone: Zone | None = None, *, selects_tier: bool = False
+) -> Velocity:
     """Parse one velocity limit, such as `{window: 24h, sum: 0.1btc, count: 5}`.
 
     `zones` looks up a time zone by name and raises ValueError if it is unknown. `zone` is the profile's own
-    zone.
+    zone. `selects_tier` is True under a tier's `when`, where alone `counts` is allowed.
     """
     fields = Fields(node, _KEYS)
     window = _read_window(fields, zones, zone)
@@ -260,7 +268,24 @@ def read_velocity(node: Node, zones: Callable[[str], Zone], zone: Zone | None = 
         None if recipients is None else COUNT.read(recipients),
         per,
         node.line,
+        _read_counts(fields.get("counts"), selects_tier=selects_tier),
     )
+
+
+def _read_counts(node: Node | None, *, selects_tier: bool) -> bool:
+    if node is None:
+        return False
+    if not selects_tier:
+        raise ProfileError(
+            node.line,
+            node.path,
+            "applies only under a tier's `when:`; remove it, since this window counts every spend",
+        )
+    hint = f"write {UNASKED}, or leave it out to count every spend"
+    word = need_text(node, hint)
+    if word != UNASKED:
+        raise ProfileError(node.line, node.path, f"`{shown(word, 40)}` is not a valid value; {hint}")
+    return True
 
 
 def _read_window(fields: Fields, zones: Callable[[str], Zone], zone: Zone | None) -> Window:

@@ -343,7 +343,9 @@ def _people(node: Node | None, *, yes: bool) -> tuple[CaseWord, ...]:
 
 def _spent(node: Node, context: Context) -> CaseSpent:
     """Parse an earlier spend: `{ago: 2h, amount: 1btc, to: friends}` or `{ago: 1h, fee: 300sat, replaced: true}`."""
-    fields = Fields(node, ("ago", "amount", "to", "fee", "client", "grant", "replaced", "by_channel"))
+    fields = Fields(
+        node, ("ago", "amount", "to", "fee", "client", "grant", "replaced", "by_channel", "asked")
+    )
     to, amount, fee, client = (fields.get(key) for key in ("to", "amount", "fee", "client"))
     replaced = _flag(fields, "replaced")
     if replaced and (to is not None or amount is not None):
@@ -365,6 +367,7 @@ def _spent(node: Node, context: Context) -> CaseSpent:
         _unit(fields.get("grant"), COUNT) or 0,
         replaced,
         _by_channel(fields, pays),
+        _flag(fields, "asked"),
     )
 
 

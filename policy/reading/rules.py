@@ -31,6 +31,7 @@ from policy.profile.tree import (
 )
 from policy.profile.units import COUNT, DURATION, NODES
 from policy.profile.values import NOBODY
+from policy.profile.windows import read_velocity
 from policy.profile.wording import shown
 from policy.quorum import MAX_DIGESTS, MAX_ROLES, MAX_SETS, NO_DEMANDS, Conditions
 
@@ -73,7 +74,7 @@ def read_tiers(node: Node | None, context: Context) -> tuple[Tier, ...]:
         tiers.append(
             Tier(
                 name,
-                _clauses(when, WHEN, context),
+                _clauses(when, WHEN, context, selects_tier=True),
                 () if limits is None else _clauses(limits, LIMITS, context),
                 action,
                 item.line,
@@ -134,12 +135,14 @@ _KNOWN = {
 }
 
 
-def _clauses(node: Node, section: str, context: Context) -> tuple[Clause, ...]:
+def _clauses(node: Node, section: str, context: Context, *, selects_tier: bool = False) -> tuple[Clause, ...]:
     known = _KNOWN[section]
     fields = Fields(node, known)
     assert isinstance(node, Mapping)  # checked by Fields
     if not node.entries:
         raise ProfileError(node.line, node.path, f"is empty; write at least one of {', '.join(known)}")
+    if not selects_tier and (window := fields.get("velocity")) is not None:
+        read_velocity(window, context.readers.zone, context.zone)  # refuses `counts`
     return tuple(
         Clause(entry.key, CONDITIONS[entry.key].read(entry.node, context), entry.line)
         for entry in fields.node.entries

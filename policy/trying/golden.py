@@ -261,7 +261,8 @@ def _paid(case: Case, spent: CaseSpent) -> Paid:
     [payment], client = spent.pays, spent.client or case.client.name
     payee = payment.script if node_of(payment.script) else SOME_NODE
     grant = _grant_id(spent.grant) if 0 < spent.grant <= len(case.grants) else b""
-    return Paid(case.at_ms - spent.ago_ms, payee, client, grant, True, payment.amount_sats, spent.fee_sats)
+    amounts = payment.amount_sats, spent.fee_sats
+    return Paid(case.at_ms - spent.ago_ms, payee, client, grant, True, *amounts, asked=spent.asked)
 
 
 def _booking(case: Case, spend: Spend, index: int, spent: CaseSpent) -> Booking:
@@ -279,6 +280,7 @@ def _booking(case: Case, spend: Spend, index: int, spent: CaseSpent) -> Booking:
         spent.client or case.client.name,
         None if case.chain is None else max(0, case.chain.tip_height - spent.ago_ms // 600_000),
         b"" if spent.grant == 0 or spent.grant > len(case.grants) else _grant_id(spent.grant),
+        asked=spent.asked,
     )
 
 

@@ -20,8 +20,10 @@ from policy.budget.book import Book
 from policy.budget.bookings import Booking
 from policy.budget.clock import ClockReading
 from policy.budget.tally import Paid, Tally
-from policy.judging.facts import AgeFacts, ChainUnknown, Facts
+from policy.judging.asked import has_allowance
+from policy.judging.facts import AgeFacts, ChainUnknown, Facts, OwnerSaid
 from policy.judging.judge import judge
+from policy.judging.layer import judge_layer
 from policy.judging.swapping import ended_swaps
 from policy.judging.tags import CHAIN_QUORUM
 from policy.profile.cases import Case
@@ -117,6 +119,7 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
         if judgement.outcome is Outcome.APPROVE or (event.signed and judgement.outcome is not Outcome.REFUSE):
             grant = b"" if judgement.booking is None else judgement.booking.grant
             book, booking = books.get(wallet, Book()), facts.booking(event.at_ms, grant)
+            booking = replace(booking, asked=_would_be_asked(profile, facts))
             if spend.channel_payment is None:
                 books[wallet] = book.with_booking(booking)
                 _lock(facts, lockups, open_swaps[wallet])
@@ -125,6 +128,16 @@ def simulate(profile: Profile, history: Sequence[Event]) -> Report:
                 paid[wallet].add(spend.outputs[0].payee)
     surprises.sort(key=lambda surprise: (-surprise.would, surprise.said, surprise.at_ms))
     return Report(len(history), dict(said), dict(would), tuple(surprises))
+
+
+def _would_be_asked(profile: Profile, facts: Facts) -> bool:
+    """Return True if the allowances would leave out a spend, once everybody who is asked has approved it."""
+    approved, found = replace(facts, owner_said=OwnerSaid(yes=True)), set()
+    layer: Profile | None = profile
+    while layer is not None:
+        found.add(judge_layer(layer, approved).asked if has_allowance(layer) else None)
+        layer = layer.base
+    return found - {None} == {True}
 
 
 def _surprise(event: Event, judgement: Judgement) -> Surprise:
@@ -138,7 +151,8 @@ def _surprise(event: Event, judgement: Judgement) -> Surprise:
 def _with_payment(book: Book, booking: Booking) -> Book:
     """Count a payment through channels with its whole fee cap."""
     tally, [(payee, sats)] = book.payments or Tally(), booking.payments
-    tally.add(Paid(booking.at_ms, payee, booking.initiator, booking.grant, True, sats, booking.fee_sats))
+    parties = payee, booking.initiator, booking.grant, True
+    tally.add(Paid(booking.at_ms, *parties, sats, booking.fee_sats, asked=booking.asked))
     return dataclasses.replace(book, payments=tally)
 
 

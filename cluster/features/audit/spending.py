@@ -3,7 +3,7 @@
 The spends that a node signed must fit that node's share of every `limits.velocity` rule in the profile that was
 active at signing, including its base profiles. Where all nodes set the same limit, their combined spending must
 fit it too. Per-tier limits are not checked, because no record says which tier applied. A rescue (emergency
-sweep) is exempt from the limits, but uses them up for later spends.
+sweep) is exempt from the limits, but uses them up for later spends. A spend that a node marks as asked needs approvals.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import replace
 
+from cluster.features.audit.asked import false_marks
 from cluster.features.audit.budget_model import Spend, at_most, inside, layers, limits, part_of, start_of
 from cluster.features.audit.node_books import NodeBook
 from cluster.features.audit.record_logs import Entry, RecordLog
@@ -41,6 +42,7 @@ def every_budget(run: Run, payments: PaymentSpends = lambda chain, result: {}) -
     books: dict[bytes, NodeBook] = {}
     for chain in run.of_role("node"):
         books[chain.identity] = _node(run, chain, payments(chain, result), result)
+        result.findings += false_marks(run, chain)
     for wallet_id in run.wallets:
         _check_wallet_limits(run.sharings.ever(wallet_id), books, run, result)
     result.gaps += [f"no database of {name}" for name in run.missing("node")]

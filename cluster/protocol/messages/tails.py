@@ -76,8 +76,18 @@ class Field(Generic[T]):
         return grown
 
 
-FIELDS: tuple[Field[Any], ...] = ()
+SIGNED_ASKED = Field(1, "SignedRecord", "asked", bool)
+PAYMENT_ASKED = Field(3, "PaymentBooked", "asked", bool)
+ROWS_ASKED = Field(5, "PaymentsRolledUp", "asked", bool)
+"""These three mark what windows with `counts: unasked` leave out. A reader that ignores them is only stricter."""
+
+FIELDS: tuple[Field[Any], ...] = (SIGNED_ASKED, PAYMENT_ASKED, ROWS_ASKED)
 """Every field of a tail, in ascending order. A released row never changes, and no number is used twice."""
+
+
+def marked(record: E, flag: Field[bool], *, is_set: bool) -> E:
+    """Return a record with `flag` if `is_set`, and otherwise unchanged."""
+    return flag.put(record, is_set, [TAIL_REVISION]) if is_set else record
 
 
 def encode(value: object) -> bytes:

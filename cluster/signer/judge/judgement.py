@@ -54,6 +54,7 @@ class Judgement(Struct, frozen=True):
         freezes: the wallet must be frozen at this node.
         grant: the id (32 bytes) of the grant (pre-approval) that a signature would use, or empty.
         intent: the id (32 bytes) of the signed payment intent that a signature would use, or empty.
+        asked: windows with `counts: unasked` would leave a signature out.
         height: the block height known when the request was judged.
         shadow: the decision of a draft policy run beside the active one, if it differs and is not yet recorded.
         chain: the blockchain facts that were used, if the node has a chain backend.
@@ -79,6 +80,7 @@ class Judgement(Struct, frozen=True):
     shadow: ShadowVerdict | None = None
     chain: ChainFacts | None = None
     role_wait: RoleWait | None = None
+    asked: bool = False
     reports: tuple[str, ...] = ()
 
     @classmethod

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import astuple, replace
 
+from cluster.protocol.messages.tails import PAYMENT_ASKED, ROWS_ASKED, marked
 from cluster.protocol.records.channel_payments import PaymentBooked, PaymentsEnded, PaymentsRolledUp
 from cluster.protocol.records.log import Body
 from cluster.protocol.records.members import Suspended
@@ -149,9 +150,7 @@ class PaidByChannel:
                 held = set(rolled)
                 older = [each for each in stored if isinstance(each, PaymentsRolledUp) and each not in held]
                 rolled, wallet.tally_since_ms = [*older, *rolled], 0
-            wallet.tally = Tally(
-                rolled_up((*(Paid(*row) for each in rolled for row in each.rows), *wallet.fresh))
-            )
+            wallet.tally = Tally(rolled_up((*(row for each in rolled for row in _rows(each)), *wallet.fresh)))
             for booked in wallet.open.values():
                 wallet.tally.add(_row(booked), booked.height)
         wallet.tally.ahead_ms, wallet.tally.open_before = ahead_ms, wallet.open_before
@@ -234,14 +233,23 @@ class PaidByChannel:
         """Return the records, each with its wallet, that must follow the snapshot in one commit."""
         records: list[tuple[PaymentsRolledUp, bytes]] = []
         for wallet_id, wallet in self._wallets.items():
-            rows = [astuple(row) for row in rolled_up(wallet.fresh)]
-            records += (
-                (PaymentsRolledUp(at_ms, tuple(rows[start : start + MAX_ROWS])), wallet_id)
-                for start in range(0, len(rows), MAX_ROWS)
-            )
+            fresh = rolled_up(wallet.fresh)
+            # The newest row must be in the last record, which a snapshot always keeps.
+            for asked in (not fresh[-1].asked, fresh[-1].asked) if fresh else ():
+                rows = [astuple(row)[:-1] for row in fresh if row.asked == asked]
+                for start in range(0, len(rows), MAX_ROWS):
+                    record = PaymentsRolledUp(at_ms, tuple(rows[start : start + MAX_ROWS]))
+                    records.append((marked(record, ROWS_ASKED, is_set=asked), wallet_id))
         return records
 
 
 def _row(booked: PaymentBooked) -> Paid:
     parties = booked.payee, booked.initiator, booked.grant, booked.is_by_all
-    return Paid(booked.budget_ms, *parties, booked.sats, booked.fee_sats)
+    return Paid(
+        booked.budget_ms, *parties, booked.sats, booked.fee_sats, asked=bool(PAYMENT_ASKED.get(booked))
+    )
+
+
+def _rows(rollup: PaymentsRolledUp) -> Iterator[Paid]:
+    asked = bool(ROWS_ASKED.get(rollup))
+    return (Paid(*row, asked=asked) for row in rollup.rows)

@@ -65,8 +65,10 @@ from policy.judging.granting import GrantLeft, left_of
 from policy.judging.grants import Grant
 from policy.judging.intents import Intent
 from policy.judging.judge import judge
+from policy.judging.passed_over import passed_over
 from policy.judging.rescuing import is_rescue
 from policy.judging.tags import awaits_chain
+from policy.profile.profile import Profile
 from policy.verdict import Judgement as PolicyJudgement
 from policy.verdict import Outcome, Reason
 from taproot import Network, OutPoint
@@ -230,7 +232,7 @@ class PolicyJudge(Timekeeper):
             decision,
             result.codes,
             result.policy_digest,
-            tuple(f"{reason.tag}: {reason.text}" for reason in _telling(result)),
+            tuple(f"{reason.tag}: {reason.text}" for reason in _telling(result, profile, facts)),
             result.conditions,
             result.question,
             asks_owner=result.asks_owner,
@@ -241,6 +243,7 @@ class PolicyJudge(Timekeeper):
             freezes=result.freezes,
             grant=b"" if booking is None else booking.grant,
             intent=b"" if booking is None else booking.intent,
+            asked=booking is not None and booking.asked,
             height=None if booking is None else booking.height,
             shadow=self.shadow.look(subject.request_id, subject.wallet.wallet_id, decision, facts),
             chain=facts.chain,
@@ -424,10 +427,11 @@ def _owner_reply(reply: OwnerReply | None, ahead_ms: int) -> OwnerSaid | None:
     return OwnerSaid(reply.yes, reply.at_ms - ahead_ms, reply.matched, reply.unlocked)
 
 
-def _telling(result: PolicyJudgement) -> list[Reason]:
-    """Return the reasons, without "tier X approves" if the spend is not approved after all."""
-    return [
+def _telling(result: PolicyJudgement, profile: Profile, facts: Facts) -> list[Reason]:
+    """Return the reasons, with why earlier tiers did not match. Omit "tier X approves" if the spend is not approved."""
+    reasons = [
         reason
         for reason in result.reasons
         if result.outcome is Outcome.APPROVE or (reason.tag, reason.outcome) != (tags.TIER, Outcome.APPROVE)
     ]
+    return [*reasons, *passed_over(result, profile, facts)]

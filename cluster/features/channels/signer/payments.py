@@ -24,6 +24,7 @@ from cluster.features.channels.signer.payment_withdrawals import Withdrawals
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, open_inner
 from cluster.protocol.messages.kinds import Kind, Request, SignedMessage
+from cluster.protocol.messages.tails import PAYMENT_ASKED, marked
 from cluster.protocol.records.channel_payments import PaymentBooked
 from cluster.protocol.requests.bad_request import BadRequest
 from cluster.protocol.requests.payment_orders import is_order
@@ -210,6 +211,7 @@ class Payments:
             intent=judgement.intent,
         )
         booked = replace(booked, is_by_all=self._quorums.needs_all(booked, len(approvals)))
+        booked = marked(booked, PAYMENT_ASKED, is_set=judgement.asked)
         turn.store(booked, self._membership.wallet_id)
         return booked
 
