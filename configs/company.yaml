@@ -9,7 +9,7 @@ name: company
 network: regtest
 
 lists:
-  suppliers:         # known payees; `assent policy allow ADDRESS` at each node adds one
+  suppliers:         # known payees; `assent policy allow ADDRESS --name NAME` on a node or approver proposes one
     - own
 
 limits:
@@ -22,12 +22,13 @@ limits:
 # Budgets are for the whole wallet, and in a 3-of-5 each node signs half. A payment with one input and change costs
 # 7_700 sat at 50 sat/vB, so a node signs 38 of them a week. A thief of one node can waste at most the whole fee
 # budget. A higher fee, or one above the amount sent, goes to the treasurers.
+# With `counts: unasked`, a payment that they approved uses none of the budget.
 tiers:
   - name: usual
     when:
       pays_only: [suppliers, own]
       sent_up_to: 0.5btc
-      velocity: {window: 7d, sum: 5btc, fees: 600_000sat}
+      velocity: {window: 7d, sum: 5btc, fees: 600_000sat, counts: unasked}
       fee_up_to: 200_000sat
       fee_rate_up_to: 200sat/vB
       fee_share_up_to: 100%
@@ -45,12 +46,15 @@ tiers:
 #   fee: 5_000_000sat
 #   then: {ask: {owner: true, people: {treasurer: 1}}}
 
-change: {people: {treasurer: 2}, cooldown: 48h}   # a looser policy needs two treasurers, and then waits for two days
+# A looser policy needs two treasurers, and then waits for two days. So does a new supplier, but one proposal and one
+# consent of each treasurer add it at every node.
+change: {people: {treasurer: 2}, cooldown: 48h, payees: suppliers}
 
 tests:
   wallet: {nodes: [home, office, shop, audit, offline], threshold: 3, me: home}
   cases:
     - {name: to itself, pay: {own: 0.5btc}, expect: approve}
+    - {name: an approved payment leaves the budget, pay: {own: 0.5btc}, spent: [{ago: 2h, amount: 9btc, asked: true}], expect: approve}
     - {name: a new payee, pay: {stranger: 10_000sat}, expect: ask, tag: policy-ask-people}
     - {name: by one treasurer, pay: {stranger: 10_000sat}, people: {treasurer: 1}, expect: ask, tag: policy-ask-people}
     - {name: by two, pay: {stranger: 10_000sat}, people: {treasurer: 2}, expect: approve}

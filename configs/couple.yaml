@@ -21,6 +21,7 @@ limits:
 # In a 2-of-3 each device signs half of a budget, and both partners' devices sign every unattended payment. So pocket
 # money is 500_000 sat a day for the two together, of which 50_000 sat may be fees, and known payees get 0.1 btc in
 # 30 days. A higher fee, or one above the amount sent, falls to the tier that asks.
+# With `counts: unasked`, a payment that you approved uses none of these budgets.
 #
 # Above pocket money the two partners sign, or after 3 days one of them and the spare. Either partner's rejection
 # ends the wait. `roles` and `change` name the partners' devices.
@@ -29,7 +30,7 @@ tiers:
     when:
       pays_only: anyone
       sent_up_to: 200_000sat
-      velocity: {window: 24h, sum: 1_000_000sat, fees: 100_000sat}
+      velocity: {window: 24h, sum: 1_000_000sat, fees: 100_000sat, counts: unasked}
       fee_rate_up_to: 200sat/vB
       fee_share_up_to: 100%
     then: approve
@@ -37,7 +38,7 @@ tiers:
     when:
       pays_only: [friends, own]
       sent_up_to: 0.02btc
-      velocity: {window: 30d, sum: 0.2btc, fees: 400_000sat}
+      velocity: {window: 30d, sum: 0.2btc, fees: 400_000sat, counts: unasked}
       fee_up_to: 100_000sat
       fee_rate_up_to: 200sat/vB
       fee_share_up_to: 100%
@@ -66,6 +67,7 @@ tests:
     - {name: a coffee, pay: {stranger: 10_000sat}, expect: approve}
     - {name: pocket money up to the last satoshi, pay: {stranger: 99_000sat}, fee: 1_000sat, spent: [{ago: 2h, amount: 399_700sat}], expect: approve}
     - {name: and no more, pay: {stranger: 99_001sat}, fee: 1_000sat, spent: [{ago: 2h, amount: 399_700sat}], expect: ask}
+    - {name: an approved payment leaves it, pay: {stranger: 10_000sat}, spent: [{ago: 2h, amount: 1btc, asked: true}], expect: approve}
     - {name: a car asks, pay: {stranger: 0.5btc}, expect: ask, tag: policy-ask}
     - {name: and needs the number, pay: {stranger: 0.5btc}, owner: true, expect: ask, tag: policy-ask-number}
     - {name: the partners pay at once, pay: {stranger: 0.5btc}, owner: {number: true}, quorum: [ann, bob], expect: approve}

@@ -21,12 +21,13 @@ limits:
 # Budgets are for the whole wallet, and in a 2-of-3 each device signs half. A payment with one input and change costs
 # 7_700 sat at 50 sat/vB, so a device signs 6 of them a day as pocket money, or 12 a week to known payees. A thief can
 # waste no more than that in fees. A higher fee, or one above the amount sent, falls to the tiers that ask.
+# With `counts: unasked`, a payment that you approved uses none of these budgets.
 tiers:
   - name: pocket-money
     when:
       pays_only: anyone
       sent_up_to: 200_000sat
-      velocity: {window: 24h, sum: 1_000_000sat, fees: 100_000sat}
+      velocity: {window: 24h, sum: 1_000_000sat, fees: 100_000sat, counts: unasked}
       fee_rate_up_to: 200sat/vB
       fee_share_up_to: 100%
     then: approve
@@ -34,7 +35,7 @@ tiers:
     when:
       pays_only: [friends, own]
       sent_up_to: 0.1btc
-      velocity: {window: 7d, sum: 1btc, fees: 200_000sat}
+      velocity: {window: 7d, sum: 1btc, fees: 200_000sat, counts: unasked}
       fee_up_to: 100_000sat
       fee_rate_up_to: 200sat/vB
       fee_share_up_to: 100%
@@ -64,6 +65,7 @@ tests:
     - {name: a new payee, pay: {stranger: 200_001sat}, expect: ask, tag: policy-ask}
     - {name: a new payee is paid once approved, pay: {stranger: 200_001sat}, owner: true, expect: approve}
     - {name: many coffees ask, pay: {stranger: 10_000sat}, spent: [{ago: 2h, amount: 499_000sat}], expect: ask}
+    - {name: an approved payment leaves the pocket money, pay: {stranger: 10_000sat}, spent: [{ago: 2h, amount: 1btc, asked: true}], expect: approve}
     - {name: to itself, pay: {own: 0.1btc}, expect: approve}
     - {name: a large payment needs the number, pay: {stranger: 3btc}, owner: true, expect: ask, tag: policy-ask-number}
     - {name: and is paid with it, pay: {stranger: 3btc}, owner: {number: true}, expect: approve}

@@ -17,8 +17,7 @@ from assent.events import Event
 from assent.node import Node
 from cluster.admin.status_replies import NodeStatus
 from cluster.errors import ClusterError
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
-from cluster.features.pairing.protocol.set_ups import ready_policy
+from cluster.features.pairing.protocol.set_ups import every_ready_text, ready_policy
 from cluster.protocol.members.copies import newest_roster, open_backup
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.roster.roster import NodeEntry, Roster
@@ -83,7 +82,7 @@ def _candidates(peer: NodeEntry, roster: Roster, own: Profile) -> Iterator[Profi
     yield own
     yield replace(own, name=peer.name)
     rescue = own.rescue.to.words[0] if own.rescue is not None else ""
-    for text in (*built_in_policy_texts().values(), *EARLIER_POLICIES.values()):
+    for _, text in every_ready_text(built_in_policy_texts()):
         for address in dict.fromkeys((rescue, "")):
             # The rescue destination may be a list's name, which no ready policy has.
             with suppress(ValueError, ClusterError):

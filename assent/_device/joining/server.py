@@ -21,6 +21,7 @@ from cluster.features.pairing.protocol.invitation import Invitation
 from cluster.features.pairing.protocol.pairing_server import ExpectedDevices, PairingServer
 from cluster.features.pairing.protocol.plan import Plan
 from cluster.features.pairing.protocol.planning import make_plan
+from cluster.features.pairing.protocol.set_ups import as_before
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import read_file
 from cluster.io.transport import listening_at
@@ -118,9 +119,11 @@ def _restore_server(node: DataDir, invited: Invited, invitation: Invitation) -> 
     wanted = ExpectedDevices(invited.host, own_parties, invited.nodes, invited.people, invited.ends_at_ms)
     policies, wish = built_in_policy_texts(), invited.wish(load_rescue(node.beside("coordinator")))
 
-    def make(parts: Sequence[PublicPart], commitments: Sequence[bytes]) -> Plan:
+    def make(parts: Sequence[PublicPart], commitments: Sequence[bytes], is_current: bool) -> Plan:
         ids = {"cluster_id": os.urandom(32), "wallet_id": os.urandom(32)}
-        return make_plan(wish, parts, own_parties, commitments, policies, **ids)
+        return make_plan(
+            wish, parts, own_parties, commitments, policies if is_current else as_before(policies), **ids
+        )
 
     if invited.kept is not None:
         return PairingServer.again(invitation.meeting, wanted, make, invited.kept)

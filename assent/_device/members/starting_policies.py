@@ -18,14 +18,13 @@ from msgspec.structs import replace
 
 from assent._device.policies.policies import difference_lines
 from assent._device.policies.profile_files import profile_of
-from assent._device.policies.ready import built_in_policy_texts
+from assent._device.policies.ready import built_in_policy_texts, has_new_keys
 from assent.node import Node
 from cluster.admin.pending import Difference
 from cluster.errors import ClusterError, ConfigError, UsageError, one_line
 from cluster.features.channels.signer.policy import first_channel_texts
 from cluster.features.pairing.protocol.admission.policies import Policies, StartingPolicy
-from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
-from cluster.features.pairing.protocol.set_ups import SPARE, ready_policy
+from cluster.features.pairing.protocol.set_ups import SPARE, as_before, every_ready_text, ready_policy
 from cluster.features.pairing.signer import starting_policy
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.members.board import Board
@@ -271,7 +270,7 @@ class PolicySource:
 
     def _ready(self, name: str) -> Iterator[tuple[str, str]]:
         """Yield the name and text of each ready policy that a node called `name` may have been given."""
-        profiles = (*built_in_policy_texts().items(), *EARLIER_POLICIES.items())
+        profiles = every_ready_text(built_in_policy_texts())
         rosters, rescues = (self._board.history.first, self._board.roster), (self._rescue, "")
         for (kind, text), roster, rescue in product(profiles, rosters, rescues):
             with suppress(ValueError):  # the rescue destination may be a list's name
@@ -291,9 +290,10 @@ class PolicySource:
             return Choice(tuple(copies), f"a copy of {self._me}'s policy")
         if kind == "couple-spare" and predecessor is not None and predecessor.role in self._partners:
             kind = "couple"
-        text = ready_policy(
-            built_in_policy_texts()[kind], name, self._board.roster, self._rescue, self._partners
-        )
+        # Until this node has upgraded its policy, some member may be unable to read today's.
+        profiles = built_in_policy_texts()
+        profiles = profiles if has_new_keys(profile_in(self._own[0])) else as_before(profiles)
+        text = ready_policy(profiles[kind], name, self._board.roster, self._rescue, self._partners)
         return Choice((starting_policy(Texts(text), self._network),), f"the ready policy `{kind}`")
 
     @cached_property

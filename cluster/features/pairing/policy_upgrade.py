@@ -13,6 +13,7 @@ from cluster.features.pairing.protocol.set_ups import (
     SPARE,
     TILL,
     TREASURER,
+    as_before,
     is_plain_address,
     node_policies,
     ready_policy,
@@ -70,12 +71,16 @@ class Upgrade:
 
 @dataclass(frozen=True, slots=True)
 class _Target:
-    """One reading of a node's policy: it is the `earlier` ready policy of `set_up`, and should become `text`."""
+    """One reading of a node's policy: it is the `earlier` ready policy of `set_up`, and should become `text`.
+
+    `old` is that policy in releases 0.2 to 0.5, and `previous` in 0.6 to 0.13.
+    """
 
     set_up: str
     spare: str
     earlier: str
     old: Section
+    previous: Section
     text: str
 
 
@@ -162,20 +167,28 @@ def _targets(
                 if earlier == SPARE and not choices.set_up and has_treasurers != (set_up == COMPANY):
                     continue
                 offline = [node] if earlier == SPARE else []
-                texts = node_policies(set_up, roster, profiles, last=spare, offline=offline, rescue=rescue)
+                previous, text = (
+                    node_policies(set_up, roster, each, last=spare, offline=offline, rescue=rescue)[
+                        names.index(node)
+                    ]
+                    for each in (as_before(profiles), profiles)
+                )
                 old = read_values(ready_policy(EARLIER_POLICIES[earlier], node, roster))
-                yield _Target(set_up, spare, earlier, old, texts[names.index(node)])
+                yield _Target(set_up, spare, earlier, old, read_values(previous), text)
 
 
 def _fitting(owner: Section, targets: list[_Target]) -> list[_Target]:
     """Return the targets most like the owner's policy, if they share at least half of its tier names."""
     best = max([0.5, *(_likeness(owner, target) for target in targets)])
     alike = [target for target in targets if _likeness(owner, target) == best]
-    return [target for target in alike if _is_upgraded(owner, target)] or alike
+    upgraded = [target for target in alike if _is_upgraded(owner, target)]
+    nearest = min((_distance(owner, target.previous) for target in upgraded), default=0)
+    return [target for target in upgraded if _distance(owner, target.previous) == nearest] or alike
 
 
 def _is_upgraded(owner: Section, target: _Target) -> bool:
-    return _distance(owner, read_values(target.text)) < _distance(owner, target.old)
+    """Return True if the owner's policy comes from release 0.6 or later."""
+    return _distance(owner, target.previous) < _distance(owner, target.old)
 
 
 def _likeness(owner: Section, target: _Target) -> float:
@@ -204,7 +217,8 @@ def _upgrade(text: str, target: _Target, rescue_to: str, *, is_recognised: bool)
         merge.dropped += _own_rules(owner, new)
         owner = owner | replaced | {"lists": section_at(new, "lists") | section_at(owner, "lists") or None}
     elif _is_upgraded(owner, target):
-        old = new if "rescue" in owner else new | {"rescue": None}
+        old = target.previous if "rescue" in owner else target.previous | {"rescue": None}
+    new = new if not is_recognised or _may_grow(owner, new) else _without_proposals(new)
     if target.earlier == TILL:
         merge.dropped.append("receive_only: true (the till would sign what its owner approves on it)")
     rescue = section_at(owner, "rescue")
@@ -213,9 +227,29 @@ def _upgrade(text: str, target: _Target, rescue_to: str, *, is_recognised: bool)
         owner = owner | {"rescue": rescue | {"to": rescue_to}}
     merged = merge.policy(old | {"name": owner.get("name")}, owner, new | {"name": owner.get("name")})
     if merged != _rules(text):
-        text = target.text if merged == new else write_values(merged, (target.text, text))
+        text = (
+            target.text if merged == read_values(target.text) else write_values(merged, (target.text, text))
+        )
     recognised = target.earlier if is_recognised else ""
     return Upgrade(target.set_up, target.spare, recognised, text, tuple(merge.kept), tuple(merge.dropped))
+
+
+def _may_grow(owner: Section, new: Section) -> bool:
+    """Return False if the owner has removed the list that `change.payees` would name, or uses it to restrict."""
+    name = section_at(new, "change").get("payees")
+    if not isinstance(name, str):
+        return True
+    tiers = [section_at(tier) for tier in tiers_of(owner).values()]
+    others = [tier | {"name": None, "when": section_at(tier, "when") | {"pays_only": None}} for tier in tiers]
+    lists = section_at(owner, "lists")
+    return name in lists and name not in inline(
+        [*others, *lists.values(), owner.get("deny"), owner.get("rescue")]
+    )
+
+
+def _without_proposals(policy: Section) -> Section:
+    change = {key: value for key, value in section_at(policy, "change").items() if key != "payees"}
+    return policy | {"change": change}
 
 
 def _own_rules(owner: Section, new: Section) -> Iterator[str]:

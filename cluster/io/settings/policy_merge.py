@@ -90,13 +90,19 @@ class Merge:
         has_other_action = {**old, "when": None} != {**owner, "when": None}
         if has_other_action and old.get("when") != new.get("when"):
             # With the new conditions, a payment with a high fee would skip what the owner demands in this tier.
-            new = new | {"when": old.get("when")}
+            new = new | {"when": _counting_as(section_at(old, "when"), section_at(new, "when"))}
         tier = section_at(self._value(old or None, owner, new or None, f"tiers.{name}"))
         return (
             _with_fee_limits(tier, fee)
             if fee is not None and has_other_action and _signs_unasked(tier)
             else tier
         )
+
+
+def _counting_as(when: Section, new: Section) -> Section:
+    """Return a tier's conditions, with a window that counts the same spends as that of the conditions `new`."""
+    window, counts = section_at(when, "velocity"), section_at(new, "velocity").get("counts")
+    return when | {"velocity": window | {"counts": counts}} if window and counts else when
 
 
 def _signs_unasked(tier: Section) -> bool:

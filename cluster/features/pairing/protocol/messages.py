@@ -19,6 +19,7 @@ from cluster.protocol.roster.public_part import PublicPart, read_public_part
 from cluster.protocol.roster.roster import Name, NameOrNone, RosterError
 
 __all__ = [
+    "CURRENT",
     "JOINING_VERSION",
     "MAX_DEVICES",
     "REPLY_VERSION",
@@ -42,6 +43,12 @@ REPLY_VERSION = 2
 
 MAX_DEVICES = 15
 """The maximum number of devices in one pairing."""
+
+CURRENT = b"\n\t\n"
+"""Ends the public key file in the messages of a device that reads today's ready policies.
+
+An older server refuses any new field, and an air-gapped signer cannot try twice, but all ignore white space in JSON.
+"""
 
 _MESSAGE_DOMAIN = b"assent/joining/said/v1\x00"
 _APPROVAL_DOMAIN = b"assent/joining/yes/v1\x00"

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from msgspec import Struct
 
 from cluster.features.pairing.protocol.messages import (
+    CURRENT,
     JOINING_VERSION,
     REPLY_VERSION,
     DeviceMessage,
@@ -37,8 +38,11 @@ from cluster.protocol.roster.roster import Roster, RosterError
 
 __all__ = ["DeviceState", "PairingServer", "PairingServerRecord", "ExpectedDevices"]
 
-PlanOf = Callable[[Sequence[PublicPart], Sequence[bytes]], Plan]
-"""Builds the pairing plan from the devices (by arrival) and their clients, and the commitments (in roster order)."""
+PlanOf = Callable[[Sequence[PublicPart], Sequence[bytes], bool], Plan]
+"""Builds the pairing plan from the devices (by arrival) and their clients, and the commitments (in roster order).
+
+The flag is True if every device reads today's ready policies.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,7 +159,7 @@ class PairingServer:
             return "other-plan" if said.plan else self._admit(known, said, part, client, now_ms)
         if known is None:
             return "full"
-        if (known.file, known.commitment) != (said.part, said.commitment):
+        if (known.file.rstrip(), known.commitment) != (said.part.rstrip(), said.commitment):
             return self._abort("began-anew", part)
         if said.plan and said.plan != plan_digest(self.plan):
             return "other-plan"
@@ -186,7 +190,8 @@ class PairingServer:
             parts = (*self._parts.values(), *self._clients.values())
             roster = roster_of((*parts, *self.wanted.beside), bytes(32))
             commitments = [self._devices[seat.identity].commitment for seat in devices_of(roster)]
-            self.plan = encode(self.make(parts, commitments))
+            is_current = all(device.file.endswith(CURRENT) for device in self._devices.values())
+            self.plan = encode(self.make(parts, commitments, is_current))
             self._order = _order_of(self.plan)
         return ""
 

@@ -11,6 +11,7 @@ from msgspec import Struct
 
 from cluster.errors import Misbehaviour, PeerError, Refused
 from cluster.features.pairing.protocol.messages import (
+    CURRENT,
     JOINING_VERSION,
     REPLY_VERSION,
     TROUBLE,
@@ -123,7 +124,7 @@ class Participant:
         said = DeviceMessage(
             JOINING_VERSION,
             self.meeting,
-            self.me.file,
+            self.me.file + CURRENT,
             self.commitment,
             plan,
             opening,

@@ -14,6 +14,7 @@ from cluster.features.pairing.protocol.set_ups import (
     LEAST_TREASURERS,
     SET_UPS,
     TREASURER,
+    as_before,
     built_in_name,
     node_policies,
     ready_policy,
@@ -74,7 +75,12 @@ class PairingSetup:
             raise Misbehaviour(
                 "the plan is for a different wallet than this device requested", code="plan-other-wallet"
             )
-        policies = (_policies(planned, node.name, read.roster, self.profiles) for node in read.roster.nodes)
+        # A server that only claims to have met an older device gains nothing, since those policies are stricter.
+        policies = (
+            _policies(planned, node.name, read.roster, profiles)
+            for profiles in (self.profiles, as_before(self.profiles))
+            for node in read.roster.nodes
+        )
         if read.plan.policies not in policies:
             raise Misbehaviour(
                 "the plan has other policies than the built-in ones for this set-up",

@@ -9,6 +9,7 @@ import re
 from collections.abc import Mapping, Sequence
 
 from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES, EARLIER_SET_UPS
+from cluster.features.pairing.protocol.previous_policies import PREVIOUS_POLICIES
 from cluster.protocol.roster.roster import NodeEntry, Roster
 from policy.quorum import MAX_ROLES
 
@@ -21,7 +22,9 @@ __all__ = [
     "SPARE",
     "TILL",
     "TREASURER",
+    "as_before",
     "built_in_name",
+    "every_ready_text",
     "is_plain_address",
     "node_policies",
     "policy_names",
@@ -66,6 +69,16 @@ _PARTNERS_FILLED_IN = re.compile(r"^change: \{nodes: \[([^]]*)\]", re.MULTILINE)
 _RESCUE_TO = re.compile(rf"^rescue:\n  to: ({_ADDRESS})$", re.MULTILINE)
 _COMMENTED_RESCUE = re.compile(r"^# rescue:\n#   to: ADDRESS\n((?:#   .*\n)+)", re.MULTILINE)
 _DEFAULT_RESCUE = "# rescue:\n#   to: ADDRESS\n#   fee: 5_000_000sat\n#   then: {ask: {match: true}}\n"
+
+
+def as_before(profiles: Mapping[str, str]) -> Mapping[str, str]:
+    """Return the ready policies as releases 0.6 to 0.13 had them."""
+    return {**profiles, **PREVIOUS_POLICIES}
+
+
+def every_ready_text(profiles: Mapping[str, str]) -> tuple[tuple[str, str], ...]:
+    """Return the name and text of each ready policy of any release, today's first."""
+    return (*profiles.items(), *PREVIOUS_POLICIES.items(), *EARLIER_POLICIES.items())
 
 
 def policy_names(set_up: str, roster: Roster, *, last: str, offline: Sequence[str] = ()) -> tuple[str, ...]:
@@ -146,12 +159,14 @@ def built_in_name(
 ) -> str:
     """Return the name of the ready policy from which `node`'s policy `text` was made, or "" if it is custom.
 
-    The policy must have exactly the rescue address `rescue`. Policies of earlier releases, which have none, count too.
+    The policy must have exactly the rescue address `rescue`. Policies of earlier releases count too.
     """
     treasurers = sum(TREASURER in person.roles for person in roster.people)
     if set_up == COMPANY and treasurers < LEAST_TREASURERS:
         return ""  # there are too few treasurers to approve a payment
-    known = [(name, profiles[name]) for name in SET_UPS.get(set_up, ())]
+    known = [
+        (name, each[name]) for each in (profiles, as_before(profiles)) for name in SET_UPS.get(set_up, ())
+    ]
     if not rescue:
         known += [(name, EARLIER_POLICIES[name]) for name in EARLIER_SET_UPS.get(set_up, ())]
     partners = _partners_in(text, roster)

@@ -12,7 +12,7 @@ from worlds.pairings import READY, party, raises_code
 from cluster.errors import UsageError
 from cluster.features.pairing.policy_upgrade import Choices, is_outdated, upgrade_of
 from cluster.features.pairing.protocol.earlier_policies import EARLIER_POLICIES
-from cluster.features.pairing.protocol.set_ups import node_policies, ready_policy
+from cluster.features.pairing.protocol.set_ups import as_before, node_policies, ready_policy
 from cluster.io.settings.files import profile_of_text
 from cluster.io.settings.payees import with_payee
 from cluster.io.settings.policy_merge import tiers_of
@@ -62,6 +62,50 @@ def test_an_unedited_policy_becomes_what_a_new_wallet_gets(set_up, rescue):
         upgrade = upgraded(text, node.name, roster, set_up=set_up, spare="spare", rescue_to=rescue)
         assert (upgrade.recognised, upgrade.text, upgrade.kept, upgrade.dropped) == (old, new, (), ())
         assert is_outdated(text, node.name, roster, READY)
+
+
+def previous(set_up, rescue=""):
+    roster = COMPANY if set_up == "company" else ROSTER
+    return roster, node_policies(set_up, roster, as_before(READY), last="spare", rescue=rescue)[0]
+
+
+@pytest.mark.parametrize("rescue", ["", RESCUE])
+@pytest.mark.parametrize("set_up", ["solo", "couple", "company"])
+def test_a_policy_of_release_13_gets_the_new_keys_without_a_question(set_up, rescue):
+    roster, text = previous(set_up, rescue)
+    assert is_outdated(text, "home", roster, READY)
+    upgrade = upgraded(text, roster=roster)
+    new = node_policies(set_up, roster, READY, last="spare", rescue=rescue)[0]
+    assert (upgrade.text, upgrade.kept, upgrade.dropped) == (new, (), ())
+
+
+@pytest.mark.parametrize(
+    ("set_up", "payees"), [("solo", "friends"), ("couple", "friends"), ("company", "suppliers")]
+)
+def test_release_13s_payees_amounts_and_rescue_are_kept(set_up, payees):
+    roster, text = previous(set_up, RESCUE)
+    text = (
+        with_payee(text, payees, BOB, "landlord").replace("200sat/vB", "90sat/vB").replace("sum: ", "sum: 1")
+    )
+    upgrade = upgraded(text.replace("then: approve", "then: approve\n    notify: true", 1), roster=roster)
+    assert (f"{BOB}   # landlord" in upgrade.text, upgrade.dropped) == (True, ())
+    old, new = read_values(text), read_values(upgrade.text)
+    assert new["change"].pop("payees", "") == ("suppliers" if set_up == "company" else "")
+    assert new["tiers"][0].pop("notify")
+    for tier in new["tiers"]:
+        assert tier["then"] != "approve" or tier["when"]["velocity"].pop("counts") == "unasked"
+    assert new == old
+
+
+@pytest.mark.parametrize(
+    ("old", "new"),
+    [("suppliers", "vendors"), ("\ntiers:", "\ndeny: [{name: d, when: {pays_any: [suppliers]}}]\ntiers:")],
+)
+def test_a_list_that_proposals_may_not_extend_is_left_as_it_is(old, new):
+    roster, text = previous("company")
+    upgrade = upgraded(text.replace(old, new), roster=roster)
+    assert not profile_of_text(upgrade.text).change.payees
+    assert "counts: unasked}" in upgrade.text
 
 
 def test_payees_are_kept_with_their_comments():
@@ -124,6 +168,7 @@ def test_an_added_tier_does_not_approve_higher_fees_than_before():
 def test_a_high_fee_does_not_skip_a_delay_that_the_owner_added():
     text = earlier("solo", ("then: approve", "then: {wait: {delay: 1h}}"))
     tier = tiers_of(read_values(upgraded(text).text))["pocket-money"]
+    assert tier["when"]["velocity"].pop("counts") == "unasked"
     assert tier == tiers_of(read_values(text))["pocket-money"] | {"limits": OLD_FEES}
 
 

@@ -3,15 +3,27 @@
 from __future__ import annotations
 
 import dataclasses
+from unittest.mock import patch
 
 import pytest
 from msgspec.structs import replace
-from worlds.pairings import computer, fresh_invitation, meet, party, raises_code, seat, table, treasurer
+from worlds.pairings import (
+    READY,
+    computer,
+    fresh_invitation,
+    meet,
+    party,
+    raises_code,
+    seat,
+    table,
+    treasurer,
+)
 
 from cluster.errors import Misbehaviour, Refused
 from cluster.features.pairing.protocol.messages import ServerReply, read_device_message
 from cluster.features.pairing.protocol.pairing_server import PairingServer
 from cluster.features.pairing.protocol.participant import Participant
+from cluster.features.pairing.protocol.set_ups import built_in_name
 from cluster.io.settings.files import profile_of_text
 from cluster.protocol.messages.codec import decode, encode
 from cluster.protocol.roster.public_part import entry_of
@@ -27,12 +39,31 @@ def devices():
 def changing_clients(server, change, version=2):
     make = server.make
 
-    def changed(parts, commitments):
-        plan = make(parts, commitments)
+    def changed(*devices):
+        plan = make(*devices)
         roster = decode(plan.roster, Roster)
         return replace(plan, version=version, roster=encode(replace(roster, clients=change(roster.clients))))
 
     server.make = changed
+
+
+@pytest.mark.parametrize("has_older", [False, True])
+def test_a_wallet_gets_todays_policies_unless_a_device_cannot_read_them(has_older):
+    server, home, desk, phone = devices()
+    if has_older:
+
+        class Older:
+            receive = staticmethod(phone.receive)
+
+            def send(self):
+                with patch("cluster.features.pairing.protocol.participant.CURRENT", b""):
+                    return phone.send()
+
+    meet(server, home, desk, Older() if has_older else phone)
+    assert home.words is not None
+    assert ("counts: unasked" in home.read.plan.policies[0]) != has_older
+    for node, text in zip(home.read.roster.nodes, home.read.plan.policies, strict=True):
+        assert built_in_name("solo", node, text, home.read.roster, READY)
 
 
 def test_a_computer_gets_a_client_and_the_first_devices_comes_first():

@@ -1,0 +1,190 @@
+"""The ready policies of releases 0.6 to 0.13 that have changed since, without their test cases.
+
+Releases 0.12 and 0.13 cannot read today's, so a pairing with such a device still assigns these. They are recognised by
+their exact text, so never edit them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+__all__ = ["PREVIOUS_POLICIES"]
+
+_SOLO = """\
+# The everyday devices of one person or a shop. The spare has drawer.yaml.
+#
+# True threshold: any two of the three devices, or their seed phrases, can spend everything. This policy binds only
+# a device that is not stolen. Whoever steals the first device can have another one sign the first two tiers.
+
+schema: 1
+name: solo
+network: regtest
+
+lists:
+  friends:           # known payees; `assent policy allow ADDRESS` adds one
+    - own
+
+limits:
+  amount: {sent: unlimited}
+  # These leave enough for a fee spike. A higher fee is taken for a mistake and refused, whoever approves.
+  fee: {max: 1_000_000sat, min_rate: 0.1sat/vB, max_rate: 2_000sat/vB, max_share: unlimited}
+  swaps: {fee: 20_000sat, fee_share: 5%, timeout: 14d, open: 10}   # Lightning invoices are paid like addresses
+  velocity: unlimited            # the budgets are in the tiers, so that a payment above them asks and is not refused
+
+# Budgets are for the whole wallet, and in a 2-of-3 each device signs half. A payment with one input and change costs
+# 7_700 sat at 50 sat/vB, so a device signs 6 of them a day as pocket money, or 12 a week to known payees. A thief can
+# waste no more than that in fees. A higher fee, or one above the amount sent, falls to the tiers that ask.
+tiers:
+  - name: pocket-money
+    when:
+      pays_only: anyone
+      sent_up_to: 200_000sat
+      velocity: {window: 24h, sum: 1_000_000sat, fees: 100_000sat}
+      fee_rate_up_to: 200sat/vB
+      fee_share_up_to: 100%
+    then: approve
+  - name: known
+    when:
+      pays_only: [friends, own]
+      sent_up_to: 0.1btc
+      velocity: {window: 7d, sum: 1btc, fees: 200_000sat}
+      fee_up_to: 100_000sat
+      fee_rate_up_to: 200sat/vB
+      fee_share_up_to: 100%
+    then: approve
+  - name: larger
+    when: {pays_only: anyone, sent_up_to: 1btc}
+    then: ask
+  - name: everything   # the owner also types the number that the requesting device shows
+    when: {pays_only: anyone}
+    then: {ask: {match: true}}
+    notify: true
+
+# `assent rescue` sweeps all coins to an address of another wallet, even while this wallet is frozen.
+# The owner approves it on each signing device.
+# The fee limit is enough for 250 coins at 300 sat/vB.
+# rescue:
+#   to: ADDRESS
+#   fee: 5_000_000sat
+#   then: {ask: {match: true}}
+
+change: {cooldown: 48h}          # a looser policy waits for two days, in which it can be cancelled
+"""
+
+_COUPLE = """\
+# The device of each partner in a couple. The spare has couple-spare.yaml.
+#
+# True threshold: any two of the three devices, or their seed phrases, can spend everything. So one partner with the
+# spare can take all. This policy binds only a device that runs it, so a third party should keep the spare.
+
+schema: 1
+name: couple
+network: regtest
+
+lists:
+  friends:           # known payees; `assent policy allow ADDRESS` adds one, with the other partner's consent
+    - own
+
+limits:
+  amount: {sent: unlimited}
+  # These leave enough for a fee spike. A higher fee is taken for a mistake and refused, whoever approves.
+  fee: {max: 1_000_000sat, min_rate: 0.1sat/vB, max_rate: 2_000sat/vB, max_share: unlimited}
+  swaps: {fee: 20_000sat, fee_share: 5%, timeout: 14d, open: 10}   # Lightning invoices are paid like addresses
+  velocity: unlimited            # the budgets are in the tiers, so that a payment above them asks and is not refused
+
+# In a 2-of-3 each device signs half of a budget, and both partners' devices sign every unattended payment. So pocket
+# money is 500_000 sat a day for the two together, of which 50_000 sat may be fees, and known payees get 0.1 btc in
+# 30 days. A higher fee, or one above the amount sent, falls to the tier that asks.
+#
+# Above pocket money the two partners sign, or after 3 days one of them and the spare. Either partner's rejection
+# ends the wait. `roles` and `change` name the partners' devices.
+tiers:
+  - name: pocket-money
+    when:
+      pays_only: anyone
+      sent_up_to: 200_000sat
+      velocity: {window: 24h, sum: 1_000_000sat, fees: 100_000sat}
+      fee_rate_up_to: 200sat/vB
+      fee_share_up_to: 100%
+    then: approve
+  - name: known
+    when:
+      pays_only: [friends, own]
+      sent_up_to: 0.02btc
+      velocity: {window: 30d, sum: 0.2btc, fees: 400_000sat}
+      fee_up_to: 100_000sat
+      fee_rate_up_to: 200sat/vB
+      fee_share_up_to: 100%
+    then: approve
+    quorum: {roles: [ann, bob], or_after: 3d}
+  - name: together     # the owner also types the number that the requesting device shows
+    when: {pays_only: anyone}
+    then: {ask: {match: true}}
+    quorum: {roles: [ann, bob], or_after: 3d}
+    notify: true
+
+# `assent rescue` sweeps all coins to an address of another wallet, even while this wallet is frozen.
+# Any two devices sign it without a wait, so choose a wallet that both partners trust.
+# The fee limit is enough for 250 coins at 300 sat/vB.
+# rescue:
+#   to: ADDRESS
+#   fee: 5_000_000sat
+#   then: {ask: {match: true}}
+
+# A looser policy takes both partners' consent, and two days. A change of members without one of them takes 14 days.
+change: {nodes: [ann, bob], cooldown: 48h}
+"""
+
+_COMPANY = """\
+# Each node of a company with five nodes and three treasurers. Clerks request payments. Known suppliers are paid
+# within a budget, and any two treasurers approve everything else, each on a device of their own.
+#
+# True threshold: any three of the five nodes, or their seed phrases, can spend everything. Treasurers hold no share,
+# so their approval binds only the nodes that are not stolen.
+
+schema: 1
+name: company
+network: regtest
+
+lists:
+  suppliers:         # known payees; `assent policy allow ADDRESS` at each node adds one
+    - own
+
+limits:
+  amount: {sent: unlimited}
+  # These leave enough for a fee spike. A higher fee is taken for a mistake and refused, whoever approves.
+  fee: {max: 2_000_000sat, min_rate: 0.1sat/vB, max_rate: 2_000sat/vB, max_share: unlimited}
+  swaps: {fee: 20_000sat, fee_share: 5%, timeout: 14d, open: 10}   # Lightning invoices are paid like addresses
+  velocity: unlimited            # the budgets are in the tiers, so that a payment above them asks and is not refused
+
+# Budgets are for the whole wallet, and in a 3-of-5 each node signs half. A payment with one input and change costs
+# 7_700 sat at 50 sat/vB, so a node signs 38 of them a week. A thief of one node can waste at most the whole fee
+# budget. A higher fee, or one above the amount sent, goes to the treasurers.
+tiers:
+  - name: usual
+    when:
+      pays_only: [suppliers, own]
+      sent_up_to: 0.5btc
+      velocity: {window: 7d, sum: 5btc, fees: 600_000sat}
+      fee_up_to: 200_000sat
+      fee_rate_up_to: 200sat/vB
+      fee_share_up_to: 100%
+    then: approve
+  - name: by-two-treasurers
+    when: {pays_only: anyone}
+    then: {ask: {people: {treasurer: 2}}}
+    notify: true
+
+# `assent rescue` sweeps all coins to an address of another wallet, even while this wallet is frozen.
+# It needs the owners of the three signing nodes and any one treasurer.
+# The fee limit is enough for 250 coins at 300 sat/vB.
+# rescue:
+#   to: ADDRESS
+#   fee: 5_000_000sat
+#   then: {ask: {owner: true, people: {treasurer: 1}}}
+
+change: {people: {treasurer: 2}, cooldown: 48h}   # a looser policy needs two treasurers, and then waits for two days
+"""
+
+PREVIOUS_POLICIES: Mapping[str, str] = {"solo": _SOLO, "couple": _COUPLE, "company": _COMPANY}
+"""The text of each policy, by name."""
