@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Sequence
 
+from assent._client.signing.events import date_of, still_text
 from assent.cli.output import foreign
 from cluster.admin.member_replies import MembersShown
 from cluster.admin.pending import Approvals, Payment, RequesterSays, RequestShown
@@ -56,6 +57,8 @@ def status_rows(request: RequestShown, people: Collection[str]) -> list[str]:
     if request.payment_progress:
         status = f"ended; the payment through channels {'is paid' if request.payment_progress == 'paid' else 'failed'}"
     rows = [f"  status: {status}"]
+    if request.state == "open":
+        rows.append(f"  expires: {date_of(request.expires_at_ms)}")
     if request.approvals is not None:
         rows += approval_rows(request.approvals, people)
     if request.number and request.state == "open":
@@ -75,12 +78,22 @@ def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
     """Return a line for each kind of answer, with the nodes and approvers that gave it.
 
     The approvals of `people` have their own line, because they do not count towards the nodes that must sign.
+    If it is known who must still act, that takes the place of all who have not approved.
     """
     needed = approvals.nodes_needed
     nodes = [name for name in approvals.approved if name not in people]
     groups = {
         "people who approved": [name for name in approvals.approved if name in people],
         "refused by": approvals.refused,
+    }
+    if (still := approvals.still) is not None and not still.names("unknown"):
+        rows = [
+            f"  {title}: {', '.join(names)}"
+            for title, names in {"approved by": nodes, **groups}.items()
+            if names
+        ]
+        return [*rows, f"  still needed: {still_text(still) or 'nothing; the nodes are signing'}"]
+    groups |= {
         "waiting for a delay": approvals.delayed,
         "no approval yet from": approvals.missing,
         "not known on this device": approvals.unknown,
@@ -91,6 +104,7 @@ def approval_rows(approvals: Approvals, people: Collection[str]) -> list[str]:
         if nodes or not approvals.unknown
         else f"  it takes the approval of {needed} node{'' if needed == 1 else 's'}",
         *(f"  {title}: {', '.join(names)}" for title, names in groups.items() if names),
+        *([] if still is None else [f"  still needed: {still_text(still)}"]),
     ]
 
 

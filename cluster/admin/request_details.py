@@ -22,7 +22,7 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.channel_wallet import channel_quorum
 from cluster.signer.judge.judgement import NO_REPLIES, Judge, Judgement
 from cluster.signer.node.node import Node
-from cluster.signer.node.ticket import Ticket
+from cluster.signer.node.ticket import State, Ticket
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, awaits_chain
 
 if TYPE_CHECKING:
@@ -110,11 +110,27 @@ def approvals_at_node(node: Node, ticket: Ticket, wall_ms: int) -> Approvals:
     counted = node.signing.tickets.words(ticket, wall_ms).people
     replies: dict[str, bool | None] = dict.fromkeys(person.name for person in roster.people)
     replies |= {roster.name_of(reply.identity): reply.yes for reply in counted}
-    return _approvals(ticket.subject, roster, verdicts, replies)
+    approvals = _approvals(ticket.subject, roster, verdicts, replies)
+    if not shown or not (ticket.live or ticket.state is State.REFUSED):
+        return approvals
+    from cluster.protocol.requests.fewest_acts import (  # imported late: only a screen needs it
+        Stance,
+        fewest_acts,
+    )
+
+    own, stances = ticket.judgement, {name: Stance.of(verdict) for name, verdict in shown.items()}
+    codes = (*own.codes, *own.reports)
+    stances[roster.name_of(node.me)] = Stance(own.decision, codes, own.conditions, own.policy_digest)
+    latest_first = sorted(counted, key=lambda reply: -reply.at_ms)
+    approvers = [roster.name_of(reply.identity) for reply in latest_first if reply.yes]
+    return replace(approvals, still=fewest_acts(ticket.subject, roster, stances, approvers))
 
 
 def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
     """Return who has answered a request, as an approver knows it. An older coordinator shows no other approvers."""
+    from cluster.devices.client_views import ENDED  # imported late: a node loads this module too
+    from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
+
     roster = person.roster
     verdicts = {roster.name_of(node): seen.verdict for node, seen in view.nodes.items()}
     replies: dict[str, bool | None] = {person.name: None}
@@ -124,8 +140,13 @@ def approvals_at_approver(person: Person, view: RequestView) -> Approvals:
     if own := view.body or max(view.receipts.values(), key=lambda receipt: receipt.said_at_ms, default=None):
         replies[person.name] = own.yes
     approvals = _approvals(view.subject, roster, verdicts, replies)
-    # The status of a signed request has no verdicts, so the last ones seen are outdated.
-    return replace(approvals, delayed=[], missing=[]) if view.state == StatusState.FINAL else approvals
+    if view.state == StatusState.FINAL:  # its status has no verdicts, so the last ones seen are outdated
+        return replace(approvals, delayed=[], missing=[])
+    if view.state in ENDED or not view.nodes:
+        return approvals
+    stances = {name: Stance.of(verdict) for name, verdict in verdicts.items() if verdict is not None}
+    off = [roster.name_of(key) for key, seen in view.nodes.items() if seen.reach == "unreachable"]
+    return replace(approvals, still=fewest_acts(view.subject, roster, stances, view.votes.approvers(), off))
 
 
 def _approvals(

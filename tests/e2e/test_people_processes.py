@@ -83,7 +83,7 @@ def test_two_people_on_their_own_devices(tmp_path: Path) -> None:
                 assert "\x1b" not in done.talk
                 signed = cluster.finish(asking)
                 assert signed.code == 0, signed
-                assert "waiting for the approvers in" in signed.talk
+                assert "treasurers; " in signed.talk
             else:
                 done = cluster.run("bob", "refuse", str(request["id"]), passphrase=True)
                 assert done.code == 0, done

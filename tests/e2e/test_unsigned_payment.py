@@ -33,7 +33,7 @@ def test_refusing_an_interrupted_payment_frees_its_coins(three_devices: Devices)
     assert three_devices.run("phone", "bump").stderr.endswith("run this command on home\n")
 
     waiting = pay("0.005")
-    request_id = waiting.see(r"(?s)assent approve (\w+)`.*2 more nodes must approve")[1]
+    request_id = waiting.see(r"(?s)assent approve (\w+)`.*the owners of .* must approve")[1]
     waiting.type("\x03", end="")
     waiting.see("the wallet service goes on with payment")
     assert waiting.end() == 130

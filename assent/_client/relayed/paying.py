@@ -19,17 +19,21 @@ from assent._client.relayed.cancelling import check_relayed_cancel
 from assent._client.relayed.connection import OwnerProof, RelayError, ServiceConnection
 from assent._client.relayed.views import info_of, result_of
 from assent._client.signing.events import (
+    ActsAwaited,
     ApprovalAwaited,
     NodeDelays,
+    NodeHolds,
     NodeRefused,
     NodeReported,
     NumberNeeded,
     RequestIdentified,
+    needs_owner,
 )
-from assent._client.signing.verdicts import wait_left
+from assent._client.signing.verdicts import decided, wait_left
 from assent.events import Event, Level, Progress
 from cluster.errors import AlreadyPaid, ClusterError, PeerError, UsageError, error_of, one_line
 from cluster.protocol.inputs.destinations import with_invoice
+from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.payments import PaymentKind
 from cluster.protocol.requests.draft_checks import check_fee, check_payees, read_draft
 from cluster.protocol.requests.phone_requests import Wanted, Wish, expect
@@ -280,14 +284,21 @@ def _waits(payment: PaymentShown) -> Iterator[Event]:
         return
     request_id = bytes.fromhex(payment.request_id)
     yield RequestIdentified(request_id)
+    awaited = payment.explanation if payment.status == Status.AWAITING_APPROVAL else ""
     for said in held_up:
-        if said.decision == "ask":
+        if said.decision == "ask" and awaited and not needs_owner(said.codes):
+            yield NodeHolds(said.node, decided(Decision.ASK, said.codes))
+        elif said.decision == "ask":
             yield ApprovalAwaited(said.node, reason_codes(said.codes), request_id)
         elif said.decision == "wait":
             yield NodeDelays(said.node, reason_codes(said.codes), request_id)
         else:
             yield NodeRefused(said.node, said.codes)
-    if payment.number is not None and any(said.decision == "ask" for said in held_up):
+    if awaited:
+        yield ActsAwaited(one_line(awaited), payment.deadline_ms)
+    if payment.number is not None and any(
+        said.decision == "ask" and needs_owner(said.codes) for said in held_up
+    ):
         yield NumberNeeded(request_id, is_certain=False)
 
 

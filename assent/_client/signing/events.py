@@ -11,6 +11,7 @@ from cluster.errors import one_line
 from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.requests.match_words import request_words
 from cluster.protocol.requests.report_codes import reason_codes
+from cluster.protocol.requests.still_needed import StillNeeded
 from cluster.protocol.requests.subject import request_number
 from policy.judging.tags import ASK_DISTINCT, ASK_PEOPLE, CHAIN_TAGS, awaits_chain
 
@@ -49,6 +50,22 @@ def approval_advice(node: str, codes: Collection[str], request_id: bytes, *, is_
         return f"the approvers in {node}'s policy: {command} on each approver's device"
     owner = f"{IN_THE_APP} on {node}, and {command}" if is_phone else f"{command} on {node} and"
     return f"{node}'s owner and the approvers in its policy: {owner} on each approver's device"
+
+
+def date_of(time_ms: int) -> str:
+    """Return a Unix time as a local date and time."""
+    return f"{datetime.fromtimestamp(time_ms // 1000).astimezone():%Y-%m-%d %H:%M}"
+
+
+def delay_text(ends_ms: int) -> str:
+    """Return the sentence that says when a policy's delay ends."""
+    return f"the policy's delay ends at {date_of(ends_ms)}"
+
+
+def still_text(still: StillNeeded) -> str:
+    """Return who must still act on a request, and when its delay ends."""
+    delay = delay_text(still.delay_ends_ms) if still.delay_ends_ms else ""
+    return "; ".join(filter(None, (still.text, delay)))
 
 
 def _short(request_id: bytes) -> str:
@@ -175,6 +192,32 @@ class ApprovalAwaited(Event, frozen=True):
         )
 
 
+class NodeHolds(Event, frozen=True):
+    """A node has not approved yet, but its owner need not act."""
+
+    level: ClassVar[Level] = Level.DETAIL
+    node: str
+    status: str
+
+    def describe(self) -> str:
+        """Return a line with the node's name and its verdict."""
+        return f"  {self.node}: {self.status}"
+
+
+class ActsAwaited(Event, frozen=True):
+    """People must still approve a request before it expires. `command` is what the approvers among them run."""
+
+    level: ClassVar[Level] = Level.WARNING
+    acts: str
+    expires_at_ms: int
+    command: str = ""
+
+    def describe(self) -> str:
+        """Return who must still act, by when, and how."""
+        how = f" (approvers {self.command} on their own devices)" if self.command else ""
+        return f"still needed by {date_of(self.expires_at_ms)}: {self.acts}{how}"
+
+
 class ApprovalsMissing(Event, frozen=True):
     """Too few nodes have approved a request so far: `given` have, and `needed` must."""
 
@@ -214,9 +257,8 @@ class SignersAwaited(Event, frozen=True):
 
     def describe(self) -> str:
         """Return whom the payment waits for, until when, and what happens then."""
-        until = datetime.fromtimestamp(self.until_ms // 1000).astimezone()
         return (
-            f"waiting for {' and '.join(self.nodes)} until {until:%Y-%m-%d %H:%M}; then other devices can sign "
+            f"waiting for {' and '.join(self.nodes)} until {date_of(self.until_ms)}; then other devices can sign "
             f"instead, unless {' or '.join(self.nodes)} rejects it (a computer counts this time only while it runs, "
             "so leave on those that will sign)"
         )

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Protocol
 
 from msgspec import Struct, to_builtins
@@ -11,6 +11,7 @@ from assent._client.signing.events import (
     ABSENCES,
     APPROVER_CODES,
     IN_THE_APP,
+    ActsAwaited,
     ApprovalAwaited,
     ApprovalGiven,
     ApprovalsMissing,
@@ -18,6 +19,7 @@ from assent._client.signing.events import (
     NodeAbsent,
     NodeApproved,
     NodeDelays,
+    NodeHolds,
     NodeIncompatible,
     NodeMisbehaved,
     NodeRefused,
@@ -26,7 +28,9 @@ from assent._client.signing.events import (
     RemedyKnown,
     RequestIdentified,
     SignersAwaited,
+    delay_text,
     needs_owner,
+    still_text,
     with_codes,
 )
 from assent._client.signing.remedies import CLOCK_REMEDY, REMEDIES, VIEW_REMEDIES
@@ -37,7 +41,9 @@ from cluster.protocol.machine.clock_skew import format_skew
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.messages.states import UNPROVEN
 from cluster.protocol.requests.approvals import VERDICT_LIFE_MS
-from cluster.protocol.requests.report_codes import reason_codes, wait_in
+from cluster.protocol.requests.fewest_acts import Stance, fewest_acts
+from cluster.protocol.requests.report_codes import delay_end_in, people_in, reason_codes, tallies_in, wait_in
+from cluster.protocol.requests.still_needed import StillNeeded, sentence
 from cluster.protocol.requests.votes import Votes
 from cluster.protocol.roster.roster import Roster
 from policy.judging.tags import ASK, ASK_NUMBER, awaits_chain
@@ -46,6 +52,7 @@ from policy.profile.wording import remaining
 __all__ = [
     "NodeVerdict",
     "Verdicts",
+    "awaited_text",
     "decided",
     "has_judged",
     "last_answers",
@@ -62,6 +69,8 @@ _DECISIONS = {
 
 _HOLDING = (Decision.ASK, Decision.WAIT)
 
+_UNUSABLE = frozenset({"unreachable", "version-mismatch", "misbehaved"})
+
 
 class _HasNodes(Protocol):
     @property
@@ -73,6 +82,7 @@ class NodeVerdict(Struct, frozen=True, omit_defaults=True):
     """A node's reachability and its verdict on a request. `decision` is None if it gave no verdict.
 
     With `approver`, it is a person's reply instead: `node` is their name, and `decision` is approve or refuse.
+    `waits_for` says what must still happen for this node to sign, if the quorum with the fewest acts has it.
     """
 
     node: str
@@ -80,6 +90,7 @@ class NodeVerdict(Struct, frozen=True, omit_defaults=True):
     decision: str | None
     codes: tuple[str, ...]
     approver: bool = False
+    waits_for: tuple[str, ...] = ()
 
 
 class Verdicts:
@@ -97,6 +108,7 @@ class Verdicts:
         self._held_up: set[str] = set()
         self._reported: set[Event] = set()
         self._awaited: tuple[str, ...] = ()
+        self._still: StillNeeded | None = None
 
     def news(self, view: _HasNodes) -> list[str]:
         """Record the nodes' latest answers from `view`, and return a line of text for each node whose status
@@ -108,10 +120,11 @@ class Verdicts:
         """Record the nodes' latest answers from `view`, and return a progress event for each change.
 
         `defer_waits` suppresses "waiting for approval" and similar events while the other nodes might still
-        sign on their own.
+        sign on their own, or have not answered.
         """
-        self._votes = view.votes
-        deferred = _HOLDING if defer_waits and _may_sign_at_once(view) else ()
+        self._votes, self._nodes = view.votes, view.nodes
+        deferred = _HOLDING if defer_waits and (_may_sign_at_once(view) or not self.have_answered()) else ()
+        self._still = None if deferred else self.still_needed(view)
         request_id, changed = view.subject.request_id, self._update(view, deferred)
         events = [self._node_event(name, node, request_id) for name, node in changed]
         if deferred:
@@ -122,7 +135,7 @@ class Verdicts:
         before = [RequestIdentified(request_id)] if self._held_up else []
         after: list[Event] = [RemedyKnown(remedy) for remedy in self.remedies(is_early=True)]
         # A node asks for the number only after an approval without it, but `assent approve` prompts for it earlier.
-        if ASK_NUMBER in codes or (ASK in codes and self.names(Decision.ASK)):
+        if ASK_NUMBER in codes or (ASK in codes and self._owners_needed(self._still)):
             after.insert(0, NumberNeeded(request_id, is_certain=ASK_NUMBER in codes))
         if view.open and not all(awaits_chain(each) for _, each in self._deciding(_HOLDING)):
             after[:0] = self.approvals_missing(view)
@@ -138,7 +151,21 @@ class Verdicts:
         if not away or not view.open:
             return []
         usable = sum(node.reach != "unreachable" and not node.refuses for node in self._nodes.values())
-        return self._unreported([NodesAwaited(tuple(away))] if usable < self.needed(view) else [])
+        if (still := self.still_needed(view)) is not None:
+            away = [name for name in away if name in still.names("connect")]
+        elif usable >= self.needed(view):
+            away = []
+        return self._unreported([NodesAwaited(tuple(away))] if away else [])
+
+    def still_needed(self, view: SigningView) -> StillNeeded | None:
+        """Return who must still act on an open request, or None if the verdicts do not say."""
+        if not view.open or not view.nodes:
+            return None
+        nodes = {self._roster.name_of(key): node for key, node in view.nodes.items()}
+        stances = {name: Stance.of(node.verdict) for name, node in nodes.items() if node.verdict is not None}
+        off = [name for name, node in nodes.items() if node.reach in _UNUSABLE]
+        still = fewest_acts(view.subject, self._roster, stances, view.votes.approvers(), off)
+        return None if still is None or still.names("unknown") else still
 
     def names(self, *decisions: Decision) -> list[str]:
         """Return the names of the nodes that made one of these decisions."""
@@ -153,10 +180,15 @@ class Verdicts:
         given = (node.verdict for node in self._nodes.values())
         return view.subject.approvals_needed([verdict.need_nodes for verdict in given if verdict is not None])
 
-    def approvals_missing(self, view: SigningView) -> list[ApprovalsMissing]:
-        """Return a list with one `ApprovalsMissing` event if too few nodes have approved, and else an empty list."""
-        given, needed = len(self.names(Decision.APPROVE)), self.needed(view)
-        return [ApprovalsMissing(given, needed)] if given < needed else []
+    def approvals_missing(self, view: SigningView) -> list[Event]:
+        """Return a list with one event that says who must still approve, or an empty list if nobody must."""
+        if (still := self.still_needed(view)) is None:
+            given, needed = len(self.names(Decision.APPROVE)), self.needed(view)
+            return [ApprovalsMissing(given, needed)] if given < needed else []
+        if not still.delay_ends_ms and all(act.kind in ("connect", "answer") for act in still.acts):
+            return []
+        command = f"run `assent approve {short_request_id(view)}`" if still.names("approve") else ""
+        return [ActsAwaited(still_text(still), view.asked.expires_at_ms, command)]
 
     def have_answered(self) -> bool:
         """Return True if every reachable node has judged the request."""
@@ -182,12 +214,13 @@ class Verdicts:
         """Return instructions that tell the user on which devices `assent approve` must be run for this
         request.
 
-        There is at most one string for the nodes' owners, and one for the approvers that the policies name.
+        Approvers are left to `approvals_missing`, unless the verdicts do not say which are needed.
         """
-        asking, command = self._deciding([Decision.ASK]), f"run `assent approve {short_request_id(view)}`"
-        by_owner = [name for name, codes in asking if needs_owner(codes)]
-        by_approvers = [name for name, codes in asking if APPROVER_CODES & set(codes)]
-        missing = self.needed(view) - len(self.names(Decision.APPROVE))
+        still, command = self.still_needed(view), f"run `assent approve {short_request_id(view)}`"
+        by_owner, missing = self._owners_needed(still), self.needed(view) - len(self.names(Decision.APPROVE))
+        by_approvers = [name for name, codes in self._deciding([Decision.ASK]) if APPROVER_CODES & set(codes)]
+        if still is not None:
+            missing, by_approvers = sum(act.count for act in still.acts if act.kind == "owner"), []
         some = f"{missing} of " if 0 < missing < len(by_owner) else ""
         advice = [self._owners_advice(by_owner, command, some)] if by_owner else []
         if by_approvers:
@@ -195,6 +228,11 @@ class Verdicts:
                 f"waiting for the approvers in the policy of {', '.join(by_approvers)}: {command} on their devices"
             )
         return advice
+
+    def _owners_needed(self, still: StillNeeded | None) -> list[str]:
+        if still is not None:
+            return still.names("owner")
+        return [name for name, codes in self._deciding([Decision.ASK]) if needs_owner(codes)]
 
     def _owners_advice(self, names: list[str], command: str, some: str) -> str:
         """Say how the owners of `names` approve. `some` is like "1 of " if not all of them must."""
@@ -253,6 +291,7 @@ class Verdicts:
                 node.reach,
                 None if node.verdict is None else Decision(node.verdict.decision).name.lower(),
                 () if node.verdict is None else tuple(node.verdict.codes),
+                waits_for=_waits_for(self._still, self._roster.name_of(key), node),
             )
             for key, node in self._nodes.items()
         )
@@ -298,6 +337,8 @@ class Verdicts:
             return NodeRefused(name, codes)
         if not awaits_chain(codes):
             self._held_up.add(name)
+        if self._still is not None and name not in self._still.names("owner") and has_judged(codes):
+            return NodeHolds(name, _status(node))
         if decision is Decision.ASK:
             return ApprovalAwaited(name, codes, request_id, name in self._phones)
         return NodeDelays(name, codes, request_id)
@@ -313,6 +354,21 @@ class Verdicts:
         new = [event for event in events if event not in self._reported]
         self._reported.update(new)
         return new
+
+
+def _waits_for(still: StillNeeded | None, name: str, node: NodeView) -> tuple[str, ...]:
+    if still is None:
+        return ()
+    codes = () if node.verdict is None else node.verdict.codes
+    asks_people = bool(tallies_in(codes) or people_in(codes))
+    acts = [act for act in still.acts if (asks_people if act.kind == "approve" else name in act.names)]
+    ends_ms = still.delay_ends_ms if delay_end_in(codes) else None
+    return (*map(sentence, acts), *([delay_text(ends_ms)] if ends_ms else []))
+
+
+def awaited_text(verdicts: Iterable[NodeVerdict]) -> str:
+    """Return who must still act according to stored verdicts, or "" if they do not say."""
+    return "; ".join(dict.fromkeys(text for verdict in verdicts for text in verdict.waits_for))
 
 
 def has_judged(codes: Collection[str]) -> bool:
@@ -353,7 +409,7 @@ def decided(decision: Decision, codes: Collection[str]) -> str:
 def _may_sign_at_once(view: SigningView) -> bool:
     """Return True if the nodes that approve or have yet to answer are enough for a signature."""
     ruled_out = sum(
-        node.reach in {"unreachable", "version-mismatch", "misbehaved"}
+        node.reach in _UNUSABLE
         or (
             node.verdict is not None
             and node.verdict.decision is not Decision.APPROVE

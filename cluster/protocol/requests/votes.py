@@ -49,6 +49,11 @@ class Votes:
         """Return each approver's reply by name: True for an approval and False for a rejection."""
         return {name: reply.yes for name, reply in sorted(self._replies.items())}
 
+    def approvers(self) -> list[str]:
+        """Return the names of the people whose last reply is an approval, the latest first."""
+        latest_first = sorted(self._replies.items(), key=lambda item: -item[1].said_at_ms)
+        return [name for name, reply in latest_first if reply.yes]
+
     def add(self, entry: ActivityEntry, subject: Subject, roster: Roster, wall_ms: int) -> None:
         """Keep the entry's verdicts and replies that are validly signed, about `subject`, and not outdated."""
         for signed in entry.verdicts:

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from worlds.world import World
 
 from assent._client.signing.errors import outcome_error
-from assent._client.signing.events import ApprovalAwaited, NodesAwaited
+from assent._client.signing.events import ApprovalAwaited, NodesAwaited, date_of
 from assent._client.signing.phones import known_phones
 from assent._client.signing.verdicts import Verdicts, report_news
 from assent._device.approvals import not_yet_approved
@@ -90,9 +90,14 @@ def test_the_error_names_who_and_why(
 @pytest.mark.parametrize(
     ("nodes", "demands", "code", "said"),
     [
-        ([node(ASK)] * 3, (3, 3, 3), 5, "(0 of 3 so far); run `assent approve {}` on node0, node1, node2"),
-        ([node(YES), node(YES), node(ASK)], (3, 3, 3), 5, "1 more node must approve (2 of 3 so far)"),
-        ([node(ASK)] * 3, (3, 0, 0), 5, "(0 of 2 so far)"),
+        (
+            [node(ASK)] * 3,
+            (3, 3, 3),
+            5,
+            "and node2 must approve; run `assent approve {}` on node0, node1, node2",
+        ),
+        ([node(YES), node(YES), node(ASK)], (3, 3, 3), 5, "the owner of node2 must approve"),
+        ([node(ASK)] * 3, (3, 0, 0), 5, "the owners of node1 and node2 must approve"),
         ([node(ASK), node(ASK), node(None, "unreachable")], (3, 3, 0), 6, "cannot reach node2"),
     ],
 )
@@ -216,15 +221,16 @@ def test_a_wait_counts_the_missing_approvals(world: World, asked: SigningView) -
     keys = [world.seats[name].identity.public for name in world.node_names]
     view.nodes = {key: node(ASK) for key in keys}
     shown = [event.describe() for event in verdicts.events(view)]
-    assert "2 more nodes must approve (0 of 2 so far)" in shown
+    by = f"still needed by {date_of(asked.asked.expires_at_ms)}:"
+    assert f"{by} the owners of 2 of node0, node1 and node2 must approve" in shown
     assert "only if `assent approve` asks" in shown[-1]
     short_id = asked.subject.request_id.hex()[:16]
     assert str(outcome_error(view, verdicts, "relay", heard=True)) == (
-        f"2 more nodes must approve (0 of 2 so far); run `assent approve {short_id}` on 2 of node0, node1, node2; "
-        "run the same command again to resume"
+        f"{by} the owners of 2 of node0, node1 and node2 must approve; "
+        f"run `assent approve {short_id}` on 2 of node0, node1, node2; run the same command again to resume"
     )
     view.nodes[keys[0]] = node(YES)
-    assert verdicts.events(view)[-1].describe() == "1 more node must approve (1 of 2 so far)"
+    assert verdicts.events(view)[-1].describe() == f"{by} the owner of node1 or node2 must approve"
     view.nodes = {key: node(None, "unreachable") for key in keys}
     verdicts.events(view)
     assert f"no quorum for request {short_id}: " in str(outcome_error(view, verdicts, "relay", heard=True))

@@ -93,9 +93,10 @@ def test_each_command_puts_the_name_below_its_address(home, capsys, command):
     assert shown.count("payee “") == 1
     assert "the requester says: note “March” (unverified)\n" in shown
     assert "the requester says: entered on “phone” (unverified)\n" in shown
-    assert "approved by: node1 (it takes 2 nodes)" in shown
+    assert "approved by: node1\n" in shown
     if command != "refuse":
-        assert "status: waiting for approval" in shown and "no approval yet from: node0, node2" in shown
+        assert "status: waiting for approval" in shown and "  expires: 20" in shown
+        assert "still needed: the owner of node0 or node2 must approve" in shown
         assert "`assent payments` show on client" in shown and number not in shown
 
 
@@ -167,7 +168,9 @@ def test_nodes_and_approvers_see_who_has_answered_and_not_the_requester():
     company.says("tom")
     company.says("eve", yes=False)
     expected = Approvals(["ann"], ["eve"], [], ["node0", "node1", "node2", "bob"], [], 2, True)
-    assert seen_by(company, "bob") == seen_by_node(company) == expected
+    seen = seen_by_node(company)
+    assert seen == seen_by(company, "bob") == replace(expected, still=seen.still)
+    assert seen.still.text == "1 of 2 treasurers; bob must approve"
 
 
 def test_people_are_not_listed_among_the_nodes_that_approved():

@@ -1,0 +1,215 @@
+"""Finds the quorum that meets the verdicts' conditions with the fewest acts. Only screens use it, and no signer.
+
+A node that is off is the last resort, then one that has not answered or does not say what it waits for. Among the
+other quorums, the fewest approvals win, then the fewest owners, and then the earliest end of a delay.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import combinations, islice
+from math import comb
+from typing import Literal
+
+from cluster.protocol.messages.kinds import Decision, Verdict
+from cluster.protocol.messages.states import UNPROVEN
+from cluster.protocol.requests.approvals import conditions_of
+from cluster.protocol.requests.report_codes import NEEDS_OWNER, delay_end_in, people_in, tallies_in
+from cluster.protocol.requests.still_needed import Act, StillNeeded, sentence
+from cluster.protocol.requests.subject import Subject
+from cluster.protocol.roster.roster import Roster
+from cluster.protocol.wallets.channel_wallet import channel_quorum
+from policy.judging.tags import ASK, ASK_DISTINCT, ASK_NUMBER, ASK_PEOPLE, awaits_chain
+from policy.quorum import NO_DEMANDS, Conditions, Seat
+from policy.verdict import Tally
+
+__all__ = ["Stance", "fewest_acts"]
+
+_MOST_QUORUMS = 300
+"""The most quorums of one size that are compared, the likeliest first. Up to ten nodes, that is all of them."""
+
+_NodeAct = Literal["owner", "connect", "answer", "unknown"]
+_NODE_ACTS: tuple[_NodeAct, ...] = ("connect", "answer", "unknown", "owner")
+
+
+@dataclass(frozen=True, slots=True)
+class Stance:
+    """The parts of a node's verdict that say what it waits for, and with whom it would sign."""
+
+    decision: Decision
+    codes: tuple[str, ...]
+    conditions: Conditions
+    policy_digest: bytes
+
+    @classmethod
+    def of(cls, verdict: Verdict) -> Stance:
+        """Return the stance of a verified verdict."""
+        return cls(verdict.decision, verdict.codes, conditions_of(verdict), verdict.policy_digest)
+
+
+@dataclass(frozen=True, slots=True)
+class _Node:
+    name: str
+    participant: int
+    seat: Seat
+    act: _NodeAct | None
+    conditions: Conditions = NO_DEMANDS
+    tallies: tuple[Tally, ...] = ()
+    people: tuple[str, ...] = ()
+    delay_ends_ms: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class _Way:
+    """One quorum, with what its nodes and people must do."""
+
+    nodes: dict[_NodeAct, frozenset[str]]
+    people: tuple[Act, ...]
+    delay_ends_ms: int
+
+    @property
+    def cost(self) -> tuple[int, ...]:
+        off, silent, unknown, owners = (len(self.nodes[kind]) for kind in _NODE_ACTS)
+        is_impossible = any(len(act.names) < act.count for act in self.people)
+        approvals = owners + sum(act.count for act in self.people)
+        return is_impossible, off, silent + unknown, approvals, owners, self.delay_ends_ms
+
+
+def fewest_acts(
+    subject: Subject,
+    roster: Roster,
+    stances: Mapping[str, Stance],
+    approvers: Sequence[str],
+    off: Collection[str] = (),
+) -> StillNeeded | None:
+    """Return who must still act on a request, or None if no quorum meets the conditions that the verdicts state.
+
+    `stances` has the verdict of each node that gave one, by name. `approvers` are the people whose last reply is an
+    approval, the latest first. `off` names the nodes that are known to be unreachable.
+    """
+    nodes = list(_willing(subject, roster, stances, off))
+    requester, wallet_id = roster.person_of(subject.client), subject.wallet.wallet_id
+    people = {
+        p.name: p.roles for p in roster.people if p != requester and roster.counts_in(p.identity, wallet_id)
+    }
+    ways = [
+        _Way(
+            {kind: frozenset(node.name for node in quorum if node.act == kind) for kind in _NODE_ACTS},
+            _people_acts(quorum, people, approvers),
+            max((node.delay_ends_ms for node in quorum), default=0),
+        )
+        for quorum in _quorums(subject, nodes)
+        if _is_accepted(quorum)
+    ]
+    if not ways:
+        return None
+    best = min(ways, key=lambda way: way.cost)
+    equal = [way for way in ways if way.cost == best.cost and way.people == best.people]
+    acts = (*best.people, *_node_acts(equal, [node.name for node in nodes]))
+    return StillNeeded(acts, best.delay_ends_ms or None, "; ".join(map(sentence, acts)))
+
+
+def _willing(
+    subject: Subject, roster: Roster, stances: Mapping[str, Stance], off: Collection[str]
+) -> Iterator[_Node]:
+    """Yield the nodes of the request's spend path that have not refused it."""
+    for index in sorted(subject.route.nodes):
+        entry = roster.node(subject.wallet.charter.members[index].identity)
+        if entry is None:
+            continue  # it has left the cluster
+        stance = stances.get(entry.name)
+        if stance is not None and stance.decision is Decision.REFUSE:
+            continue
+        seat = Seat(entry.role, b"" if stance is None else stance.policy_digest)
+        if entry.name in off:
+            yield _Node(entry.name, index, seat, "connect")
+        elif stance is None or awaits_chain(stance.codes) or UNPROVEN in stance.codes:
+            yield _Node(entry.name, index, seat, "answer")
+        else:
+            codes = stance.codes
+            needs = tuple(tallies_in(codes)), tuple(people_in(codes)), delay_end_in(codes) or 0
+            yield _Node(
+                entry.name, index, seat, _own_act(stance, *map(bool, needs)), stance.conditions, *needs
+            )
+
+
+def _own_act(stance: Stance, counts_people: bool, names_people: bool, has_delay: bool) -> _NodeAct | None:
+    """Return what a node that has judged the request needs besides approvers and time."""
+    codes, says_whom = set(stance.codes), counts_people or names_people
+    if stance.decision is Decision.APPROVE:
+        return None
+    if codes & {ASK_PEOPLE, ASK_DISTINCT} and not says_whom:
+        return "unknown"  # releases 12 and 13 do not say whom they ask
+    if codes & {NEEDS_OWNER, ASK, ASK_NUMBER}:
+        return "owner"
+    if stance.decision is Decision.WAIT:
+        return None if has_delay else "unknown"
+    return None if says_whom else "owner"
+
+
+def _quorums(subject: Subject, nodes: list[_Node]) -> Iterator[tuple[_Node, ...]]:
+    route, willing = subject.route, {node.participant for node in nodes}
+    if route.quorums is not None and not subject.is_channel_payment:
+        allowed = (quorum for quorum in subject.quorums or route.quorums if quorum & route.nodes <= willing)
+        yield from (tuple(node for node in nodes if node.participant in quorum) for quorum in allowed)
+        return
+    least = channel_quorum(subject.wallet.charter) if subject.is_channel_payment else route.least
+    roles = {role for node in nodes for role in node.conditions.roles}
+    ranks = (None, *reversed(_NODE_ACTS))
+    likeliest = sorted(nodes, key=lambda node: (node.seat.role not in roles, ranks.index(node.act)))
+    for size in sorted({least, len(roles), len(roles) + 1, *(node.conditions.need_nodes for node in nodes)}):
+        if size >= least:
+            yield from islice(combinations(likeliest, size), _MOST_QUORUMS)
+
+
+def _is_accepted(quorum: Sequence[_Node]) -> bool:
+    seats = [node.seat for node in quorum]
+    # The policy of a node that has not answered is unknown, and may be one that the others accept.
+    unjudged = {seat.role for seat in seats if not seat.policy_digest}
+    for demands in {node.conditions for node in quorum}:
+        policies = tuple(entry for entry in demands.policies if entry[0] not in unjudged)
+        if any(Conditions(demands.need_nodes, demands.roles, demands.never_only, policies).faults(seats)):
+            return False
+    return True
+
+
+def _people_acts(
+    quorum: Sequence[_Node], people: Mapping[str, Sequence[str]], approvers: Sequence[str]
+) -> tuple[Act, ...]:
+    """Return the approvals that a quorum lacks: those of people whom it names, and then each role's."""
+    named = tuple(dict.fromkeys(name for node in quorum for name in node.people))
+    acts = [Act("approve", len(named), named)] if named else []
+    tallies = sorted({t for node in quorum for t in node.tallies}, key=lambda t: (t.need - t.have, t.need))
+    hardest = {tally.role: tally for tally in tallies}
+    roles, by_roles = set(hardest) - {""}, 0
+    for role, tally in sorted(hardest.items(), key=lambda item: (not item[0], item[0])):
+        wanted = {role} if role else roles
+        holders = [name for name, held in people.items() if not wanted or wanted.intersection(held)]
+        # The verdict says how many approvals count. If there were more, the oldest have lapsed.
+        counted = [name for name in approvers if name in holders and name not in named][: tally.have]
+        count = tally.need - tally.have - sum(name in holders for name in named) - (0 if role else by_roles)
+        if count > 0:
+            others = tuple(name for name in holders if name not in counted and name not in named)
+            acts.append(Act("approve", count, others, role, tally.have, tally.need))
+            by_roles += count
+    return tuple(acts)
+
+
+def _node_acts(ways: Sequence[_Way], order: Sequence[str]) -> Iterator[Act]:
+    """Yield what nodes must do on the first way, with the choices that the equally good others leave."""
+    for kind in reversed(_NODE_ACTS):
+        first = ways[0]
+        rest = [other for other in _NODE_ACTS if other != kind]
+        sets = {
+            way.nodes[kind] for way in ways if all(way.nodes[other] == first.nodes[other] for other in rest)
+        }
+        always = frozenset.intersection(*sets)
+        sometimes, count = frozenset.union(*sets) - always, len(first.nodes[kind]) - len(always)
+        if len(sets) < min(
+            comb(len(sometimes), count), _MOST_QUORUMS
+        ):  # not every choice among them is a quorum
+            always, count = first.nodes[kind], 0
+        for how_many, names in ((len(always), always), (count, sometimes)):
+            if how_many:
+                yield Act(kind, how_many, tuple(name for name in order if name in names))
