@@ -174,6 +174,17 @@ Of spends that share a coin only the largest counts, because only one can confir
 After a recovery, every window counts as full until its length has passed.
 `velocity: unlimited` stays unlimited on a recovered node.
 
+A window under a tier's `when` may say `counts: unasked`, so that approved payments leave it alone.
+It then leaves out each spend for which this node's deciding tier asked the owner or approvers, and got their approval.
+It still counts:
+
+- a spend under a grant, after only a delay, or approved from an unlocked terminal;
+- a spend under a tier that has a window of its own, so that two budgets never add up;
+- a rescue, a refund, a fee bump that nobody was asked about (in full), and whatever was signed before the key was written.
+
+With a base, every file that has such a window must have asked.
+Writing the key is a loosening. In a test case, `asked: true` marks an entry of `spent` as approved.
+
 """
 
 ORACLES = """\
