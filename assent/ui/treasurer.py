@@ -216,7 +216,9 @@ class _Link:
                 asked = (view for view in self._views.unanswered() if not view.receipts)
                 return {"pending": [self._views.describe(view) for view in asked]}
             case "members":
-                return dict(to_builtins(members_shown(self.person.board, self.person.members)))
+                return dict(
+                    to_builtins(members_shown(self.person.board, self.person.members, wall_ms=now().wall_ms))
+                )
         if (reply := self._views.read(request)) is None:
             raise not_allowed()
         return reply

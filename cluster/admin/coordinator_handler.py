@@ -33,7 +33,10 @@ class CoordinatorHandler(VerbTable):
             query(GetCoordinatorStatus, lambda _, now: self._status(now)),
             query(ListCoordinatorWallets, lambda _, now: self._wallets()),
             query(GetBackup, lambda request, _: self._backup(request.wallet)),
-            query(ListMembers, lambda _, now: members_shown(coordinator.board, coordinator.members)),
+            query(
+                ListMembers,
+                lambda _, now: members_shown(coordinator.board, coordinator.members, wall_ms=now.wall_ms),
+            ),
             query(ExportMembers, lambda _, now: board_copy(coordinator.board)),
             *(verb for feature in controlled(coordinator.parts) for verb in feature.verbs(coordinator)),
         )

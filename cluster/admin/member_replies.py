@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from msgspec import Struct
 
+from cluster.admin.end_replies import ChangeEnd
 from cluster.admin.resharing_replies import NodeChange, ResharingShown
 
 
@@ -32,7 +33,8 @@ class MemberShown(Struct, frozen=True):
 class MemberDelay(Struct, frozen=True):
     """A node's delay for a change: `short_ms` once no `reasons` remain, and otherwise `long_ms`.
 
-    `wait_ms` is what is left of it, and `until_ms` the wall time at which it ends if no vote changes.
+    `wait_ms` is what is left of it, and `until_ms` the wall time at which it ends if no reason comes or goes.
+    The change itself ends as `MemberChange.end` says.
     """
 
     short_ms: int
@@ -58,6 +60,7 @@ class MemberChange(Struct, frozen=True):
         void: why this node will not sign the change, or "".
         delay: None unless this device is a running node, because each node counts its own delay.
         nodes: None unless this is a change of nodes.
+        end: when enough nodes will have signed, or who must act first. It is None once they have.
     """
 
     id: str
@@ -79,6 +82,7 @@ class MemberChange(Struct, frozen=True):
     void: str
     delay: MemberDelay | None
     nodes: NodeChange | None = None
+    end: ChangeEnd | None = None
 
 
 class MembersShown(Struct, frozen=True):

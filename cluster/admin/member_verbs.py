@@ -15,6 +15,7 @@ from cluster.errors import UsageError
 from cluster.protocol.machine.step import Now, Step
 from cluster.protocol.members.statements import Edits, NodeEdits
 from cluster.protocol.messages.codec import decode
+from cluster.protocol.messages.offline import LATEST_MS
 from cluster.protocol.messages.states import Stage
 from cluster.protocol.wallets.origin import Origin, origin_of
 from cluster.signer.judge.judgement import Judge
@@ -34,11 +35,21 @@ def members_at(node: Node, judge: Judge, now: Now) -> MembersShown:
     """Return the members and open changes, with this node's suspensions and delays."""
     handler = node.members
     standings = {change.id: handler.standing(change, now) for change in handler.waiting()}
-    duties = tuple(node.dealing.duties())
+    countdowns = {c.id: handler.countdown(c, standings[c.id], now) for c in handler.waiting()}
+    dealing, wall_ms = node.dealing, now.wall_ms
+    if handler.is_offline:  # a members file brings no date but those of its countdowns
+        said = (said.body for key in standings for said in handler.board.countdowns(key).values())
+        wall_ms = max((wall_ms, *(min(one.at_ms, LATEST_MS) for one in said)))
     here = AtNode(
-        judge.suspensions.keys, standings, now.wall_ms, handler.counts_delays, duties, node.dealing.book
+        judge.suspensions.keys,
+        standings,
+        now.wall_ms,
+        handler.counts_delays,
+        tuple(dealing.duties()),
+        dealing.book,
+        countdowns,
     )
-    return members_shown(handler.board, handler.sync, here)
+    return members_shown(handler.board, handler.sync, here, wall_ms=wall_ms)
 
 
 def origins_at(node: Node) -> list[Origin]:

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from cluster.admin.end_replies import ChangeEnd
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
 from cluster.admin.resharing_replies import ResharingShown
 from cluster.protocol.machine.member_sync import MemberSync
@@ -15,7 +16,7 @@ from cluster.protocol.members.board import Board, Change
 from cluster.protocol.members.describing import lines
 from cluster.protocol.members.holders import LIMIT
 from cluster.protocol.members.quorum import majority, quorum_with
-from cluster.protocol.members.statements import NO_EDITS, Answer, Edits, Member
+from cluster.protocol.members.statements import NO_EDITS, Answer, Countdown, Edits, Member
 from cluster.protocol.roster.roster import NodeEntry
 from policy.profile.wording import duration, remaining_of
 
@@ -39,10 +40,16 @@ class AtNode:
     counts_delays: bool = True
     duties: tuple[Duty, ...] = ()
     book: ShareBook | None = None
+    countdowns: Mapping[bytes, Countdown] = field(default_factory=dict)
 
 
-def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | None = None) -> MembersShown:
-    """Return the members and open changes on a board. `sync` adds what the device's connections have shown."""
+def members_shown(
+    board: Board, sync: MemberSync | None = None, node: AtNode | None = None, *, wall_ms: int = 0
+) -> MembersShown:
+    """Return the members and open changes on a board. `sync` adds what the device's connections have shown.
+
+    Each change's end is given only with the present time, `wall_ms`.
+    """
     history, roster = board.history, board.roster
     suspended = () if node is None else node.suspended
     ever: dict[bytes, Member | NodeEntry] = dict(history.nodes)
@@ -67,7 +74,7 @@ def members_shown(board: Board, sync: MemberSync | None = None, node: AtNode | N
         former=tuple(_member(m, board, suspended) for key, m in ever.items() if key in history.removed),
         suspended=None if node is None else _names(board, filter(roster.role_of, suspended)),
         unacknowledged=_names(board, history.unacknowledged()),
-        changes=tuple(_change(change, board, node) for change in _listed(board, node)),
+        changes=tuple(_change(change, board, node, wall_ms) for change in _listed(board, node)),
         older_nodes=_names(board, filter(roster.node, older)),
         older_coordinators=_names(board, (key for key in coordinators if key in unable)),
         can_change=is_reached or not any(key in unable for key in coordinators),
@@ -140,7 +147,7 @@ def _listed(board: Board, node: AtNode | None) -> Iterator[Change]:
             yield change
 
 
-def _change(change: Change, board: Board, node: AtNode | None) -> MemberChange:
+def _change(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> MemberChange:
     from cluster.admin.node_changes import node_change  # imported late: most clusters have no change to show
 
     edits, votes = change.body.edits, board.votes(change.id)
@@ -176,7 +183,15 @@ def _change(change: Change, board: Board, node: AtNode | None) -> MemberChange:
         void=void,
         delay=None if standing is None or node is None else _delay(standing, node.wall_ms),
         nodes=node_change(board, edits),
+        end=_end(change, board, node, wall_ms) if wall_ms else None,
     )
+
+
+def _end(change: Change, board: Board, node: AtNode | None, wall_ms: int) -> ChangeEnd | None:
+    from cluster.admin.member_ends import Seen, change_end  # imported late, like `node_change`
+
+    own = None if node is None else node.countdowns.get(change.id)
+    return change_end(change, board, Seen(wall_ms, own, (board.me,) if own is None else ()))
 
 
 def _is_asked(change: Change, board: Board) -> bool:

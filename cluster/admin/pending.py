@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 
 from msgspec import UNSET, Struct, UnsetType
 
+from cluster.admin.end_replies import ChangeEnd
 from cluster.protocol.requests.destinations_shown import DestinationShown, PayeeFileNeeded
 from cluster.protocol.requests.still_needed import StillNeeded
 
@@ -167,7 +168,7 @@ class Difference(Struct, frozen=True):
 class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
     """A summary of a proposed policy change. `own` is True if the policy is this node's rather than a peer's.
 
-    For this node's policy, the summary includes the missing consents and the remaining wait. `version` is None
+    For this node's policy, the summary includes the missing consents, the wait and its `end`. `version` is None
     once the policy change has ended.
 
     `destinations` has the addresses whose use changes, but for `more_destinations` that did not fit in a node's
@@ -192,6 +193,7 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
     destinations: list[DestinationShown] | None = None
     more_destinations: int = 0
     payee_files_needed: list[PayeeFileNeeded] | None = None
+    end: ChangeEnd | None = None
 
 
 class PayeeAtNode(Struct, frozen=True):

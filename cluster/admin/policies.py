@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from cluster.admin.facts import no_wallet
 from cluster.admin.pending import ChangeShown, Difference
+from cluster.admin.policy_ends import policy_end
 from cluster.admin.replies import ChangeTexts, PayeeFiles
 from cluster.admin.requests import SetPolicy, SetShadow, Simulate
 from cluster.admin.status_replies import PolicyShown
@@ -175,6 +176,7 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
         consents=sorted(node.roster.name_of(who) for who in pending.agreed),
         missing=missing,
         wait_ms=standing.wait_ms,
+        end=policy_end(node, pending, standing, node.wall_ms),
         can=["consent", "cancel"] if is_asked else ["cancel"],
     )
 

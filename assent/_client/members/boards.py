@@ -124,11 +124,15 @@ def catch_up(client: ClientSession) -> MembersShown:
         connection.send(step)
         connection.wait(
             lambda: (
-                search.answered and (sync.is_level(machine.coordinator) or machine.coordinator in sync.unable)
+                search.answered
+                and (
+                    sync.is_level(machine.coordinator, with_countdowns=True)
+                    or machine.coordinator in sync.unable
+                )
             ),
             _CATCH_UP_S,
         )
-        return members_shown(machine.board, sync)
+        return members_shown(machine.board, sync, wall_ms=now().wall_ms)
 
 
 def _known(datadir: DataDir, ask: Callable[[], _Known], look_up: Callable[[Party], _Known]) -> _Known:
@@ -149,7 +153,7 @@ def _known(datadir: DataDir, ask: Callable[[], _Known], look_up: Callable[[Party
 
 def _recorded_members(party: Party) -> MembersShown:
     node = AtNode(_suspended(party)) if party.config.role == "node" else None
-    return members_shown(party.need_board(), node=node)
+    return members_shown(party.need_board(), node=node, wall_ms=now().wall_ms)
 
 
 def _is_served(datadir: DataDir) -> bool:

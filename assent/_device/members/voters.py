@@ -231,7 +231,10 @@ class ApproverVoter:
             connection.wait(lambda: is_older() or person.members.has_greeted(person.coordinator), LOOK_S)
             connection.send(person.look(set(), now(), os.urandom(32)))
             connection.wait(
-                lambda: person.is_loaded and (is_older() or person.members.is_level(person.coordinator)),
+                lambda: (
+                    person.is_loaded
+                    and (is_older() or person.members.is_level(person.coordinator, with_countdowns=True))
+                ),
                 LOOK_S,
             )
         if not person.has_listed:
@@ -239,7 +242,7 @@ class ApproverVoter:
 
     def shown(self) -> MembersShown:
         """Return the members and the open changes."""
-        return members_shown(self._person.board, self._person.members)
+        return members_shown(self._person.board, self._person.members, wall_ms=now().wall_ms)
 
     def board(self) -> Board:
         """Return this device's board."""

@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import time
 from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 from assent._client.members.news import older_releases, unacknowledged_names
 from assent.cli.output import Output
 from assent.events import Level
+from cluster.admin.end_replies import end_lines
 from cluster.admin.member_replies import MemberChange, MemberDelay, MemberShown, MembersShown
 from cluster.admin.resharing_advice import for_hold
 from cluster.admin.resharing_replies import ResharingShown
@@ -112,18 +112,12 @@ def _progress(change: MemberChange) -> Iterator[str]:
     yield from (f"waits for {what}" for what in change.waits_for)
     if change.delay is not None and change.delay.wait_ms:
         yield from _delay_rows(change.delay)
+    yield from () if change.end is None else end_lines(change.end)
 
 
 def _delay_rows(delay: MemberDelay) -> Iterator[str]:
-    date = time.strftime("%Y-%m-%d %H:%M %Z", time.localtime(delay.until_ms // 1000))
-    yield f"the delay ends on {date}, if this node keeps running"
-    if not delay.reasons and delay.long_ms > delay.short_ms:
-        yield (
-            f"it takes {duration(delay.long_ms)} if a node is off when it ends, "
-            "unless that node has approved, leaves, or was named with --spare"
-        )
     if delay.reasons and delay.long_ms > delay.short_ms:
-        yield f"it takes {duration(delay.long_ms)} instead of {duration(delay.short_ms)} for as long as:"
+        yield f"this node takes {duration(delay.long_ms)} instead of {duration(delay.short_ms)} for as long as:"
         yield from (f"  {reason}" for reason in delay.reasons)
 
 

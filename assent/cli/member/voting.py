@@ -32,6 +32,7 @@ from assent.cli.owner import confirm, unlock_node
 from assent.cli.unreviewed import acknowledge
 from assent.events import Level
 from cluster.admin.member_checks import spare_keys
+from cluster.admin.member_ends import is_needed
 from cluster.admin.member_replies import MembersShown
 from cluster.errors import UsageError, one_line
 from cluster.io.storage.datadir import DataDir
@@ -105,15 +106,20 @@ def disconnected_nodes(call: Call, voter: Voter, edits: Edits) -> tuple[str, ...
 
 
 def with_offered_spares(call: Call, voter: Voter, edits: Edits) -> Edits:
-    """Ask of each computer that is not connected whether it is a spare, and return the edits with those that are."""
+    """Ask of each computer that is not connected, and not needed, whether it is a spare. Return the new edits."""
     question = (
         "{} is not connected, which makes the delay long. Is it a spare that is switched off on purpose?"
     )
-    names = []
+    names: list[str] = []
     for name in disconnected_nodes(call, voter, edits):
         if name in phones_of(voter):
             call.output.talk(
                 f"The app on {name} is closed. Open it once this is proposed, or the delay is long."
+            )
+        elif is_needed(voter.board(), edits, (*edits.spares, *spare_keys(voter.shown(), (*names, name)))):
+            call.output.talk(
+                f"{name} is not connected, and too few nodes can sign without it. Approve on {name} once this is "
+                "proposed; its own delay begins when it hears of the change."
             )
         elif click.confirm(question.format(name), err=True):
             names.append(name)

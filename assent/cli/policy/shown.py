@@ -9,6 +9,7 @@ import click
 from assent._device.policies.policies import difference_lines
 from assent.cli.call import Call
 from assent.cli.owner import confirm
+from cluster.admin.end_replies import end_lines
 from cluster.admin.pending import ChangeShown
 from cluster.errors import one_line
 from cluster.protocol.requests.destinations_shown import destination_lines
@@ -54,6 +55,7 @@ def change_shown(change: ChangeShown) -> str:
     if change.own:
         rows.append(f"  agreed: {', '.join(change.consents or ())}")
         rows += [f"  still missing: {requirement}" for requirement in change.missing or ()]
+        rows += [f"  {line}" for line in (end_lines(change.end) if change.end else ())]
     files = change.payee_files_needed or ()
     rows += [f"  you have not seen {file}; ask the proposer for it" for file in files]
     options = {"consent": "".join(f" --payee-file {file.name}" for file in files), "cancel": ""}

@@ -13,7 +13,7 @@ from cluster.protocol.members.board import RECORD_KINDS, Board
 from cluster.protocol.members.history import History
 from cluster.protocol.members.lies import contradictions, false_copies, lies_in, rival_acknowledgements
 from cluster.protocol.members.share_chain import ShareEpoch, is_share_link
-from cluster.protocol.members.statements import Proposal, Vote, read_statement, statement_id
+from cluster.protocol.members.statements import Countdown, Proposal, Vote, read_statement, statement_id
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.members import Link
@@ -60,7 +60,7 @@ class Archive:
 
     def _add_statement(self, entry: StatementRecord) -> None:
         statement, body = entry.statement, read_statement(entry.statement)
-        if isinstance(body, Proposal | Vote):
+        if isinstance(body, Proposal | Vote | Countdown):
             return
         key = statement_id(statement)
         self._said.setdefault(body.topic, {})[key] = Said(key, statement, body)

@@ -17,7 +17,7 @@ from cluster.protocol.members.copies import all_time_roster, verified_history
 from cluster.protocol.members.dealing_statements import Accused, Certified, Contributed
 from cluster.protocol.members.history import History
 from cluster.protocol.members.lies import contradictions, false_copies, lies_in, rival_acknowledgements
-from cluster.protocol.members.statements import Proposal, Vote, read_statement, statement_id
+from cluster.protocol.members.statements import Countdown, Proposal, Vote, read_statement, statement_id
 from cluster.protocol.members.targets import Target
 from cluster.protocol.messages.codec import decode
 from cluster.protocol.messages.members import Statement
@@ -83,7 +83,7 @@ def _opened(evidence: DealingEvidence, history: History) -> Iterator[Said]:
             body = read_statement(statement)
         except ValueError:
             raise NotProven(f"statement {number} is malformed") from None
-        if isinstance(body, Proposal | Vote):
+        if isinstance(body, Proposal | Vote | Countdown):
             raise NotProven(f"statement {number} is not about dealing")
         yield Said(statement_id(statement), statement, body)
 

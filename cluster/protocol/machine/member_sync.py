@@ -19,10 +19,12 @@ from cluster.protocol.members.exchange import (
     assembled_shares,
     catalogue,
     held_statement,
+    is_countdown,
     lacking,
+    without_countdowns,
 )
 from cluster.protocol.messages.codec import BadMessage, Message
-from cluster.protocol.messages.hello import is_too_old, too_old_text
+from cluster.protocol.messages.hello import is_too_old, reads_release_14, too_old_text
 from cluster.protocol.messages.kinds import Header, Kind
 from cluster.protocol.messages.members import Held, Members, WalletProof
 from cluster.protocol.records.members import LinkRecord
@@ -67,8 +69,9 @@ class MemberSync:
         self._peers_only_reply = peers_only_reply
         self._peers: dict[bytes, _Peer] = {}
         self._old_boots: dict[bytes, bytes] = {}
+        self._current: set[bytes] = set()
         self._named: set[bytes] = set()
-        self._catalogues: dict[bool, tuple[int, dict[Held, Item], frozenset[Held]]] = {}
+        self._catalogues: dict[tuple[bool, bool], tuple[int, dict[Held, Item], frozenset[Held]]] = {}
         self._assembled_version = -1
 
     def heard_ms(self) -> dict[bytes, int]:
@@ -78,6 +81,8 @@ class MemberSync:
     def heard(self, header: Header, now_ms: int) -> None:
         """Note the header of any verified message from a peer."""
         sender, peer = header.sender, self._peers.get(header.sender)
+        if header.kind is Kind.HELLO:
+            (self._current.add if reads_release_14(header.session_id) else self._current.discard)(sender)
         if header.kind is Kind.HELLO and is_too_old(header.session_id):
             self.unable.add(sender)
             self._old_boots[sender] = header.boot_id
@@ -109,7 +114,9 @@ class MemberSync:
         """Store what is new and valid in a peer's message. Call `heard` first."""
         body, sender = message.body, message.header.sender
         assert isinstance(body, Members)
-        statements = body.statements if self._with_statements(sender) else ()
+        statements = (
+            body.statements if self._with_statements(sender) else tuple(filter(is_countdown, body.statements))
+        )
         accept(self.board, Offer(body.links, statements), turn.now.wall_ms, turn.store)
         peer = self._peers[sender]
         peer.inventory, peer.wants_reply = frozenset(body.inventory), body.wants_reply
@@ -148,10 +155,17 @@ class MemberSync:
         """Return True if a peer has been heard, and is not too old."""
         return key in self._peers
 
-    def is_level(self, key: bytes) -> bool:
+    def is_current(self, key: bytes) -> bool:
+        """Return True if a peer's latest `Hello` showed release 14 or later."""
+        return key in self._current
+
+    def is_level(self, key: bytes, *, with_countdowns: bool = False) -> bool:
         """Return True if a peer is known to hold the same links and statements as this machine."""
         peer = self._peers.get(key)
-        return peer is not None and (peer.inventory or frozenset()) == self._catalogue(key)[1]
+        if peer is None:
+            return False
+        differing = (peer.inventory or frozenset()) ^ self._catalogue(key)[1]
+        return not (differing if with_countdowns else without_countdowns(differing))
 
     def has_link(self, key: bytes, epoch_id: bytes) -> bool:
         """Return True if a peer has listed the link that begins this epoch."""
@@ -167,12 +181,14 @@ class MemberSync:
     @property
     def is_carried(self) -> bool:
         """True if a coordinator that is not in the roster yet holds the same items as this machine."""
-        return self.carried is not None and self.carried == self._catalogue(self.board.me)[1]
+        return (
+            self.carried is not None and without_countdowns(self.carried) == self._catalogue(self.board.me)[1]
+        )
 
     def _catalogue(self, key: bytes) -> tuple[dict[Held, Item], frozenset[Held]]:
-        with_statements = self._with_statements(key)
-        cached = self._catalogues.get(with_statements)
+        wanted = with_statements, with_countdowns = self._with_statements(key), key in self._current
+        cached = self._catalogues.get(wanted)
         if cached is None or cached[0] != self.board.version:
-            items = catalogue(self.board, with_statements=with_statements)
-            cached = self._catalogues[with_statements] = (self.board.version, items, frozenset(items))
+            items = catalogue(self.board, with_statements=with_statements, with_countdowns=with_countdowns)
+            cached = self._catalogues[wanted] = (self.board.version, items, frozenset(items))
         return cached[1], cached[2]

@@ -17,6 +17,7 @@ from cluster.protocol.members.epoch import Epoch
 from cluster.protocol.members.history import History
 from cluster.protocol.members.statements import (
     NO_EDITS,
+    Countdown,
     Edits,
     NodeEdits,
     NodeProposal,
@@ -46,7 +47,7 @@ PROPOSAL_WINDOW_MS = 86_400_000
 VOTE_WINDOW_MS = 3_600_000
 """At most MAX_VERSIONS proposals of one author are stored a day, and as many versions of one vote an hour."""
 
-S_co = TypeVar("S_co", bound=Proposal | Vote, covariant=True)
+S_co = TypeVar("S_co", bound=Proposal | Vote | Countdown, covariant=True)
 
 
 @dataclass(frozen=True, slots=True)
@@ -75,6 +76,7 @@ class Signed(Generic[S_co]):
 
 
 Change = Signed[Proposal]
+Versioned = Signed[Proposal | Vote | Countdown]
 
 
 class Board:
@@ -94,6 +96,7 @@ class Board:
         self.version = 0
         """A counter that rises with every change of the board."""
         self._votes: dict[bytes, dict[bytes, Signed[Vote]]] = {}
+        self._countdowns: dict[bytes, dict[bytes, Signed[Countdown]]] = {}
         self._proposed_charters: set[bytes] = set()
         self.removed_before: dict[bytes, frozenset[bytes]] = {}
         """By wallet id, the keys that had been removed when this device helped to make that wallet."""
@@ -146,7 +149,7 @@ class Board:
     def _add_statement(self, entry: StatementRecord) -> None:
         statement, body = entry.statement, read_statement(entry.statement)
         key = statement_id(statement)
-        if not isinstance(body, Proposal | Vote):
+        if not isinstance(body, Proposal | Vote | Countdown):
             self._dealings.add(Said(key, statement, body))
             return
         old = self.replaced_by(statement, body)
@@ -158,20 +161,25 @@ class Board:
                 key, statement, body, stored_ms
             )
             return
+        if isinstance(body, Countdown):
+            said = Signed(key, statement, body, stored_ms)
+            self._countdowns.setdefault(body.proposal_id, {})[statement.author] = said
+            return
         self.proposals[statement.author] = Signed(key, statement, body, stored_ms)
         self.highest_number = max(self.highest_number, body.edits.number)
         self._open = None
         if old is not None and not self.history.signers(old.id):
             self._votes.pop(old.id, None)
+            self._countdowns.pop(old.id, None)
 
     def needs(self, entry: Body) -> bool:
         """Return False for a record that later ones have made needless, and True for any other."""
         if not isinstance(entry, StatementRecord):
             return True
         body = read_statement(entry.statement)
-        if not isinstance(body, Proposal | Vote):
+        if not isinstance(body, Proposal | Vote | Countdown):
             return self.dealings.is_live(body.topic)
-        if isinstance(body, Vote) and body.proposal_id not in self.open:
+        if not isinstance(body, Proposal) and body.proposal_id not in self.open:
             return False
         newest = self.replaced_by(entry.statement, body)
         return newest is not None and newest.statement == entry.statement
@@ -221,10 +229,16 @@ class Board:
         """Return the newest votes on a proposal, by author."""
         return self._votes.get(proposal_id, {})
 
-    def replaced_by(self, statement: Statement, body: Proposal | Vote) -> Signed[Proposal | Vote] | None:
+    def countdowns(self, proposal_id: bytes) -> Mapping[bytes, Signed[Countdown]]:
+        """Return the nodes' newest countdowns for a proposal, by author."""
+        return self._countdowns.get(proposal_id, {})
+
+    def replaced_by(self, statement: Statement, body: Proposal | Vote | Countdown) -> Versioned | None:
         """Return the stored statement of which this one is another version, or None."""
         if isinstance(body, Proposal):
             return self.proposals.get(statement.author)
+        if isinstance(body, Countdown):
+            return self.countdowns(body.proposal_id).get(statement.author)
         return self.votes(body.proposal_id).get(statement.author)
 
     def linked(self, proposal_id: bytes) -> bytes | None:

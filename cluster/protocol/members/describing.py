@@ -58,7 +58,7 @@ def lines(edits: Edits, board: Board) -> Iterator[str]:
     if edits.spares:
         later = "; each holder must be on afterwards, to receive its share" if edits.wallets else ""
         spares = " and ".join(map(name_of, edits.spares))
-        yield f"let {spares} stay switched off as a spare, without making the delay longer{later}"
+        yield f"do not wait for {spares} as a spare, unless it must sign or was on lately{later}"
 
 
 def _key_lines(edits: Edits, board: Board) -> Iterator[str]:

@@ -94,7 +94,18 @@ def missing_signatures(
 
     The parties in `removed_before` had left when the wallet was made, so it waits for nothing about them.
     """
-    wallet, signers = _Signers.of(history, first), history.signers(proposal_id)
+    return missing_among(history, history.signers(proposal_id), edits, first, removed_before)
+
+
+def missing_among(
+    history: History,
+    signers: frozenset[bytes],
+    edits: Edits,
+    first: Charter,
+    removed_before: Collection[bytes],
+) -> int:
+    """Return what `missing_signatures` would, if exactly these nodes had signed."""
+    wallet = _Signers.of(history, first)
     has_new_node = any(new.entry.identity not in wallet.admitted | history.removed for new in edits.nodes)
     added = (member for member in edits.added if member.identity not in removed_before)
     if has_new_node or any(member.kind != "coordinator" for member in added):

@@ -9,12 +9,13 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 
 from cluster.protocol.members.attempt import Said
-from cluster.protocol.members.board import Board, Signed
+from cluster.protocol.members.board import Board, Signed, Versioned
 from cluster.protocol.members.history import id_of
 from cluster.protocol.members.quorum import counted_signatures, majority, suffices_with
 from cluster.protocol.members.statements import (
     LINK,
     MAX_SERIAL,
+    Countdown,
     Edits,
     Proposal,
     Vote,
@@ -42,6 +43,11 @@ from curve import tagged_hash
 MAX_SENT_BYTES = 200 * 1024
 """The most bytes of links in one message, and of statements. One item is always sent."""
 
+_COUNTDOWN_SLOT = b"countdn:"
+
+READS_COUNTDOWNS = Held(_COUNTDOWN_SLOT + bytes(8), 0, bytes(16))
+"""In an inventory that is sent without a `Hello`, this says that the sender reads countdowns."""
+
 Store = Callable[[Body], None]
 """Stores a record and applies it to the board at once."""
 
@@ -56,10 +62,10 @@ class Offer:
     statements: tuple[Statement, ...] = ()
 
 
-def catalogue(board: Board, *, with_statements: bool) -> dict[Held, Item]:
+def catalogue(board: Board, *, with_statements: bool, with_countdowns: bool = False) -> dict[Held, Item]:
     """Return what a board can offer, in the order in which it must be sent.
 
-    Clients and viewers get only links.
+    Clients and viewers get only links, and the countdowns for those that a wallet still waits for.
     """
     history = board.history
     needed = history.needed_links()
@@ -69,7 +75,24 @@ def catalogue(board: Board, *, with_statements: bool) -> dict[Held, Item]:
     if with_statements:
         items |= {held_statement(s): s.statement for s in _proposals_and_votes(board)}
         items |= {Held(said.id[:16], 0, said.id[16:]): said.statement for said in board.dealings.live()}
-    return dict(list(items.items())[:MAX_INVENTORY])
+    for key in board.open if with_countdowns else ():
+        if with_statements or board.linked(key):
+            countdowns = (said for said in board.countdowns(key).values() if board.roster.node(said.author))
+            items |= {held_statement(said): said.statement for said in countdowns}
+    return dict(list(items.items())[: MAX_INVENTORY - 1])  # leaves room for READS_COUNTDOWNS
+
+
+def without_countdowns(inventory: Iterable[Held]) -> frozenset[Held]:
+    """Return the entries of an inventory that matter for more than display."""
+    return frozenset(held for held in inventory if not held.key.startswith(_COUNTDOWN_SLOT))
+
+
+def is_countdown(statement: Statement) -> bool:
+    """Return True if a statement is a well-formed countdown."""
+    try:
+        return isinstance(read_statement(statement), Countdown)
+    except ValueError:
+        return False
 
 
 def _proposals_and_votes(board: Board) -> Iterator[Signed[Proposal | Vote]]:
@@ -87,12 +110,14 @@ def _held_link(key: bytes, link: Link) -> Held:
     )
 
 
-def held_statement(signed: Signed[Proposal | Vote]) -> Held:
-    """Return the inventory entry of a proposal or vote."""
-    about = signed.body.proposal_id if isinstance(signed.body, Vote) else b""
-    return Held(
-        tagged_hash("assent/members/slot", signed.author, about)[:16], signed.body.serial, signed.id[:16]
+def held_statement(signed: Versioned) -> Held:
+    """Return the inventory entry of a proposal, vote or countdown."""
+    body = signed.body
+    slot = tagged_hash(
+        "assent/members/slot", signed.author, b"" if isinstance(body, Proposal) else body.proposal_id
     )
+    key = _COUNTDOWN_SLOT + slot if isinstance(body, Countdown) else slot
+    return Held(key[:16], body.serial, signed.id[:16])
 
 
 def lacking(items: dict[Held, Item], inventory: Iterable[Held]) -> Offer:
@@ -125,7 +150,7 @@ def _fitting(items: Iterable[Item]) -> int:
 
 def everything(board: Board, *, with_statements: bool = True) -> Offer:
     """Return all that a board can offer, for a file or a newcomer."""
-    items = catalogue(board, with_statements=with_statements).values()
+    items = catalogue(board, with_statements=with_statements, with_countdowns=True).values()
     share_links = (link for chain in board.history.shares.values() for link in chain.links.values())
     return Offer(
         (*(link for _, link in board.history.losers_first()), *share_links),
@@ -160,12 +185,14 @@ def _is_news(board: Board, statement: Statement, wall_ms: int) -> bool:
         body = read_statement(statement)
     except ValueError:
         return False
-    if not isinstance(body, Proposal | Vote):
+    if not isinstance(body, Proposal | Vote | Countdown):
         is_authentic = board.dealings.is_live(body.topic) and board.history.signatures.is_authentic(statement)
         return is_authentic and board.dealings.admits(Said(statement_id(statement), statement, body))
     if not board.hears(statement.author):
         return False
-    if isinstance(body, Vote) and body.proposal_id not in board.open:
+    if not isinstance(body, Proposal) and body.proposal_id not in board.open:
+        return False
+    if isinstance(body, Countdown) and board.roster.node(statement.author) is None:
         return False
     old = board.replaced_by(statement, body)
     if old is not None and (old.rank >= (body.serial, statement_id(statement)) or old.is_crowded(wall_ms)):
@@ -173,7 +200,7 @@ def _is_news(board: Board, statement: Statement, wall_ms: int) -> bool:
     return board.history.signatures.is_authentic(statement)
 
 
-def next_serial(old: Signed[Proposal | Vote] | None, wall_ms: int) -> int:
+def next_serial(old: Versioned | None, wall_ms: int) -> int:
     """Return the serial number of the statement that replaces `old`. Raise ValueError if peers would not store it."""
     if old is None:
         return 1

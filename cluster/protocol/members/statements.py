@@ -29,6 +29,16 @@ MAX_RESHARED = 64
 
 MAX_SERIAL = 2**31 - 1
 
+REPORT_EVERY_MS = 3_600_000
+"""How often a node reports a proposal's age, and renews its countdown."""
+
+TOLERANCE_MS = 300_000
+"""A countdown is renewed if it is wrong by more than this, and may arrive so much later than expected."""
+
+MAX_MISSING = 8
+MAX_MISSING_LETTERS = 200
+"""The most missing approvals that a countdown names, and the length of each."""
+
 STATEMENT = b"assent/members/statement/v1\x00"
 LINK = b"assent/members/link/v1\x00"
 ACKNOWLEDGEMENT = b"assent/members/acknowledgement/v1\x00"
@@ -176,7 +186,63 @@ class Vote(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag
     endorsement: Endorsement | None = None
 
 
-Body = Proposal | Vote | Dealing
+class Timing(IntEnum):
+    """Which time counts towards a node's delay."""
+
+    RUNNING = 0
+    """Only the time that the node runs."""
+    CALENDAR = 1
+    """Its downtime too, because enough peers are on to confirm its clock."""
+    ASKS = 2
+    """None: the owner of a phone or an air-gapped signer approves again after the delay."""
+
+
+NodeKeys = Annotated[tuple[Bytes32, ...], Meta(max_length=MAX_NODES)]
+_Length = Annotated[int, Meta(ge=0, le=2**42)]
+_Missing = Annotated[str, Meta(max_length=MAX_MISSING_LETTERS)]
+
+
+class Countdown(Struct, array_like=True, frozen=True, forbid_unknown_fields=True, tag=10):
+    """A node's forecast of its own delay for a proposal, for display only. Releases before 14 cannot read it.
+
+    Attributes:
+        at_ms: the wall time at which the proposal had the age `age_ms` there, or 0 if the node knows no date.
+        is_void: True if the node will not sign at all.
+        delay_ms: the age at which it expects to sign.
+        short_ms: that age without the reasons in `awaited`, `refused` and `missing`.
+        long_ms: that age if one of them lasts.
+        awaited: the nodes whose silence it waits for.
+        refused: the parties that have refused.
+        missing: the approvals that its policy demands and that it lacks, in words.
+        off: the nodes whose heartbeats have stopped since their countdowns.
+    """
+
+    serial: Count
+    proposal_id: Bytes32
+    at_ms: Millis
+    age_ms: Millis
+    answer: Answer
+    is_void: bool
+    timing: Timing
+    delay_ms: _Length = 0
+    short_ms: _Length = 0
+    long_ms: _Length = 0
+    awaited: NodeKeys = ()
+    refused: NodeKeys = ()
+    missing: Annotated[tuple[_Missing, ...], Meta(max_length=MAX_MISSING)] = ()
+    off: NodeKeys = ()
+
+    def is_running(self, wall_ms: int) -> bool:
+        """Return True if the node counts time itself, and its next countdown is not overdue."""
+        since_ms = wall_ms - self.at_ms
+        return self.timing is not Timing.ASKS and -TOLERANCE_MS <= since_ms <= REPORT_EVERY_MS + TOLERANCE_MS
+
+    def age_at(self, wall_ms: int) -> int:
+        """Return the proposal's age at the node, if all time since this countdown has counted."""
+        return max(0, self.age_ms + wall_ms - self.at_ms) if self.at_ms else self.age_ms
+
+
+Body = Proposal | Vote | Countdown | Dealing
 
 _decoder: msgspec.msgpack.Decoder[Body] = msgspec.msgpack.Decoder(Body | NodeProposal)
 

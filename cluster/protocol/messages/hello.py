@@ -59,6 +59,11 @@ def too_old_text(name: str) -> str:
     return f"{name} runs a release older than 0.12 and is refused: {UPGRADE_ADVICE}"
 
 
+def reads_release_14(session_id: bytes) -> bool:
+    """Return True if the sender of a Hello with this session id reads the kinds and statements of release 14."""
+    return int.from_bytes(session_id, "big") >= 9
+
+
 def reads_revocations(session_id: bytes) -> bool:
     """Return True if the sender of a Hello with this session id takes proofs that our commitments are revoked."""
     return int.from_bytes(session_id, "big") >= 9

@@ -200,6 +200,11 @@ class Handlers:
         """False while the stored records are replayed."""
         return self._last is not None
 
+    @property
+    def wall_ms(self) -> int:
+        """The wall time of the latest event, which is some seconds old at most."""
+        return 0 if self._last is None else self._last.wall_ms
+
     def _wallet_proofs(self) -> Iterator[WalletProof]:
         for plan in self.keygen.plans.values():
             if plan.acks:

@@ -17,11 +17,16 @@ from policy.profile.profile import ChangeRule, Profile
 
 @dataclass(frozen=True, slots=True)
 class Delay:
-    """A node's delay for one proposal: `short_ms` if no `reasons` remain, or else `long_ms`."""
+    """A node's delay for one proposal: `short_ms` if no `reasons` remain, or else `long_ms`.
+
+    Among the reasons are the parties that have `refused`, and the approvals that are `missing`.
+    """
 
     short_ms: int = 0
     long_ms: int = 0
     reasons: tuple[str, ...] = ()
+    refused: tuple[bytes, ...] = ()
+    missing: tuple[str, ...] = ()
 
     @property
     def ms(self) -> int:
@@ -51,8 +56,13 @@ def delay_of(change: Change, board: Board, profiles: Collection[Profile], trust:
     if isinstance(change.body.edits, NodeEdits):  # whoever gets the shares can spend everything
         waits = (delay_ms for profile in profiles for delay_ms in _waits_ms(profile))
         rule = replace(rule, cooldown_ms=max((rule.cooldown_ms, *waits)))
-    reasons = (*_objections(change, board, rule, trust), *_silences(change, board, rule, trust, age_ms))
-    return Delay(rule.cooldown_ms, rule.contested_delay_ms, reasons)
+    refused, missing = _refusers(change, board), _missing(change, board, rule, trust)
+    reasons = (
+        *(f"{board.roster.name_of(author)} refused it" for author in refused),
+        *(f"an approval is missing ({approval})" for approval in missing),
+        *_silences(change, board, rule, trust, age_ms),
+    )
+    return Delay(rule.cooldown_ms, rule.contested_delay_ms, reasons, refused, missing)
 
 
 def _waits_ms(profile: Profile) -> Iterator[int]:
@@ -80,15 +90,15 @@ def _is_named(party: Member, edits: Edits, profiles: Collection[Profile]) -> boo
     )
 
 
-def _objections(change: Change, board: Board, rule: ChangeRule, trust: Trust) -> Iterator[str]:
-    roster, votes = board.roster, board.votes(change.id)
-    for author, vote in votes.items():
-        if vote.body.answer is Answer.NO and author != board.me and board.may_vote(author):
-            yield f"{roster.name_of(author)} refused it"
+def _refusers(change: Change, board: Board) -> tuple[bytes, ...]:
+    refusers = (author for author, vote in board.votes(change.id).items() if vote.body.answer is Answer.NO)
+    return tuple(author for author in refusers if author != board.me and board.may_vote(author))
+
+
+def _missing(change: Change, board: Board, rule: ChangeRule, trust: Trust) -> tuple[str, ...]:
+    votes, leaving = board.votes(change.id), set(change.body.edits.removed)
     agreed = {author for author, vote in votes.items() if vote.body.answer is Answer.YES} | {board.me}
-    leaving = set(change.body.edits.removed)
-    for missing in missing_consents(rule, roster, agreed.intersection(trust.counted) - leaving):
-        yield f"an approval is missing ({missing})"
+    return tuple(missing_consents(rule, board.roster, agreed.intersection(trust.counted) - leaving))
 
 
 def _silences(change: Change, board: Board, rule: ChangeRule, trust: Trust, age_ms: int) -> Iterator[str]:

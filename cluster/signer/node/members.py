@@ -14,16 +14,19 @@ from msgspec.structs import replace
 from cluster.protocol.machine.member_sync import MemberSync
 from cluster.protocol.machine.step import Notice, Now
 from cluster.protocol.machine.turn import Turn
-from cluster.protocol.members.board import Board, Change
+from cluster.protocol.members.board import Board, Change, Versioned
 from cluster.protocol.members.exchange import next_serial, publish
 from cluster.protocol.members.inherited import inherited_changes, links_to_sign
 from cluster.protocol.members.proposing import propose, withdraw
 from cluster.protocol.members.statements import (
     ACKNOWLEDGEMENT,
     LINK,
+    REPORT_EVERY_MS,
     Answer,
+    Countdown,
     Edits,
     Endorsement,
+    Timing,
     Vote,
     link_id,
 )
@@ -43,6 +46,7 @@ from cluster.protocol.records.members import (
 from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from cluster.signer.judge.judgement import Judge
+from cluster.signer.node.countdowns import Outlook, forecast, has_changed
 from cluster.signer.node.member_rules import Delay, Trust, delay_of, strictest_rule
 from cluster.signer.node.owner_commands import MemberCommand, MembersAnswered, MembersProposed
 from cluster.signer.peers.ages import witnessed_age
@@ -53,7 +57,6 @@ from policy.profile.profile import Profile
 MEMBER_CHANGE = "member-change"
 """The alarm code for a proposal to change the roster, and for a refusal of one."""
 
-REPORT_EVERY_MS = 3_600_000
 REPORT_FOR_MS = 60 * 86_400_000
 """A node reports a proposal's age every hour for 60 days, and whenever one of its own delays ends."""
 
@@ -104,6 +107,7 @@ class MemberHandler:
         self._signed: set[LinkSigned] = set()
         self._signed_ids: set[bytes] = set()
         self._inherited: frozenset[bytes] = frozenset()
+        self._voted: set[bytes] = set()
         self._refusals_shown: set[tuple[bytes, bytes]] = set()
 
     def apply(self, entry: Body) -> None:
@@ -168,6 +172,28 @@ class MemberHandler:
         delay = delay_of(change, self.board, self._profiles(), self._trust(change, now), age_ms)
         return Standing(age_ms, delay, answer, change.id in self._signed_ids, self._void(change))
 
+    def countdown(self, change: Change, standing: Standing, now: Now) -> Countdown:
+        """Return this node's forecast for a proposal, without a serial number."""
+        hidden = {key for key, peer in self._beats.peers.items() if peer.hidden}
+        outlook, seen = Outlook(self.board, now.wall_ms, hidden, self._heard(now)), self._seen.get(change.id)
+        is_undated = not self.counts_delays and seen is not None and seen.at_ms > now.wall_ms
+        at_ms, age_ms = 0 if is_undated else now.wall_ms, self._own_age_ms(change, now)
+        timing = self._timing(change, outlook) if self.counts_delays else Timing.ASKS
+        own = Countdown(0, change.id, at_ms, age_ms, standing.answer, bool(standing.void), timing)
+        return forecast(change, outlook, standing.delay, own)
+
+    def _timing(self, change: Change, outlook: Outlook) -> Timing:
+        seen = self._seen.get(change.id)
+        running = {key for key in self._beats.peers if outlook.running_age_ms(change, key) is not None}
+        return Timing.RUNNING if seen is None else self.timing(Moment(seen.policy_ms, seen.sure), running)
+
+    def timing(self, since: Moment, running: set[bytes]) -> Timing:
+        """Return CALENDAR if peers had confirmed the clock when a wait began, and enough are on to do so again."""
+        charters = [wallet.charter for wallet in self._wallets.values()]
+        is_confirmable = all(len(c.participants(running)) >= max(1, min(c.t, c.n - 1)) for c in charters)
+        is_sure = self._judge.corrections.corrected(since).sure
+        return Timing.CALENDAR if is_sure and charters and is_confirmable else Timing.RUNNING
+
     def reported_ages_ms(self, change: Change) -> dict[bytes, int]:
         """Return how long each other node that is not suspended says that it has known a proposal."""
         votes, roster = self.board.votes(change.id), self.board.roster
@@ -189,11 +215,15 @@ class MemberHandler:
         return [profile for wallet_id in profiles.kept if (profile := profiles.profile_for(wallet_id))]
 
     def _trust(self, change: Change, now: Now) -> Trust:
+        counted = self._judge.suspensions.counted((*self.board.votes(change.id), self.board.me))
+        return Trust(counted, self._heard(now))
+
+    def _heard(self, now: Now) -> dict[bytes, int]:
+        """Return the peers that this node does not accept as spares, each with the time until it would."""
         # Hiding a node for the whole long delay, to pass it off as a spare, would gain a coordinator no time.
         since_ms = now.monotonic_ms - strictest_rule(self._profiles()).contested_delay_ms
-        peers = self._beats.peers.items()
-        online = {key for key, peer in peers if peer.fresh_ms is not None and peer.fresh_ms > since_ms}
-        return Trust(self._judge.suspensions.counted((*self.board.votes(change.id), self.board.me)), online)
+        fresh = ((key, peer.fresh_ms) for key, peer in self._beats.peers.items())
+        return {key: ms - since_ms for key, ms in fresh if ms is not None and ms > since_ms}
 
     def _void(self, change: Change) -> str:
         if self.board.linked(change.id):
@@ -314,7 +344,10 @@ class MemberHandler:
             if is_due or standing.is_signed:
                 endorsement = self._carry_out(change, turn)
         age_ms = self._own_age_ms(change, turn.now)
+        version = self.board.version
         self._vote(Vote(0, change.id, standing.answer, age_ms, endorsement), standing.delay, turn)
+        if not change.body.edits.resumed:
+            self._count_down(change, standing, turn, has_voted=self.board.version != version)
         return _next_report_ms(age_ms, standing.delay) - age_ms
 
     def _carry_out(self, change: Change, turn: Turn) -> Endorsement | None:
@@ -349,11 +382,26 @@ class MemberHandler:
                 vote.age_ms < _next_report_ms(old.body.age_ms, delay) or _is_stale(old.body, delay)
             ):
                 return
+        self._publish(vote, old, turn)
+
+    def _count_down(self, change: Change, standing: Standing, turn: Turn, *, has_voted: bool) -> None:
+        # A countdown alone is not worth a round trip from an air-gapped signer.
+        if has_voted:
+            self._voted.add(change.id)
+        if change.id in self._voted or not self.is_offline:
+            old, new = (
+                self.board.countdowns(change.id).get(self.board.me),
+                self.countdown(change, standing, turn.now),
+            )
+            if has_voted or old is None or has_changed(old.body, new):
+                self._publish(new, old, turn)
+
+    def _publish(self, body: Vote | Countdown, old: Versioned | None, turn: Turn) -> None:
         try:
             serial = next_serial(old, turn.now.wall_ms)
         except ValueError:
             return  # peers would not store it now
-        publish(self.board, replace(vote, serial=serial), self._identity, turn.now.wall_ms, turn.store)
+        publish(self.board, replace(body, serial=serial), self._identity, turn.now.wall_ms, turn.store)
 
     def _acknowledge(self, turn: Turn) -> None:
         """Acknowledge the current epoch, unless this node has signed a rival that could still displace it."""

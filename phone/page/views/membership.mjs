@@ -2,6 +2,7 @@
 import { button, card, details, el, facts, folded, notice } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { length, names, short } from "../words.mjs";
+import { ending } from "./ending.mjs";
 import { roleOf } from "./members.mjs";
 import { accepted, edits, newWords, shares, terms, unreviewed } from "./shares.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
@@ -80,6 +81,7 @@ export async function membership(app, { id }) {
       edits(change.lines, change.nodes).some((line) => line.endsWith("a later change has replaced that")) && notice("warn", t("change.overtaken")),
       review.nodes && terms(review.nodes),
       review.words.length > 0 && card(el("h2", {}, t("change.words")), el("p", { class: "words" }, review.words.join(" ")), el("p", { class: "soft" }, t("change.words.text"))),
+      ending(change.end),
       timing(change, review),
       details(facts([[t("change.id"), el("code", {}, short(id))], [t("change.signed"), names(change.signed)], [t("change.no-receipt"), names(change.no_receipt)]]), review.wallets.map(effect)),
       mayApprove && change.delay && !change.answer && review.suspends?.length > 0 && notice("info", t("change.suspends", { names: names(review.suspends) })),

@@ -4,6 +4,7 @@ import { t } from "../text.mjs";
 import { length, names } from "../words.mjs";
 import { keep } from "./backup.mjs";
 import { consenters, differences } from "./differences.mjs";
+import { ending } from "./ending.mjs";
 import { bullets, onComputer, technical } from "./technical.mjs";
 
 // The home view's banner for a new wallet, a backup to save, or a change of rules.
@@ -62,6 +63,7 @@ function ownProgress(matter, review) {
   return [
     isDue && notice("warn", t(review?.timed_by.length ? "proposal.own.due" : "proposal.own.due.alone",
       { names: names(review?.timed_by ?? []), length: length(review?.cooldown_ms ?? 0) })),
+    !isDue && ending(matter.end),
     !isDue && card(facts([
       [t("proposal.own.wait"), matter.wait_ms > 0 && length(matter.wait_ms)],
       [t("proposal.own.needs"), matter.missing_consents.length > 0 && names(asked)],

@@ -24,7 +24,6 @@ from assent.cli.member.screens import change_text, members_text
 from assent.cli.member.theft import _way_out
 from assent.cli.output import Output
 from cluster.admin.member_checks import check_proposal
-from cluster.admin.member_replies import MemberDelay
 from cluster.admin.requests import GetBackup, ListWallets
 from cluster.errors import UsageError
 from cluster.protocol.members.copies import open_backup
@@ -114,11 +113,10 @@ def test_a_repeat_names_the_open_change_and_holds_up_no_freeze(
 
 def test_a_short_delay_warns_that_a_node_which_is_switched_off_lengthens_it():
     world = started()
-    propose(world, replacement(world))
+    propose(world, world.node_edits("node0"))
+    world.vote(world.board("node0").proposals[world.key("node0")].id, "node1")
     [change] = shown(world).changes
-    delay = MemberDelay(48 * HOUR_MS, 336 * HOUR_MS, (), 0, HOUR_MS, HOUR_MS)
-    assert "if a node is off when it ends" in change_text(replace(change, delay=delay))
-    assert "is off" not in change_text(replace(change, delay=replace(delay, long_ms=delay.short_ms)))
+    assert "to do: keep node2 on until then, or approve there" in change_text(change)
 
 
 @pytest.mark.parametrize("has_coordinator", [True, False])

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.protocol.machine.turn import Topic, Turn
 from cluster.protocol.members.board import Board
-from cluster.protocol.members.exchange import Item, Offer, Store, accept, catalogue
+from cluster.protocol.members.exchange import READS_COUNTDOWNS, Item, Offer, Store, accept, catalogue
 from cluster.protocol.members.share_chain import ShareChain, is_share_link
 from cluster.protocol.messages.codec import Message, encode, open_inner
 from cluster.protocol.messages.kinds import Kind
@@ -70,7 +70,8 @@ class BundledMembers:
     def reply(self, board: Board, *, with_statements: bool) -> list[Members]:
         """Return the messages with what a signer's board has beyond these items."""
         brought, omitted = {*self.offer.links, *self.offer.statements}, set(self.omitted)
-        items = catalogue(board, with_statements=with_statements).items()
+        is_read = with_statements and READS_COUNTDOWNS in omitted
+        items = catalogue(board, with_statements=with_statements, with_countdowns=is_read).items()
         # The signer's own statements come before the others, so that a flood cannot push them out.
         news = sorted(
             (item for held, item in items if item not in brought and held not in omitted),
@@ -86,10 +87,12 @@ def is_wrapper(message: Message) -> bool:
 
 def brief(board: Board, node: bytes, turn: Turn, *, with_statements: bool) -> None:
     """Queue the messages that bring the air-gapped signer `node` up to date, or none if nothing was ever proposed."""
-    items, needless = catalogue(board, with_statements=with_statements), set(_needless(board, node))
+    items = catalogue(board, with_statements=with_statements, with_countdowns=with_statements)
+    needless = set(_needless(board, node))
     omitted = tuple(held for held, item in items.items() if item in needless)
     for held in omitted:
         del items[held]
+    omitted += (READS_COUNTDOWNS,) if with_statements and board.open else ()
     for part in _in_messages(items.values()):
         body, omitted = replace(part, inventory=omitted, wants_reply=True), ()
         inner = turn.write(Topic(), Kind.MEMBERS, node, body)

@@ -71,7 +71,9 @@ class Carrier:
                 offers.append(Offer(reply.members.links, reply.members.statements))
         if time.monotonic() - self._asked_at_s >= ASK_EVERY_S and self._endpoint.connected():
             self._asked_at_s = time.monotonic()
-            self._endpoint.send(encode(Carried(members_for(self._board, self.inventory))), UNSIGNED)
+            self._endpoint.send(
+                encode(Carried(members_for(self._board, self.inventory, is_caller=True))), UNSIGNED
+            )
         return offers
 
     def exchange(self, store: Store) -> None:

@@ -54,7 +54,7 @@ async def ask_about_members(
         ):
             raise Refused(harm, code="no-way-to-pay")
         if isinstance(running, PhonePerson) and verb in _APPROVER_VERBS:
-            reply = await _ask_approver(running, request, is_proven=seed is not None)
+            reply = await _ask_approver(running, request, now.wall_ms, is_proven=seed is not None)
         else:
             lent, seed = seed, None  # `ask` wipes it
             reply = await running.ask(request, lent)
@@ -107,7 +107,7 @@ def _reviewed(running: PhoneNode | PhonePerson, request: Mapping[str, object], n
 
 
 async def _ask_approver(
-    running: PhonePerson, request: Mapping[str, object], *, is_proven: bool
+    running: PhonePerson, request: Mapping[str, object], wall_ms: int, *, is_proven: bool
 ) -> dict[str, object]:
     reply: object = None
     match _APPROVER_VERBS[text_of(request, "do")].from_json(request):
@@ -129,7 +129,9 @@ async def _ask_approver(
                     raise StateError(str(error), code="command-not-applicable") from None
 
             await running.running.do(vote)
-    facts: dict[str, object] = to_builtins(reply or members_shown(running.board, running.person.members))
+    facts: dict[str, object] = to_builtins(
+        reply or members_shown(running.board, running.person.members, wall_ms=wall_ms)
+    )
     return facts
 
 

@@ -9,11 +9,13 @@ from worlds.wire import honest
 
 from cluster.io.settings.files import profile_of_texts
 from cluster.protocol.machine.step import Now
+from cluster.protocol.members.exchange import is_countdown
 from cluster.protocol.members.history import History
 from cluster.protocol.members.statements import MAX_SERIAL, Answer, Edits, statement_id
 from cluster.protocol.messages.codec import encode
 from cluster.protocol.messages.kinds import KINDS, Kind
 from cluster.protocol.messages.members import WalletProof
+from cluster.protocol.records.table import read
 from cluster.protocol.roster.roster import RosterError
 from cluster.signer.node import owner_commands
 from cluster.signer.node.owner_commands import ClockConfirmed, NothingToAnswer, PolicyProposed
@@ -261,7 +263,9 @@ def test_a_thief_cannot_block_the_removal(world, how):
         world.settle(300)
     world.wait(HOUR_MS)
     assert world.epochs("node0", "node1") == {2}
-    assert sum(record.kind == "member-statement" for record in world.seats["node0"].disk) < 130
+    stored = [read(r).statement for r in world.seats["node0"].disk if r.kind == "member-statement"]
+    countdowns = sum(map(is_countdown, stored))
+    assert len(stored) - countdowns < 130 and countdowns < 130
 
 
 def test_a_suspended_treasurer_can_stop_a_payment_but_not_the_rescue(world):

@@ -180,7 +180,7 @@ def test_snapshots_keep_an_open_change_and_drop_its_old_votes(world):
         world.snapshot(name)
         world.restart(name)
         statements = [r for r, _ in world.chain(name).standing() if r.kind == "member-statement"]
-        assert len(statements) == 1 + len(world.node_names)
+        assert len(statements) == 1 + 2 * len(world.node_names), "a vote and a countdown of each"
     world.settle(6_000)
     world.wait(2 * DAY_MS + HOUR_MS)
     assert world.epochs() == {2}

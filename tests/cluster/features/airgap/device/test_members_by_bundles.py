@@ -5,6 +5,8 @@ from worlds.air_gapped import SafeWorld, body, forged
 from worlds.members import DAY_MS, MemberWorld
 from worlds.policed import FRIENDS
 
+from cluster.admin.end_replies import Act, ChangeEnd
+from cluster.admin.member_verbs import members_at
 from cluster.errors import Refused, UsageError
 from cluster.features.airgap.device.envelope import BundleEnvelope, unwrap, wrap
 from cluster.features.airgap.device.members import ask_about_changes, without_bundle
@@ -62,6 +64,30 @@ def wrappers(bundle):
 
 def new_approver(world):
     return world.edits(world.newcomer("ann", "person", roles=("treasurer",)), spares=[SPARE])
+
+
+def test_the_spare_and_the_online_nodes_show_the_same_date_and_it_is_true(world):
+    def end_at(node, judge, now):
+        return members_at(node, judge, now).changes[0].end
+
+    def online():
+        return end_at(world.node("node0"), world.watch.judges["node0"], world.now)
+
+    world.propose_members("node0", new_approver(world))
+    until_ms = world.now.wall_ms + 2 * DAY_MS
+    world.wait(DAY_MS)
+    world.trip()
+    run = without_bundle(world.premises(SPARE))
+    for end in (online(), end_at(run.node, run.premises.judge, run.now)):
+        assert end.until_ms == pytest.approx(until_ms, abs=60_000)
+        assert end.acts == (Act("keep-on", "node0"), Act("approve-then", SPARE), Act("stay-on", "node1"))
+    world.wait(until_ms - world.now.wall_ms - 120_000)
+    world.trip()
+    assert world.epochs() == {1}
+    world.wait(180_000)
+    assert online() == ChangeEnd(None, (Act("approve-again", SPARE),))
+    world.trip()
+    assert world.epochs() == {2}
 
 
 def test_one_round_trip_after_the_delay_completes_a_change(world):
