@@ -16,7 +16,7 @@ pytestmark = pytest.mark.slow
 # What differs between runs: the invitation, ids, random words and the devices' order.
 VARYING = re.compile(
     r"(?<=assent join )\S+|\b[0-9a-f]{16,}\b|^[a-z ]+?(?=(only )?on (every screen|this one))"
-    r"|(?<=shown on )\S+|(?<=approved by ).*",
+    r"|(?<=shown on )\S+|(?<=approved by ).*|(?<=still needed by )[^:]*:\d\d",
     re.MULTILINE,
 )
 
@@ -40,7 +40,7 @@ def test_the_pages_show_the_real_screens(three_devices: Devices) -> None:
     waiting = three_devices.people["home"].gives(*large)
     try:
         waiting.answer("Passphrase: ", "the passphrase of home")
-        waiting.see(r"(?s)(?=.*` on home)(?=.*` on phone)(?=.*2 more nodes.*so far)")
+        waiting.see(r"(?s)(?=.*` on home)(?=.*` on phone)(?=.*still needed by .* must approve)")
     finally:
         waiting.kill()
 
