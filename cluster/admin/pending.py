@@ -173,6 +173,9 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
 
     `destinations` has the addresses whose use changes, but for `more_destinations` that did not fit in a node's
     reply. A consent is refused until those, and the addresses in `payee_files_needed`, have been shown.
+
+    Of another node's change, only its rule is known: it `needs` these consents, given or not, and its cooldown ends
+    at `earliest_ms` or later.
     """
 
     version: int | None = None
@@ -193,6 +196,8 @@ class ChangeShown(_Matter, frozen=True, kw_only=True, tag="policy-change"):
     destinations: list[DestinationShown] | None = None
     more_destinations: int = 0
     payee_files_needed: list[PayeeFileNeeded] | None = None
+    needs: list[str] | None = None
+    earliest_ms: int | None = None
     end: ChangeEnd | None = None
 
 

@@ -19,7 +19,7 @@ from cluster.protocol.messages.kinds import NO_ID
 from cluster.protocol.messages.states import ChangeState
 from cluster.protocol.records.journal import PolicyRecord
 from cluster.protocol.records.log import NO_WALLET
-from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, Terms
+from cluster.protocol.requests.policy_changes import MAX_LISTED_CHARS, Terms, roles_of
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.profiles import ProfileComparison, Texts, texts_of
 from cluster.signer.node.node import Node
@@ -31,6 +31,7 @@ from policy.profile.wording import duration, remaining_of
 if TYPE_CHECKING:
     from cluster.protocol.requests.changed_destinations import ChangedDestinations
     from policy.comparing.diff import Diff
+    from policy.profile.profile import ChangeRule
 
 __all__ = [
     "change_facts",
@@ -46,6 +47,7 @@ __all__ = [
     "texts_in",
     "wallet_named",
     "weighed",
+    "with_demands",
 ]
 
 
@@ -184,16 +186,28 @@ def own_change(node: Node, pending: Pending, now_ms: int) -> ChangeShown:
 def _heard_change(node: Node, heard: PeerChange) -> ChangeShown:
     terms, handler = heard.terms, node.policies.heard
     try:
-        diff, destinations = handler.reading(heard).diff, handler.reading(heard).destinations
+        reading = handler.reading(heard)
     except ValueError:
-        diff, destinations = None, None
+        reading = None
+    diff, destinations = (None, None) if reading is None else (reading.diff, reading.destinations)
     facts = change_facts(terms, diff, node.roster, wallet=_wallet(node, terms.wallet_id), state=heard.state)
+    if reading is not None and not heard.over:
+        facts = with_demands(facts, reading.rule, terms, node.roster, heard.heard_at_ms)
     return replace(
         _with_destinations(facts, destinations),
         lines=list(handler.lines(heard)),
         announced_until_ms=heard.until_ms,
         can=handler.rights(heard),
     )
+
+
+def with_demands(
+    change: ChangeShown, rule: ChangeRule, terms: Terms, roster: Roster, seen_ms: int
+) -> ChangeShown:
+    """Add what another node's change needs. It was proposed by `seen_ms`, whatever its node claims."""
+    owners = [f"the owner of {role}" for role in rule.nodes if role not in roles_of(roster, terms.node)]
+    people = [f"{count} of the approvers of role {role}" for role, count in rule.people.groups]
+    return replace(change, needs=owners + people, earliest_ms=min(terms.since_ms, seen_ms) + rule.cooldown_ms)
 
 
 def _with_destinations(change: ChangeShown, destinations: ChangedDestinations | None) -> ChangeShown:

@@ -16,7 +16,7 @@ from assent._client.approver.approver import LOOK_S, ListIncomplete, find_shown
 from assent._client.approver.shown_ids import store_shown
 from assent.events import Progress
 from cluster.admin.pending import ChangeShown
-from cluster.admin.policies import change_facts
+from cluster.admin.policies import change_facts, with_demands
 from cluster.devices.person_changes import ChangeView
 from cluster.errors import PeerError, Refused, StateError, UsageError, Waiting
 from cluster.process.device_connection import PersonConnection, now
@@ -104,8 +104,9 @@ def describe_change(view: ChangeView, connection: PersonConnection, roster: Rost
     wallet = connection.person.wallets.get(terms.wallet_id)
     name = terms.wallet_id.hex()[:16] if wallet is None else wallet.charter.name
     scope = None if terms.wallet_id == NO_WALLET else name
+    facts = change_facts(terms, view.reading.diff, roster, wallet=scope, state=view.state)
     return replace(
-        change_facts(terms, view.reading.diff, roster, wallet=scope, state=view.state),
+        facts if view.ended else with_demands(facts, view.reading.rule, terms, roster, now().wall_ms),
         lines=list(view.lines(roster.name_of(terms.node))),
         announced_until_ms=view.until_ms,
         heard=view.heard,
