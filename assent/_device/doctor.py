@@ -26,6 +26,7 @@ from assent._device.monitoring.readings import stopped_parts
 from assent._device.policies.own_addresses import wallet_with
 from assent._device.policies.profile_files import wall_ms
 from assent._device.policies.upgrade import report_upgrade
+from assent._device.policies.vacancies import vacancies_in
 from assent._device.problems import Problem, ProblemCode, Reminder
 from assent._device.processes.processes import ServiceState, is_service_running
 from assent._device.service_settings import RESTART_ADVICE, needs_restart, settings_fault
@@ -269,8 +270,10 @@ def _check_copy(datadir: DataDir, name: str, wallet_id: str) -> Iterator[Problem
 
 
 def _check_losses(node: Node, progress: Progress) -> Iterator[Problem]:
-    """Yield each single loss that locks a wallet, and each missing rescue. Report what no owner can mend as events."""
+    """Yield each vacant role, single loss that locks a wallet, and missing rescue. Report the rest as events."""
     views = list(losses.wallet_views(node, node.status())) if node.is_running() else []
+    vacant = (each for view in views for each in vacancies_in(view.profile, view.roster))
+    yield from (Problem(ProblemCode.VACANT_ROLE, text, fix) for text, fix in dict.fromkeys(vacant))
     for view in views:
         for lock in single_losses(view.membership, now_ms=wall_ms()):
             yield Problem(ProblemCode.SINGLE_LOSS, f"wallet {view.name}: {lock.text}", lock.mend)

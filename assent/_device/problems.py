@@ -35,6 +35,7 @@ class ProblemCode(StrEnum):
     BACKUP_COPY_OUTDATED = "copy-outdated"
     SINGLE_LOSS = "single-loss"
     NO_RESCUE = "no-rescue"
+    VACANT_ROLE = "vacant-role"
     ONE_MACHINE = "one-machine"
     CHAIN_UNREACHABLE = "chain-away"
     NO_DRILL = "no-drill"

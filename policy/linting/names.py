@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from policy.explaining.prose_words import counted
 from policy.exposure.places import clauses_of
 from policy.linting.remarks import Known, Names, Remark
 from policy.linting.rules import rules_in
+from policy.profile.actions import Ask
 from policy.profile.profile import Profile
 from policy.profile.values import CoinSet, Destinations, People, Words
 
@@ -20,6 +22,25 @@ def names(profile: Profile, known: Known) -> Iterator[Remark]:
         yield from _clients(profile, known.names)
         yield from _people(profile, known.names)
         yield from _change(profile, known.names)
+
+
+def vacancies(profile: Profile, roster: Names) -> Iterator[Remark]:
+    """Yield a remark for each role or device that one policy file needs, and of which the roster has too few."""
+    yield from (remark for remark in _clients(profile, roster) if not _only_restricts(remark.path))
+    yield from (remark for remark in _people(profile, roster) if not _only_restricts(remark.path))
+    yield from _change(profile, roster)
+    for number, tier in enumerate(profile.tiers):
+        roles = (
+            () if tier.quorum is None else (*tier.quorum.roles, *(role for role, _ in tier.quorum.policies))
+        )
+        for role in sorted(set(roles) - roster.nodes):
+            text = f"`{tier.name}` needs a node of role {role}, and there is none"
+            yield Remark.error(tier.line, f"tiers[{number}].quorum", text, _choose(roster.nodes, "roles"))
+
+
+def _only_restricts(path: str) -> bool:
+    """Return True for the condition of a deny rule, or the exception of a tier. No payment needs those to hold."""
+    return ".when." in path if path.startswith("deny") else ".unless." in path
 
 
 def _unused_lists(profile: Profile) -> Iterator[Remark]:
@@ -101,25 +122,34 @@ def _clients(profile: Profile, roster: Names) -> Iterator[Remark]:
         for name in sorted(profile.intents.devices - roster.clients):
             yield Remark.warning(
                 profile.intents.line, "intents.from", f"the roster has no client `{name}`",
-                _choose(roster.clients, "clients"),
+                f"add it with `assent member add {name} --as client`, or {_choose(roster.clients, 'clients')}",
             )  # fmt: skip
 
 
 def _people(profile: Profile, roster: Names) -> Iterator[Remark]:
-    for number, tier in enumerate(profile.tiers):
-        ask, wait = tier.then.ask, tier.then.wait
-        if ask is not None:
-            yield from _enough(ask.people, tier.line, f"tiers[{number}].then.ask.people", roster)
-        for role in () if wait is None else wait.cancel:
+    actions = [(tier.then, tier.line, f"tiers[{number}].then") for number, tier in enumerate(profile.tiers)]
+    actions += [] if profile.rescue is None else [(profile.rescue.then, profile.rescue.line, "rescue.then")]
+    for action, line, path in actions:
+        if action.ask is not None:
+            yield from _approvers(action.ask, line, f"{path}.ask", roster)
+        for role in () if action.wait is None else action.wait.cancel:
             if role not in roster.people:
                 yield Remark.warning(
-                    tier.line, f"tiers[{number}].then.wait.cancel", f"nobody has the role {role}",
-                    _choose(frozenset(roster.people), "roles"),
-                )  # fmt: skip
+                    line, f"{path}.wait.cancel", f"nobody has the role {role}", _add(role, roster)
+                )
     for rule in rules_in(profile):
         for path, clause in rule.places():
             if isinstance(clause.value, People):
                 yield from _enough(clause.value, clause.line, path, roster)
+
+
+def _approvers(ask: Ask, line: int, path: str, roster: Names) -> Iterator[Remark]:
+    yield from _enough(ask.people, line, f"{path}.people", roster)
+    if roster.approvers is not None and roster.approvers < ask.distinct:
+        text = f"can never be met: {ask.distinct} approvers are needed, and the roster has {roster.approvers}"
+        yield Remark.error(
+            line, f"{path}.distinct", text, "add one with `assent member add NAME --as person`"
+        )
 
 
 def _enough(people: People, line: int, path: str, roster: Names) -> Iterator[Remark]:
@@ -127,8 +157,9 @@ def _enough(people: People, line: int, path: str, roster: Names) -> Iterator[Rem
         have = roster.people.get(role, 0)
         if have < count:
             yield Remark.error(
-                line, path, f"can never be met: {count} people of role {role} are needed, and the roster has {have}",
-                _choose(frozenset(roster.people), "roles"),
+                line, path,
+                f"can never be met: it needs {counted(count, 'person')} of role {role}, and the roster has {have}",
+                _add(role, roster),
             )  # fmt: skip
 
 
@@ -147,8 +178,14 @@ def _change(profile: Profile, roster: Names) -> Iterator[Remark]:
                 rule.line,
                 "change.cancel",
                 f"nobody has the role {role}",
-                _choose(frozenset(roster.people), "roles"),
+                _add(role, roster),
             )
+
+
+def _add(role: str, roster: Names) -> str:
+    add = f"add such a person with `assent member add NAME --as person --role {role}`"
+    others = frozenset(roster.people) - {role}
+    return f"{add}, or {_choose(others, 'roles')}" if others else add
 
 
 def _choose(known: frozenset[str], what: str) -> str:

@@ -46,12 +46,13 @@ class Remark:
 @dataclass(frozen=True, slots=True)
 class Names:
     """The names that a policy may refer to, from the roster: node roles, clients, and approver roles with head
-    counts.
+    counts. `approvers` is the number of approvers, if known.
     """
 
     nodes: frozenset[str]
     clients: frozenset[str]
     people: Mapping[str, int]
+    approvers: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

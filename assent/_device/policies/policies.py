@@ -6,7 +6,7 @@ A wallet uses the node's default policy unless it has its own. Pass "" as `walle
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import closing, suppress
 from typing import ClassVar
 
 from assent._device.policies.profile_files import profile_of, profiles_of, wall_ms
@@ -60,7 +60,7 @@ class PolicyCompared(Event, frozen=True):
 
 
 class PolicyPitfall(Event, frozen=True):
-    """A proposed profile has a rule on the chain that probably does not do what was meant."""
+    """A proposed profile has a rule that probably does not do what was meant, or that nobody can meet."""
 
     level: ClassVar[Level] = Level.WARNING
     text: str
@@ -168,15 +168,21 @@ def set_policy(datadir: DataDir, texts: Texts, wallet: str, unlock: Unlock, prog
 
 
 def warn_of_pitfalls(datadir: DataDir, texts: Texts, progress: Progress) -> None:
-    """Report each rule on the chain that bypasses a stricter tier, or that has no source of facts at this node."""
-    from policy.linting.profile import pitfalls  # imported late: a running node does not need the linter
+    """Report each role that nobody holds, and each rule on the chain that bypasses a tier or has no source here."""
+    # imported late: a running node does not need the linter
+    from assent._device.policies.vacancies import roster_at, vacancies_in
+    from policy.linting.profile import pitfalls
 
     try:
         has_backend = bool(read_config(datadir).chain)
     except ClusterError:  # a running node must take a tighter policy even while its config.yaml is invalid
         has_backend = True
-    for text in pitfalls(profile_of(texts), has_backend=has_backend):
+    profile = profile_of(texts)
+    for text in pitfalls(profile, has_backend=has_backend):
         progress(PolicyPitfall(text))
+    with suppress(ClusterError):  # a policy can be set before the roster
+        for text, fix in vacancies_in(profile, roster_at(datadir)):
+            progress(PolicyPitfall(f"warning: {text}; {fix}"))
 
 
 def change_waits(change: ChangeShown) -> Waiting:

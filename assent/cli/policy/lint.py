@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING
 import click
 
 from assent._device.policies.profile_files import profile_of, read_profile_files, wall_ms
+from assent._device.policies.vacancies import names_in
 from assent.cli.call import Call, common
-from assent.cli.policy.losses import lint_file_losses, lint_node, names_in
+from assent.cli.policy.losses import lint_file_losses, lint_node
 from assent.cli.policy.thefts import loss_lines, token_report
 from assent.cli.policy.wrapping import WIDTH, wrapped
 from cluster.errors import ConfigError, UsageError, one_line

@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections import Counter
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from assent._device.policies.profile_files import wall_ms
+from assent._device.policies.vacancies import names_in
 from assent.cli.call import Call
 from assent.node import Node
 from cluster.errors import ClusterError, StateError, UsageError
@@ -15,20 +15,9 @@ from cluster.signer.node.tickets import MAX_REQUEST_LIFE_MS
 from policy.profile.profile import Profile
 
 if TYPE_CHECKING:
-    from policy.linting.remarks import Names, Remark
+    from policy.linting.remarks import Remark
 
-__all__ = ["lint_file_losses", "lint_node", "names_in"]
-
-
-def names_in(roster: Roster) -> Names:
-    """Return the node roles, client names and approver roles in a roster."""
-    from policy.linting.remarks import Names
-
-    return Names(
-        frozenset(node.role for node in roster.nodes),
-        frozenset(client.name for client in roster.clients),
-        dict(Counter(role for person in roster.people for role in person.roles)),
-    )
+__all__ = ["lint_file_losses", "lint_node"]
 
 
 def lint_file_losses(
