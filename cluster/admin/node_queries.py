@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import TYPE_CHECKING, Any
 
-from msgspec import Struct
+from msgspec import UNSET, Struct
 
 from cluster.admin import replies, requests, status_replies
 from cluster.admin.facts import called, complaints_shown
@@ -171,6 +171,7 @@ class NodeQueries:
             chain=chain_shown(node),
             verdicts=dict(node.signing.verdicts.counts),
             clock_missing=tuple(map(roster.name_of, node.clocks.missing(now))),
+            older_voters=node.beats.older_voters() or UNSET,
             date_to_confirm_ms=now.wall_ms if node.clocks.lacks_one_voucher(now) else None,
         )
         return with_sections(status, node, node.parts, now)

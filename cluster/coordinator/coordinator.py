@@ -109,7 +109,7 @@ class Coordinator:
         mailbox = Mailbox()
         self.policies = PolicyForwarder(roster, mailbox, self.air_gapped)
         self._freezes = FreezeForwarder(roster, mailbox, self.keygen.wallets)
-        self.heads = HeadForwarder(roster)
+        self.heads = HeadForwarder(roster, self.presence)
         self.wallet_requests = WalletForwarder()
         self._drills = DrillHolder(roster, self.presence, self.keygen.wallets)
         self.people = PeopleHandler(roster, self.presence, self.signing.jobs, self.keygen.kept, mailbox)

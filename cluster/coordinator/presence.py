@@ -95,6 +95,15 @@ class Presence:
         revisions = (self._revisions.get(peer.identity, b"") for peer in peers)
         return all(int.from_bytes(revision, "big") >= TAIL_REVISION for revision in revisions)
 
+    def revision(self, who: bytes) -> int:
+        """Return the revision of the peer's latest `Hello`, or 0 if there was none."""
+        return int.from_bytes(self._revisions.get(who, b""), "big")
+
+    def older_voters(self) -> bytes:
+        """Return the first four bytes of each node's and approver's key that last greeted as release 13 or earlier."""
+        voters = (entry.identity for entry in (*self._roster.nodes, *self._roster.people))
+        return b"".join(who[:4] for who in voters if 0 < self.revision(who) < TAIL_REVISION)[:240]
+
     def has_greeted(self, who: bytes) -> bool:
         """Return True if the peer has sent a `Hello` since this coordinator started, and is not too old."""
         return who in self._revisions and who not in self._members.unable

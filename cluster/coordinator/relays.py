@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Container
 
 from cluster.coordinator.mailbox import Mail, Mailbox
+from cluster.coordinator.presence import Presence
 from cluster.protocol.machine.turn import Turn
 from cluster.protocol.messages.codec import BadMessage, Message, WrongParty
 from cluster.protocol.messages.freezes import FreezeReceipt, FreezeRelay, FreezeRequest
-from cluster.protocol.messages.heads import BEATS_AT_ONCE
+from cluster.protocol.messages.heads import BEATS_AT_ONCE, OLDER_VOTERS
 from cluster.protocol.messages.kinds import (
     Beats,
     Busy,
@@ -111,7 +112,8 @@ would miss one whenever their order of arrival changed.
 class HeadForwarder:
     """Shares the nodes' heartbeats with each other, so that they can detect a node restored from an old backup."""
 
-    def __init__(self, roster: Roster) -> None:
+    def __init__(self, roster: Roster, presence: Presence) -> None:
+        self._presence = presence
         self._nodes = tuple(entry.identity for entry in roster.nodes)
         self._newest: dict[bytes, dict[bytes, SignedMessage]] = {}
         self._given: dict[bytes, set[bytes]] = {}
@@ -146,7 +148,10 @@ class HeadForwarder:
         given = self._given.get(node, set())
         due = [signed for signed in others if signed.signature not in given]
         for start in range(0, len(due), BEATS_AT_ONCE):
-            turn.send(Kind.BEATS, node, Beats(tuple(due[start : start + BEATS_AT_ONCE])))
+            beats = Beats(tuple(due[start : start + BEATS_AT_ONCE]))
+            if older := self._presence.older_voters():
+                beats = OLDER_VOTERS.put(beats, older, [self._presence.revision(node)])
+            turn.send(Kind.BEATS, node, beats)
         self._given[node] = {signed.signature for signed in others}
 
     def _beats(self, node: bytes) -> list[SignedMessage]:

@@ -385,7 +385,22 @@ def _clause_edits(
             text = f"{prefix}{key} {value_words(key, now.value, pair.now.zone)} added"
             yield path, line, text, (*rest, now)
         elif was is not None and now is not None and was != now:
-            yield path, line, f"{prefix}{key} {_from_to(key, was.value, now.value, pair)}", (*rest, now)
+            text = (
+                _counting(was.value, now.value)
+                or f"{prefix}{key} {_from_to(key, was.value, now.value, pair)}"
+            )
+            yield path, line, text, (*rest, now)
+
+
+def _counting(was: Value, now: Value) -> str:
+    """Describe a window of which only `counts` has changed, or return ""."""
+    if (
+        isinstance(was, Velocity)
+        and isinstance(now, Velocity)
+        and replace(was, only_unasked=now.only_unasked) == now
+    ):
+        return f"approved spends {'no longer' if now.only_unasked else 'now also'} count against its budget"
+    return ""
 
 
 def _from_to(key: str, was: Value, now: Value, pair: _Pair) -> str:

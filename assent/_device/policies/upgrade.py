@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -14,20 +15,21 @@ from assent._device.policies.allow_payee import own_changes
 from assent._device.policies.own_addresses import wallet_with
 from assent._device.policies.policies import active_texts
 from assent._device.policies.profile_files import profile_of
-from assent._device.policies.ready import built_in_policy_texts
+from assent._device.policies.ready import built_in_policy_texts, has_new_keys
 from assent._device.policies.rescue_address import parse_rescue
+from assent._device.policies.upgrade_words import edit_words, older_words
+from assent._device.policies.vacancies import roster_at
 from assent.events import Event, Progress
 from assent.node import Node, Signer
 from cluster.admin.pending import ChangeShown, Difference
 from cluster.errors import ClusterError, Refused, StateError, UsageError
 from cluster.features.pairing.policy_upgrade import Choices, is_outdated, upgrade_of
-from cluster.features.pairing.protocol.set_ups import is_plain_address
+from cluster.features.pairing.protocol.set_ups import as_before, is_plain_address
 from cluster.io.settings.strict_yaml import SettingsError
 from cluster.io.storage.datadir import DataDir
 from cluster.io.storage.files import write_private
 from cluster.process.config import read_config
-from cluster.process.party import opened
-from cluster.protocol.requests.policy_changes import impossible_consents, rule_of
+from cluster.protocol.requests.policy_changes import impossible_consents, missing_consents, rule_of
 from cluster.protocol.roster.roster import Roster
 from cluster.signer.judge.profiles import Texts
 from policy.comparing.diff import compare
@@ -69,6 +71,7 @@ class PolicyUpgrade(Struct, frozen=True):
         dropped: what the owner would lose.
         if_lost: what to do if somebody whose consent the change needs is lost, or None if it needs none.
         text: the new policy.
+        older: what machines of release 12 or 13 mean for this upgrade, or None if they do not matter.
         file: the file to which it was written, if any.
     """
 
@@ -83,6 +86,7 @@ class PolicyUpgrade(Struct, frozen=True):
     text: str
     change: ChangeShown | None = None
     file: str | None = None
+    older: str | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +96,7 @@ class UpgradePlan:
     Attributes:
         replaces_pending: another change is pending. The upgrade includes it, and its wait starts again.
         missing: the consents that the change needs and that nobody in the roster can give, or "".
+        is_unreadable: a machine whose consent is needed cannot read the new policy.
     """
 
     upgrade: PolicyUpgrade
@@ -99,6 +104,7 @@ class UpgradePlan:
     wallet: str
     replaces_pending: bool
     missing: str
+    is_unreadable: bool = False
 
     def check(self, *, force: bool) -> None:
         """Raise unless the upgrade may be proposed. `force` accepts the loss of what it drops."""
@@ -107,9 +113,12 @@ class UpgradePlan:
                 f"this policy cannot be loosened, because of missing consents ({self.missing}); {self.upgrade.if_lost}",
                 code="policy-change-locked",
             )
+        if self.is_unreadable:
+            raise StateError(f"nothing was changed: {self.upgrade.older}", code="policy-change-locked")
         if self.upgrade.dropped and not force:
+            dropped = "; ".join(map(edit_words, self.upgrade.dropped))
             raise Refused(
-                f"the upgrade would drop {shown('; '.join(self.upgrade.dropped), 300)}; nothing was changed; "
+                f"the upgrade would drop {shown(dropped, 300)}; nothing was changed; "
                 "to accept that, give --force",
                 code="upgrade-drops-rules",
             )
@@ -124,16 +133,32 @@ def plan_upgrade(datadir: DataDir, wallet: str, choices: Choices) -> UpgradePlan
     node = Node(datadir)
     if choices.rescue_to:
         _check_rescue_address(choices.rescue_to, node, wallet)
-    is_running = node.is_running()
-    roster = _policy_roster(present_roster(node) if is_running else _stored_roster(datadir), datadir)
+    older = (node.status().older_voters or ()) if node.is_running() else ()
+    plan = _plan(node, wallet, choices, built_in_policy_texts(), older)
+    if plan.is_unreadable:  # the rest, such as a rescue address, need not wait for that machine
+        readable = _plan(node, wallet, choices, as_before(built_in_policy_texts()), older)
+        if readable.upgrade.state != "current" and not readable.is_unreadable:
+            note = f"this upgrade leaves out the newest keys, because {plan.upgrade.older}"
+            return replace(readable, upgrade=structs.replace(readable.upgrade, older=note))
+    return plan
+
+
+def _plan(
+    node: Node, wallet: str, choices: Choices, profiles: Mapping[str, str], older: Sequence[str]
+) -> UpgradePlan:
+    datadir, is_running = node.datadir, node.is_running()
+    present = roster_at(datadir)
+    roster = _policy_roster(present, datadir)
     active = active_texts(datadir, wallet)
     pending = next(iter(own_changes(node.changes(), wallet)), None) if is_running else None
     latest = active if pending is None else _proposed_texts(node, pending, active)
-    found = upgrade_of(latest.text, read_config(datadir).name, roster, built_in_policy_texts(), choices)
+    found = upgrade_of(latest.text, read_config(datadir).name, roster, profiles, choices)
     texts, is_new = replace(latest, text=found.text), found.text != latest.text
     old = profile_of(active)
     new = _checked(texts, old, roster)
     diff = compare(old, new)
+    loosens, is_keyed = diff.direction.value in {"looser", "both"}, is_new and has_new_keys(new)
+    is_needed = loosens and is_keyed and _needs_one_of(older, rule_of(old), present)
     upgrade = PolicyUpgrade(
         state="available" if is_new else "current" if pending is None else "pending",
         recognised=found.recognised or None,
@@ -145,9 +170,16 @@ def plan_upgrade(datadir: DataDir, wallet: str, choices: Choices) -> UpgradePlan
         if_lost=_if_lost(rule_of(old)),
         text=found.text,
         change=None if is_new else pending,
+        older=older_words(older, is_needed=is_needed) if is_keyed else None,
     )
-    missing = impossible_consents(rule_of(old), roster) if diff.direction.value in {"looser", "both"} else ""
-    return UpgradePlan(upgrade, texts, wallet, is_new and pending is not None, missing)
+    missing = impossible_consents(rule_of(old), roster) if loosens else ""
+    return UpgradePlan(upgrade, texts, wallet, is_new and pending is not None, missing, is_needed)
+
+
+def _needs_one_of(names: Sequence[str], rule: ChangeRule, roster: Roster) -> bool:
+    """Return True if `rule` cannot be met without the consent of one of these nodes and approvers."""
+    others = {each.identity for each in (*roster.nodes, *roster.people) if each.name not in names}
+    return "; ".join(missing_consents(rule, roster, others)) != impossible_consents(rule, roster)
 
 
 def propose_upgrade(node: Node, plan: UpgradePlan, signer: Signer) -> PolicyUpgrade:
@@ -181,11 +213,6 @@ def _policy_roster(roster: Roster, datadir: DataDir) -> Roster:
     """Return the roster for which this node's ready policy was made: the first, unless the node joined later."""
     name = read_config(datadir).name
     return roster.first if any(node.name == name for node in roster.first.nodes) else roster
-
-
-def _stored_roster(datadir: DataDir) -> Roster:
-    with opened(datadir, "node") as party:
-        return party.need_roster()
 
 
 def _proposed_texts(node: Node, pending: ChangeShown, active: Texts) -> Texts:

@@ -8,6 +8,7 @@ import click
 
 from assent._device.policies.policies import change_waits, difference_lines
 from assent._device.policies.upgrade import PolicyUpgrade, plan_upgrade, propose_upgrade, write_upgrade
+from assent._device.policies.upgrade_words import edit_words
 from assent.cli.call import Call, common, passphrase_options
 from assent.cli.owner import confirm, owner_signer
 from assent.cli.policy.options import policy_wallet_option
@@ -109,9 +110,9 @@ def _lines(upgrade: PolicyUpgrade) -> list[str]:
     lines = [f"ready policy: {upgrade.recognised or 'none, this policy is your own'}"]
     if upgrade.state != "current":
         lines += difference_lines(upgrade.direction, upgrade.changes)
-        lines += [f"kept: {one_line(edit)}" for edit in upgrade.kept]
-        lines += [f"DROPPED: {one_line(edit)}" for edit in upgrade.dropped]
-        lines += [f"note: {upgrade.if_lost}"] if upgrade.if_lost else []
+        lines += [f"kept: {one_line(edit_words(edit))}" for edit in upgrade.kept]
+        lines += [f"DROPPED: {one_line(edit_words(edit))}" for edit in upgrade.dropped]
+        lines += [f"note: {note}" for note in (upgrade.older, upgrade.if_lost) if note]
     return (
         lines
         if upgrade.has_rescue
