@@ -89,6 +89,8 @@ def _newest_txid(datadir: DataDir, wallet: Wallet, name: str) -> str | None:
 
 def _label_transaction(datadir: DataDir, wallet: Wallet, txid: str, text: str) -> Label:
     with _opened(datadir, wallet) as opened:
+        for _, requested in opened.ledger.index.requested(txid):  # a whole request id looks like a txid
+            txid = shown_txid(requested)
         opened.labels.put_transactions(attempt_txids(opened.ledger, txid), text)
     return Label("tx", txid, text)
 

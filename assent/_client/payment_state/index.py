@@ -29,6 +29,7 @@ from cluster.protocol.records.payments import (
 __all__ = ["PaymentIndex"]
 
 _HEX = re.compile(r"[0-9a-f]{1,64}")
+_REQUEST_DIGITS = 8
 
 _PAYMENT = f"""
 SELECT p.body, p.number, p.stop, p.settled, {NEXT_INTENT}, q.body, q.stage, q.batch, t.is_revoked, q.obstacle
@@ -144,7 +145,7 @@ class PaymentIndex:
         return self._newest_first(is_unpaid if unpaid else "1")
 
     def named(self, prefix: str) -> list[bytes]:
-        """Return the ids of up to ten payments whose id, or the txid of one of whose attempts, starts with `prefix`."""
+        """Return the ids of a few payments whose id, or that of one of whose attempts or requests, has this start."""
         prefix = prefix.strip().lower()
         if not _HEX.fullmatch(prefix):
             return []
@@ -153,7 +154,20 @@ class PaymentIndex:
         if len(prefix) <= 32:
             bounds = (bytes.fromhex(prefix.ljust(32, digit)) for digit in "0f")
             ids += self._ids("SELECT id FROM payment_record WHERE id BETWEEN ? AND ? LIMIT 5", *bounds)
+        if len(prefix) >= _REQUEST_DIGITS and not ids:
+            ids = [payment_id for payment_id, _ in self.requested(prefix)]
+            by_order = "SELECT payment FROM channel_payment WHERE request_id BETWEEN ? AND ? LIMIT 5"
+            ids += self._ids(by_order, *(bytes.fromhex(prefix.ljust(64, digit)) for digit in "0f"))
         return list(dict.fromkeys(ids))
+
+    def newest_request(self, payment_id: bytes) -> bytes:
+        """Return the id of a payment's newest request, open or not, or empty bytes."""
+        query = (
+            "SELECT r.id FROM payment_attempt a CROSS JOIN payment_request r USING (psbt_hash) WHERE a.payment = ?"
+            " ORDER BY r.height DESC LIMIT 1"
+        )
+        by_order = "SELECT request_id FROM channel_payment WHERE payment = ? AND request_id IS NOT NULL"
+        return next(iter(self._ids(query, payment_id) or self._ids(by_order, payment_id)), b"")
 
     def requested(self, prefix: str) -> list[tuple[bytes, bytes]]:
         """Return the payment's id and the txid of up to two attempts with a request whose id starts with `prefix`."""

@@ -13,7 +13,7 @@ from assent._client.payments.results import AttemptInfo, PaymentInfo
 from assent._client.payments.wording import date_of, msats
 from assent._client.signing.events import with_codes
 from assent._client.signing.verdicts import NodeVerdict, decided, wait_left
-from assent.cli.call import Call, common
+from assent.cli.call import Call, common, passphrase_options
 from assent.cli.channel_wallets import wallets_with_payments
 from assent.cli.client import client_datadir
 from assent.cli.known_wallet import named_wallet
@@ -22,11 +22,12 @@ from assent.cli.money.table import table
 from assent.cli.output import Output, foreign
 from assent.events import Level
 from cluster.errors import one_line
+from cluster.process.config import read_config
 from cluster.protocol.messages.kinds import Decision
 from cluster.protocol.records.payments import Origin
 from policy.profile.wording import rate, sats
 
-__all__ = ["payment_text", "payments", "payments_text"]
+__all__ = ["payment_text", "payments", "payments_text", "show_payments"]
 
 _UNPAID_STAGES = {
     InvoiceStage.LOCKUP_BROADCAST: "lockup broadcast",
@@ -46,6 +47,7 @@ _ORIGINS = {Origin.TERMINAL: "the client's own terminal", Origin.CHAIN: "elsewhe
 
 @click.command()
 @common
+@passphrase_options
 @click.argument("name", default="", metavar="[ID]")
 @wallet_option
 @click.option(
@@ -59,14 +61,26 @@ _ORIGINS = {Origin.TERMINAL: "the client's own terminal", Origin.CHAIN: "elsewhe
 def payments(call: Call, *, name: str, wallet: str, most: int) -> None:
     """List the wallet's payments with their status, newest last, or show one in full.
 
-    ID is a payment's id or the txid of any of its transactions, or their first digits, or its key.
+    ID is a payment's id, the id of one of its requests or transactions, their first digits, or its key. An approver's
+    device asks the first device, which needs the passphrase.
 
     \b
     Examples:
       assent payments
       assent payments 3f2a9c --json
     """
-    if relayed := is_relayed(call):
+    show_payments(call, name, wallet, most)
+
+
+def show_payments(call: Call, name: str, wallet: str, most: int) -> None:
+    """Print the payment `name`, or else the newest `most` and the open ones."""
+    if relayed := read_config(call.locate()).role == "person":
+        from assent._client.approver.service import read_payments
+        from assent.cli.people import as_person
+
+        with as_person(call) as (connection, _):
+            listed, trouble = read_payments(connection, wallet, name, most)
+    elif relayed := is_relayed(call):
         from assent._client.relayed.reading import fetch_payments
         from assent.cli.money.relayed import first_device
 

@@ -1,0 +1,73 @@
+"""Let an approver read payments from the first device's wallet service. Its answers are only that device's word."""
+
+from __future__ import annotations
+
+import os
+from contextlib import suppress
+
+from assent._client.approver.approver import LOOK_S
+from assent._client.payments.results import PaymentInfo
+from assent._client.relayed.views import info_of
+from cluster.admin.facts import called
+from cluster.errors import PeerError, UsageError
+from cluster.process.device_connection import PersonConnection, now
+from cluster.protocol.requests.phone_requests import PhoneRequest, Result, Wish, expect, open_result
+from cluster.protocol.requests.wallet_payloads import MAX_LISTED, GetPayments, PaymentList
+from policy.profile.wording import shown
+
+__all__ = ["read_payments"]
+
+_GREETING_S = 5.0
+_MAX_NAME_CHARS = 128
+
+
+def read_payments(
+    connection: PersonConnection, wallet: str, name: str, most: int = 0
+) -> tuple[list[PaymentInfo], str]:
+    """Return the payment `name`, or else the newest `most` and the open ones; and the chain backend's fault, or "".
+
+    Without `wallet`, a named payment is looked for in every wallet.
+
+    Raises:
+        UsageError: there is no such payment.
+        PeerError: the wallet service does not answer.
+    """
+    person = connection.person
+    unknown = UsageError(
+        f"there is no payment with the id, txid or key '{shown(name, 128)}'", code="unknown-payment"
+    )
+    if len(name) > _MAX_NAME_CHARS or not name.isprintable():
+        raise unknown
+    connection.send(person.look(set(), now(), os.urandom(32)))
+    if not connection.wait(lambda: person.is_loaded, LOOK_S):
+        raise PeerError(connection.silence, code="coordinator-unreachable")
+    known = list(person.wallets.values())
+    for each in known if name and not wallet else [called(wallet, known)]:
+        wish = GetPayments(name, min(most, MAX_LISTED), sync=not name)
+        try:
+            said = expect(_call(connection, each.wallet_id, wish), PaymentList)
+        except UsageError as error:
+            if error.code != "unknown-payment":
+                raise
+            continue
+        if name and len(said.payments) != 1:
+            raise PeerError("the first device did not answer with one payment", code="malformed-reply")
+        return [info_of(payment) for payment in said.payments], said.trouble
+    raise unknown
+
+
+def _call(connection: PersonConnection, wallet_id: bytes, wish: Wish) -> Result:
+    person = connection.person
+    connection.wait(lambda: bool(person.relays) or person.has_older_coordinator, _GREETING_S)
+    if person.relays:
+        signed = connection.signed_for_service(PhoneRequest(wallet_id, os.urandom(16), wish))
+        call, step = person.call_service(signed, now(), os.urandom(32))
+        connection.send(step)
+        connection.wait(lambda: call.is_over, LOOK_S)
+        for reply in call.replies.values():
+            with suppress(PeerError):
+                return open_result(reply.answer, call.request, person.roster)[1]
+    raise PeerError(
+        "the wallet service does not answer; ask the first device's owner to start it",
+        code="service-not-running",
+    )
