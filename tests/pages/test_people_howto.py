@@ -11,7 +11,7 @@ import pytest
 from pages.typed_commands import typed
 from worlds.company import HEAD
 
-from assent.cli.approvals import approve, refuse
+from assent.cli.approvals import approve, pending, refuse
 from assent.cli.commands import run
 from assent.cli.people import requests
 from assent.cli.setup import init, roster_accept
@@ -22,6 +22,7 @@ COMMANDS: dict[tuple[str, ...], click.Command] = {
     ("init",): init,
     ("roster", "accept"): roster_accept,
     ("requests",): requests,
+    ("pending",): pending,
     ("approve",): approve,
     ("refuse",): refuse,
 }
