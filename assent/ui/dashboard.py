@@ -84,7 +84,7 @@ class Dashboard:
         self._holdings = Holdings(self._service, device, notes, self._seat.refusals)
         self._history, self._addresses = History(self._service), Addresses(datadir, self._service, node)
         self._payees = Payees(self._service, node, notes)
-        self._paying = Paying(self._service, node, notes, is_relayed=own is None)
+        self._paying = Paying(self._service, node, notes, self._payees, is_relayed=own is None)
         self._invoices = Invoices(self._service)
         self._confirming: list[str] = []
 

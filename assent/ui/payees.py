@@ -93,6 +93,11 @@ class Payees:
         changes = {"name": act.name or known_name[:MAX_NAME_CHARS]} if isinstance(act, Form) else {}
         return structs.replace(act, to=to, **changes)
 
+    def is_from_first_device(self, to: str, name: str) -> bool:
+        """Return True if the first device has listed an address under this name."""
+        listed = (payee for names in tuple(self._names.values()) for payee in names.names)
+        return any((payee.address, payee.name[:MAX_NAME_CHARS]) == (to, name) for payee in listed)
+
     def _fetch(self, wallet: str) -> None:
         self._names[wallet] = ask(self.service, wallet, GetNames(), NamesShown)
 

@@ -6,6 +6,7 @@ import asyncio
 import secrets
 import time
 from contextlib import suppress
+from dataclasses import replace
 
 from assent._client.relayed.cancelling import check_relayed_cancel
 from assent._client.relayed.connection import RelayError
@@ -14,6 +15,7 @@ from assent.ui.batches import Rows
 from assent.ui.node_seat import NodeSeat
 from assent.ui.notes import Notes
 from assent.ui.passphrase import Owner
+from assent.ui.payees import Payees
 from assent.ui.seats import Facts
 from assent.ui.services import Service, ask
 from cluster.admin.draft_verbs import DraftWeighed, WeighDraft
@@ -35,9 +37,11 @@ _MOST_DRAFTS = 8
 class Paying(Drafts):
     """The drafts that are on a screen. Each browser tab may have its own."""
 
-    def __init__(self, service: Service, node: NodeSeat | None, notes: Notes, *, is_relayed: bool) -> None:
+    def __init__(
+        self, service: Service, node: NodeSeat | None, notes: Notes, payees: Payees, *, is_relayed: bool
+    ) -> None:
         super().__init__(notes, is_relayed=is_relayed)
-        self.service, self.node = service, node
+        self.service, self.node, self._payees = service, node, payees
         self._drafts: dict[str, Shown] = {}
 
     def pay(self, draft_id: str, owner: Owner) -> Facts:
@@ -108,6 +112,10 @@ class Paying(Drafts):
         check_relayed_cancel(self.node, subject, drafted)
 
     def _offer(self, shown: Shown) -> str:
+        if self._payees.is_from_first_device(shown.to, shown.name):
+            shown = replace(
+                shown, name=""
+            )  # a copy here would still be paid after the name was removed there
         draft_id = secrets.token_hex(16)
         self._drafts[draft_id] = shown
         with suppress(KeyError, RuntimeError):  # another request has changed the drafts meanwhile

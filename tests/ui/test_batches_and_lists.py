@@ -196,6 +196,15 @@ def test_payees_are_listed_with_what_the_rules_say_and_paid_by_name(page, pocket
         assert (said["code"], said["field"]) == (code, "to")
 
 
+def test_a_name_that_the_first_device_has_moved_no_longer_pays_the_old_address(page, pocket):
+    pocket("label", BEN, "Acme")
+    page.pay(page("draft", to="Acme", amount="4200 sat"))
+    pocket("label", BEN, "")
+    assert page("draft", to="Acme", amount="4300 sat")["code"] == "unknown-payee"
+    pocket("label", ADA, "Acme")
+    assert page("draft", to="Acme", amount="4300 sat")["payments"][0]["to"] == ADA
+
+
 def test_a_name_that_looks_like_an_address_redirects_nothing(page, pocket):
     pocket("label", THIEF, ADA)
     pocket("label", STRANGER, ADA[:-1] + "x")

@@ -3,6 +3,7 @@ import { hideable, isHidden } from "../amounts.mjs";
 import { address, amount, card, el, facts } from "../dom.mjs";
 import { has, t } from "../text.mjs";
 import { moment, names, visible } from "../words.mjs";
+import { abridged } from "./table.mjs";
 
 const isUnpaid = (entry) => entry.unpaid_sats !== null;
 const isByChannel = (entry) => typeof entry.channel_sats === "number";
@@ -34,11 +35,12 @@ function sum(entry) {
 }
 
 function line(entry, open, hasBalance) {
-  const more = entry.note ? visible(entry.note) : entry.address && `${entry.address.slice(0, 12)}…${entry.address.slice(-6)}`;
+  const place = entry.address && abridged(entry.address), payee = entry.name ? visible(entry.name) : ["pay", "sweep"].includes(entry.kind) && place;
+  const more = entry.note ? visible(entry.note) : payee !== place && place;
   return el("tr", { onclick: () => open(entry) },
-    el("td", { class: "when" }, when(entry)),
     el("td", { class: "what" }, el("button", { type: "button", class: "bare" },
-      el("bdi", {}, entry.name ? visible(entry.name) : kindOf(entry)), " ", more && el("small", {}, el("bdi", {}, more)))),
+      el("bdi", {}, payee || kindOf(entry)), " ", more && el("small", {}, el("bdi", {}, more)))),
+    el("td", { class: "when" }, when(entry)),
     el("td", { class: "how" }, pill(TONES[entry.status] ?? "wait", statusOf(entry))),
     el("td", { class: "sum" }, sum(entry)),
     hasBalance && el("td", { class: "sum rest soft" }, !isUnpaid(entry) && hideable(entry.balance_sats)));
@@ -49,7 +51,7 @@ export function entryTable(app, wallet, entries, { hasBalance = false } = {}) {
   const head = (kind, key) => el("th", { scope: "col", class: kind }, t(key));
   return el("table", { class: "entries" },
     el("thead", {}, el("tr", {},
-      head("when", "desk.column.date"), head("what", "desk.column.what"), head("how", "desk.column.status"), head("sum", "desk.column.amount"),
+      head("what", "desk.column.what"), head("when", "desk.column.date"), head("how", "desk.column.status"), head("sum", "desk.column.amount"),
       hasBalance && head("sum rest", "desk.column.balance"))),
     el("tbody", {}, entries.map((entry) => line(entry, open, hasBalance))));
 }

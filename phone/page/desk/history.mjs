@@ -3,6 +3,8 @@ import { button, card, choice, el, fault, field, showFailure } from "../dom.mjs"
 import { t } from "../text.mjs";
 import { grouped } from "../words.mjs";
 import { entryTable, totalsOf } from "./entries.mjs";
+import { pager } from "./paging.mjs";
+import { totals } from "./table.mjs";
 
 const DIRECTIONS = ["", "in", "out", "unpaid"], FOLLOW_EVERY_MS = 15_000;
 
@@ -17,22 +19,13 @@ async function exportFile(app) {
   setTimeout(() => URL.revokeObjectURL(href), 60_000);
 }
 
-function pager(found, turn) {
-  const { skip } = asked, end = skip + found.entries.length;
-  const to = (label, target, isOff) => el("button", { type: "button", class: "quiet small", disabled: isOff, onclick: () => turn(target) }, t(label));
-  return found.count > found.page_size && el("div", { class: "pager" },
-    el("span", { class: "soft" }, t("desk.history.range", { first: grouped(skip + 1), last: grouped(end), count: grouped(found.count) })),
-    to("desk.history.newer", Math.max(0, skip - found.page_size), !skip), to("desk.history.older", end, end >= found.count));
-}
-
 function results(app, found, turn) {
   const isFiltered = asked.query || asked.direction || asked.first || asked.last;
   if (!found.count) return [el("p", { class: "empty" }, t(isFiltered ? "desk.history.no-match" : "desk.history.empty"))];
-  const total = ([name, sum]) => el("span", {}, el("span", { class: "soft" }, name), " ", el("b", {}, sum));
   return [
-    el("div", { class: "totals" }, totalsOf(found).map(total)),
+    totals(totalsOf(found)),
     entryTable(app, app.wallet, found.entries, { hasBalance: true }),
-    pager(found, turn) || "",
+    pager(found, asked.skip, found.entries.length, turn, ["desk.history.newer", "desk.history.older"]) || "",
   ];
 }
 

@@ -5,6 +5,8 @@ import { t } from "../text.mjs";
 import { SETTINGS_VIEWS } from "../views/settings-views.mjs";
 import { WALLET_VIEWS } from "../views/wallet-views.mjs";
 import { firstDevice } from "../words.mjs";
+import { batch, batchReview } from "./batch.mjs";
+import { coins } from "./coins.mjs";
 import { members } from "./devices.mjs";
 import { entry } from "./entries.mjs";
 import { history } from "./history.mjs";
@@ -12,8 +14,22 @@ import { Link } from "./link.mjs";
 import { drawNavigation } from "./navigation.mjs";
 import { overview } from "./overview.mjs";
 import { askPassphrase } from "./passphrase.mjs";
+import { payees } from "./payees.mjs";
 
 const LOOK_EVERY_MS = 3_000;
+
+// The views that fill the width, and those that put their first card beside the rest. Any other is one narrow column.
+const LAYOUTS = {
+  wide: ["home", "history", "members", "channels", "payees", "coins"],
+  split: ["send", "review", "approval", "payment", "batch", "batch-review"],
+};
+
+function layOut() {
+  const { dataset } = document.body;
+  dataset.layout = Object.keys(LAYOUTS).find((name) => LAYOUTS[name].includes(dataset.view)) ?? "";
+  // A phone folds away who has answered, and by when. Here there is room.
+  if (dataset.view === "approval") document.querySelector("main > details")?.setAttribute("open", "");
+}
 
 function locked(app) {
   const unlock = async () => { await app.connect(t("desk.locked.unlock")); await app.home(); };
@@ -92,7 +108,7 @@ class DeskApp extends App {
     await this.known();
     document.querySelector("#role").textContent = t(`desk.role.${this.state.role}`);
     this.listen();
-    new MutationObserver(() => this.#hasEnded || drawNavigation(this)).observe(document.body, { attributeFilter: ["data-view"] });
+    new MutationObserver(() => { layOut(); if (!this.#hasEnded) drawNavigation(this); }).observe(document.body, { attributeFilter: ["data-view"] });
     await this.look();
     if (this.condition.line !== "locked") await this.home();
     this.#follow();
@@ -104,7 +120,10 @@ const SHARED = ["backup", "change", "devices", "edit-limits", "frozen", "limits"
 
 const app = new DeskApp({
   phone: new Link(),
-  views: { ...Object.fromEntries(SHARED.map((name) => [name, SETTINGS_VIEWS[name]])), ...WALLET_VIEWS, entry, history, home: overview, locked, members },
+  views: {
+    ...Object.fromEntries(SHARED.map((name) => [name, SETTINGS_VIEWS[name]])), ...WALLET_VIEWS,
+    batch, "batch-review": batchReview, coins, entry, history, home: overview, locked, members, payees,
+  },
 });
 addEventListener("hashchange", () => location.reload()); // a new link differs only in its fragment
 app.begin().catch((error) => app.end(error));

@@ -1,4 +1,4 @@
-// The overview: what needs attention, the balance over time, open requests, devices, budgets and the last payments.
+// The overview: what needs attention and what waits, and then the balance over time, devices, budgets and the last payments.
 import { cycleDisplay, fiat, hideable, isHidden, price } from "../amounts.mjs";
 import { amount, banner, button, card, command, el, facts, icon, notice } from "../dom.mjs";
 import { has, t } from "../text.mjs";
@@ -13,6 +13,7 @@ import { budgetsCard } from "./budgets.mjs";
 import { chart } from "./chart.mjs";
 import { devicesCard } from "./devices.mjs";
 import { entryTable, totalsOf } from "./entries.mjs";
+import { fetchNames, whoSends } from "./payees.mjs";
 import { requestsCard } from "./requests.mjs";
 
 const SPANS = [30, 90, 365, 0], LAST_PAYMENTS = 5;
@@ -118,6 +119,7 @@ export async function overview(app) {
   const known = held && booksOf(app, wallet, held), isPending = ({ id }) => pending.some((one) => one.id === id);
   const changes = status.policy_changes?.filter((one) => one.can?.length && !isPending(one)) ?? [];
   const lightning = wallet ? await channelWallets(app, 30_000) : [];
+  if (wallet && may.send && isKnown(held)) fetchNames(app, 300_000);
   const to = (view) => () => app.go(view, { wallet });
   return {
     title: wallet || t("desk.nav.home"),
@@ -132,9 +134,11 @@ export async function overview(app) {
         deviceTroubles(app, { ...status, trouble: "" }),
         channelBanners(app, lightning),
         !wallet && open && app.connection === "up" && notice("wait", t("home.no-wallet.lead"))),
+      wallet && (await requestsCard(app, held, open, isPending)),
       wallet && el("div", { class: "columns" },
-        el("div", {}, balanceCard(app, held, known, await price(app)), await requestsCard(app, held, open, isPending), lastCard(app, wallet, known)),
+        el("div", {}, balanceCard(app, held, known, await price(app)), lastCard(app, wallet, known)),
         el("div", {}, members.members && devicesCard(app, members, shown), channelsCard(app, lightning), status.policies?.length > 0 && (await budgetsCard(app)), monthCard(known))),
+      wallet && whoSends(app),
     ],
     acts: [
       wallet && may.receive && button([icon("in"), t("home.receive")], to("receive"), "no"),

@@ -3,7 +3,8 @@ import { hideable } from "../amounts.mjs";
 import { button, card, el } from "../dom.mjs";
 import { t } from "../text.mjs";
 import { answerLines, answersIn, answersTo } from "../views/timeline.mjs";
-import { asker, quoted, visible } from "../words.mjs";
+import { asker, grouped, moment, quoted, visible } from "../words.mjs";
+import { abridged } from "./table.mjs";
 
 // The devices give no approval before the treasurers have, so they are named only then.
 function progress(answers, isAsked) {
@@ -21,13 +22,23 @@ function progress(answers, isAsked) {
   ].filter(Boolean);
 }
 
-// Only `by` has signed the request. `origin`, `name` and `note` are its own words.
-function item({ sats, by, origin, name, note, answers, isAsked, act }) {
-  const said = [name, note].filter(Boolean).join(", ");
-  return el("li", {},
+// A name is the requester's own word, so it stands in quotes and never without the address.
+function payee(paid, unlisted) {
+  if (paid.length > 1) return el("b", {}, t("desk.payee-count", { count: paid.length, number: grouped(paid.length) }));
+  const [{ name, to } = {}] = paid, place = to && abridged(visible(to));
+  return name ? [el("b", {}, el("bdi", {}, quoted(name))), " ", el("span", { class: "soft" }, place)] : el("b", {}, place || unlisted);
+}
+
+// Only `by` has signed the request. `origin`, the names and `note` are its own words.
+function item({ sats, by, origin, paid, note, answers, isAsked, untilMs, act }) {
+  const from = t(origin ? "desk.request.through" : "desk.request.by", { name: visible(by), origin: visible((origin ?? "").slice(0, 32)) });
+  return el("li", { class: isAsked && "asks" },
     el("span", { class: "lines" },
-      el("span", {}, el("b", {}, t(origin ? "desk.request.through" : "desk.request.by", { name: visible(by), origin: visible((origin ?? "").slice(0, 32)) })), " ", said && el("bdi", {}, quoted(said))),
-      progress(answers, isAsked).map((line) => el("small", {}, line))),
+      el("span", { class: "payee" }, payee(paid, t(sats ? "desk.kind.pay" : "spend.nobody"))),
+      el("small", {}, from, note && [" · ", el("bdi", {}, quoted(note))])),
+    el("span", { class: "lines progress" },
+      progress(answers, isAsked).map((line) => el("small", {}, line)),
+      untilMs > Date.now() && el("small", {}, t("desk.request.until", { time: moment(untilMs) }))),
     el("b", {}, hideable(sats)),
     act);
 }
@@ -35,13 +46,15 @@ function item({ sats, by, origin, name, note, answers, isAsked, act }) {
 async function ofRequest(app, one, isAsked) {
   const { id, wallet } = one, says = one.requester_says ?? {};
   return item({
-    sats: one.sent_sats, by: asker(one.client), origin: says.origin, name: one.payments?.[0]?.unverified_name, note: says.note, answers: await answersTo(app, one), isAsked,
+    sats: one.sent_sats, by: asker(one.client), origin: says.origin, note: says.note, answers: await answersTo(app, one), isAsked, untilMs: one.expires_at_ms,
+    paid: (one.payments ?? []).map(({ to, unverified_name: name }) => ({ to, name })),
     act: isAsked ? button(t("desk.request.review"), () => app.go("approval", { id }), "small") : button(t("desk.request.show"), () => app.go("payment", { wallet, request: id }), "quiet small"),
   });
 }
 
 const ofPayment = (app, one) => item({
-  sats: one.sent_sats, by: app.firstDevice, origin: one.device, name: one.outputs[0]?.name, note: one.note, answers: one.approvals.length > 0 && answersIn(one),
+  sats: one.sent_sats, by: app.firstDevice, origin: one.device, note: one.note, answers: one.approvals.length > 0 && answersIn(one), untilMs: one.deadline_ms,
+  paid: one.outputs.map(({ address: to, name }) => ({ to, name })),
   act: button(t("desk.request.show"), () => app.openPayment(app.wallet, one.id), "quiet small"),
 });
 

@@ -2,8 +2,12 @@
 import { money } from "../amounts.mjs";
 import { button, card, details, facts } from "../dom.mjs";
 import { t } from "../text.mjs";
+import { ownRate } from "./own-rate.mjs";
 import { confirm, notices, whoApproves } from "./review.mjs";
 import { detailRows, payees, totalRow, warnings } from "./spend.mjs";
+
+const bumpAt = async (app, { wallet, earlier }, rate) =>
+  app.go("bump", { ...(await app.phone.act("draft-bump", { wallet, payment: earlier.id, rate })), rate }, { replace: true });
 
 export const bump = (app, one) => ({
   title: t("bump.title"),
@@ -12,7 +16,8 @@ export const bump = (app, one) => ({
   body: [
     notices(one),
     warnings(one),
-    card(payees({ ...one, payments: one.payments.map((paid) => ({ ...paid, is_first: false })) }), facts([[t("bump.old-fee"), money(one.earlier_fee_sats)], [t("bump.new-fee"), money(one.fee_sats)], totalRow(one)])),
+    card(payees({ ...one, payments: one.payments.map((paid) => ({ ...paid, is_first: false })) }), facts([[t("bump.old-fee"), money(one.earlier_fee_sats)], [t("bump.new-fee"), money(one.fee_sats)], totalRow(one)]),
+      ownRate(app, one, one.rate, (rate) => bumpAt(app, one, rate))),
     whoApproves(one),
     details(facts(detailRows(one))),
   ],

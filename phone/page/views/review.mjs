@@ -4,6 +4,7 @@ import { button, card, details, el, facts, notice, radios } from "../dom.mjs";
 import { rich, t } from "../text.mjs";
 import { firstDevice, moment, names, oneOf, quoted, withoutCommands } from "../words.mjs";
 import { clock } from "./clock.mjs";
+import { checkRateIsUsed, ownRate } from "./own-rate.mjs";
 import { forgetPayment } from "./payment-facts.mjs";
 import { whyRefused } from "./reasons.mjs";
 import { claim, detailRows, feeRows, invoiceClaims, payees, totalRow, warnings } from "./spend.mjs";
@@ -14,6 +15,7 @@ const SPEEDS = [2, 6, 144];
 
 // Confirm a draft, and show its payment. A first device of release 3 names no payment.
 export async function confirm(app, { spend, wallet }) {
+  checkRateIsUsed();
   const { id, payment } = await app.phone.act("pay", { spend, secret: await app.passkey() });
   forgetPayment(payment);
   app.chores.reset();
@@ -35,7 +37,11 @@ export function whoApproves({ needs }) {
     needs.own === "wait" && el("p", {}, t(awaitsChain(needs.own_codes) ? "review.chain" : "review.delay")));
 }
 
-const redraft = async (app, order) => app.go("review", { ...(await app.phone.act("draft", order)), order }, { replace: true });
+// The view and the acts of an order. Only the dashboard's batches have a file.
+const namesOf = (order) => (order.file ? { view: "batch-review", draft: "draft-batch", fees: "batch-fees" } : { view: "review", draft: "draft", fees: "fees" });
+
+export const redraft = async (app, order) =>
+  app.go(namesOf(order).view, { ...(await app.phone.act(namesOf(order).draft, order)), order }, { replace: true });
 
 // An equal payment is on the network, so the owner must say that a second one is wanted.
 function repeated(app, { earlier, order }) {
@@ -56,9 +62,9 @@ function repeated(app, { earlier, order }) {
 // The fees of the other speeds for the order on the screen.
 let quotes = {};
 
-function speeds(app, one) {
-  const { within: chosen, ...order } = one.order, key = JSON.stringify(order);
-  const fetch = async () => { quotes = { key, ...(await app.phone.act("fees", order)) }; };
+export function speeds(app, one) {
+  const { within: target, rate, ...order } = one.order, key = JSON.stringify(order), chosen = rate ? undefined : target;
+  const fetch = async () => { quotes = { key, ...(await app.phone.act(namesOf(order).fees, order)) }; };
   const fault = app.chores.every(quotes.key === key ? 120_000 : 1_000, `fees ${key}`, fetch);
   const known = quotes.key === key ? quotes.speeds : undefined;
   const feeOf = (within) => (within === chosen ? one.fee_sats : known?.find((speed) => speed.within === within)?.fee_sats);
@@ -68,7 +74,7 @@ function speeds(app, one) {
   });
   const options = SPEEDS.filter((within) => feeOf(within) !== undefined || (!known && !fault))
     .map((within) => [within, [t(`speed.${within}`), " ", el("small", {}, t(`speed.${within}.time`))], feeOf(within) === undefined ? "…" : money(feeOf(within))]);
-  return radios("speed", t("speed.title"), options, chosen, choose);
+  return [radios("speed", t("speed.title"), options, chosen, choose), ownRate(app, one, rate, (typed) => redraft(app, { ...one.order, rate: typed }))];
 }
 
 export async function review(app, one) {
@@ -87,7 +93,7 @@ export async function review(app, one) {
       notices(one),
       warnings(one),
       card(payees(named, [one.note !== one.invoices[0]?.words && claim("spend.note", one.note), invoiceClaims(one)])),
-      card(isInvoice || one.earlier ? facts(feeRows(one)) : speeds(app, one), facts([totalRow(one)]), value && el("small", {}, value)),
+      card(isInvoice || one.earlier ? facts(feeRows(one)) : speeds(app, one), facts([one.order.rate && !one.earlier && feeRows(one).at(-1), totalRow(one)]), value && el("small", {}, value)),
       !doubt && whoApproves(one),
       details(el("p", { class: "soft" }, t("review.checked")), facts(detailRows(one))),
     ],

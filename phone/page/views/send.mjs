@@ -57,7 +57,7 @@ function payeeCard(app, { wallet, to }, known) {
     await take(() => one.to, one.name)();
   }, "quiet known");
   return card(
-    field("to", t("send.to"), "", { value: to, placeholder: t("send.to.hint"), onchange: changed }),
+    field("to", t("send.to"), "", { value: to, placeholder: t(app.state.desk ? "desk.send.to.hint" : "send.to.hint"), onchange: changed }),
     el("div", { class: "side-by-side" }, button(t("send.paste"), take(pasted), "quiet small"), button(t("send.scan"), take(scan), "quiet small")),
     known.length > 0 && folded(t("send.known", { count: known.length }), known.map(choose)));
 }

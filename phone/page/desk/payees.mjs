@@ -1,0 +1,59 @@
+// The known payees: their names, whole addresses, and what this device's rules say of them.
+import { address, button, card, el, field, notice } from "../dom.mjs";
+import { t } from "../text.mjs";
+import { firstDevice, grouped, moment, visible } from "../words.mjs";
+import { pill } from "./entries.mjs";
+import { table } from "./table.mjs";
+
+const TONES = { listed: "good", blocked: "bad", "": "off" };
+
+// Fetch the first device's names in the background, and return the last error. The form for a payment offers them too.
+export const fetchNames = (app, everyMs) =>
+  app.chores.every(everyMs, `payees ${app.wallet}`, () => app.phone.act("payee-list", { wallet: app.wallet, fresh: true }));
+
+// Where payments are started, for a device that starts none.
+export const whoSends = (app) => !app.state.may.send && el("small", {}, t(`desk.sends-elsewhere.${app.state.role}`, { first: firstDevice() }));
+
+function origin(app, one) {
+  const namer = one.named_by === "first-device" && !app.state.has_client && t("desk.payees.named-on", { first: firstDevice() });
+  return [namer, one.last_ms > 0 && t("desk.payees.last", { time: moment(one.last_ms) })].filter(Boolean).join(" · ");
+}
+
+function payButton(app, one) {
+  const made = button(t("desk.payees.pay"), () => app.go("send", { wallet: app.wallet, to: one.to, name: one.name.slice(0, 100), suggested: { name: one.name.slice(0, 100) } }), "quiet small");
+  made.ariaLabel = t("desk.payees.pay-whom", { name: visible(one.name) || one.to });
+  return made;
+}
+
+function listing(app, all) {
+  const hasRules = app.state.role === "node", maySend = app.state.may.send;
+  const columns = [["name", "desk.column.payee"], ["long", "desk.entry.address"], hasRules && ["state", "desk.payees.column.rules"], maySend && ["act", "desk.payees.column.act"]];
+  return table(columns.filter(Boolean), all.map((one) => [
+    [one.name ? el("bdi", {}, visible(one.name)) : el("span", { class: "soft" }, t("desk.payees.unnamed")), el("small", {}, origin(app, one))],
+    address(one.to),
+    ...(hasRules ? [pill(TONES[one.rules], t(`desk.payees.rules.${one.rules || "none"}`))] : []),
+    one.rules !== "blocked" && payButton(app, one),
+  ]));
+}
+
+let query = "";
+
+const matches = (one) => query.toLowerCase().split(/\s+/).every((word) => `${one.name} ${one.to}`.toLowerCase().includes(word));
+
+export async function payees(app) {
+  const fault = fetchNames(app, 15_000), found = await app.phone.act("payee-list", { wallet: app.wallet });
+  const shown = found.payees.filter(matches).sort((one, other) => !one.name - !other.name || one.name.localeCompare(other.name));
+  const empty = found.payees.length ? "desk.payees.no-match" : found.is_known || fault ? "desk.payees.none" : "desk.payees.loading";
+  const search = ({ target }) => { query = target.value.trim(); app.refresh(); };
+  return {
+    title: t("desk.nav.payees"),
+    body: [
+      fault && notice("warn", t("desk.payees.old", { first: firstDevice() }), " ", fault),
+      (found.payees.length > 8 || query) && el("div", { role: "search" }, field("payee-query", t("desk.history.search"), "", { type: "search", value: query, oninput: search, onkeydown: (event) => event.stopPropagation() })),
+      card(shown.length ? listing(app, shown) : el("p", { class: "empty" }, t(empty))),
+      found.left_out > 0 && el("small", {}, t("desk.payees.left-out", { number: grouped(found.left_out), first: firstDevice() })),
+      whoSends(app),
+    ],
+  };
+}
+payees.live = true;

@@ -1,0 +1,189 @@
+"""The ready company keeps payees, pays a batch and lists its coins in Chromium. The tests are one story, in order."""
+
+import os
+from contextlib import ExitStack, closing
+from pathlib import Path
+
+import pytest
+from handset.browser import Browser, missing
+from worlds.btcd import program
+from worlds.desks import a_company
+from worlds.waiting import eventually
+
+from curve import tagged_hash
+from taproot import Network, script_to_address
+
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.patient,
+    pytest.mark.skipif(not program().exists(), reason="needs btcd: make peers"),
+    pytest.mark.skipif(bool(missing()), reason=f"NO BROWSER TEST OF THE DASHBOARD: {missing()}"),
+]
+
+MARKUP = "<img src=x onerror=window.hit=1>"
+
+
+def address(name, network=Network.REGTEST):
+    return script_to_address(b"\x00\x14" + tagged_hash("payee", name.encode())[:20], network)
+
+
+STAFF = {"Ada Byron": 410_000, "Grace Hopper": 385_000, MARKUP: 120_000}
+ROWS = [f"{name},{address(name)},{sats}" for name, sats in STAFF.items()]
+
+
+@pytest.fixture(scope="module")
+def company(tmp_path_factory):
+    with a_company(tmp_path_factory.mktemp("company")) as made:
+        for label, sats in (("Order 1036", 61_900_000), ("Order 1041", 27_400_000), ("", 3_000_000)):
+            to = made("home", "receive")["address"]
+            made("home", "label", to, label)
+            made.btcd.give(to, sats, 1)
+            made.btcd.mine(1)
+        made.btcd.mine(6)
+        made("home", "label", address("Hosting"), "Hosting")
+        yield made
+
+
+@pytest.fixture(scope="module")
+def pages(company):
+    """Return each device's page, opened at its first use."""
+    opened = {}
+    with closing(Browser(is_light=True)) as browser, ExitStack() as stack:
+
+        def page_of(name):
+            if name not in opened:
+                page = browser.phone(company.desk(name).link(), width=1440, height=900)
+                opened[name] = stack.enter_context(closing(page))
+                if name in ("anna", "ben"):
+                    page.at("locked")
+                    confirms(page, name)
+                page.at("home")
+            return opened[name]
+
+        yield page_of
+
+
+def look(page, name):
+    """Check a view on a narrow and a wide screen for overflow, accessibility, errors and markup from a name."""
+    assert page.terminal_text() == [], name
+    for width, height in ((390, 844), (1440, 900)):
+        page.resize(width, height, dark=width < 1000)
+        if folder := os.environ.get("ASSENT_PICTURES"):
+            page.picture(Path(folder) / f"desk-{name}-{width}.png")
+        assert (page.misfits(), page.unfit()) == ([], []), f"{name} at {width}"
+    assert page.faults()[0] == [], name
+    assert page.run("[window.hit, document.querySelector('main img')]") == [None, None]
+
+
+def confirms(page, name):
+    """Press the view's button that needs the passphrase, and type that."""
+    press = (
+        "(() => { const key = document.querySelector('main .key:enabled'); key?.click(); return !!key; })()"
+    )
+    eventually(lambda: page.run(press))
+    page.type("Passphrase of", f"the passphrase of {name}")
+    page.keys("Enter")
+
+
+def chooses(page, company, *rows):
+    file = company.devices.root / "payroll.csv"
+    file.write_text("\n".join(["name,address,amount (sat)", *rows]))
+    page.choose("CSV file", file)
+    page.press("Review")
+
+
+def rows_of(page, selector):
+    return page.run(f"[...document.querySelectorAll('{selector}')].map((row) => row.innerText.trim())")
+
+
+def test_a_node_pays_by_name_at_a_fee_rate_of_its_own(company, pages):
+    office = pages("office")
+    office.press("Send")
+    for label, text in {"To": "Hostin", "Amount": "1850000", "Note": "Invoice 2291"}.items():
+        office.type(label, text)
+    office.press("Continue")
+    office.reads("neither an address nor the name of a known payee")
+    look(office, "send")
+    office.type("To", "hosting")
+    office.press("Continue")
+    office.at("review")
+    office.type("Own fee rate", "seven")
+    office.keys("Enter")
+    office.reads("Enter a number of sat/vB")
+    office.type("Own fee rate", "7")
+    office.run("document.querySelector('main .key').click()")
+    office.reads("does not have that rate yet")
+    office.press("Use")
+    office.reads("This draft pays 7 sat/vB")
+    look(office, "review")
+    confirms(office, "office")
+    office.at("payment")
+    look(office, "payment")
+    [payment] = company("home", "payments")["payments"]
+    assert [(out["address"], out["name"]) for out in payment["outputs"]] == [(address("Hosting"), "Hosting")]
+    assert payment["attempts"][-1]["rate_kvb"] == 7_000
+
+
+def test_a_batch_is_corrected_reviewed_and_sent(company, pages):
+    home = pages("home")
+    home.press("Batch")
+    home.type("Note", "Payroll, December")
+    chooses(home, company, ROWS[0], f"Grace,{address('Grace', Network.MAINNET)},385000")
+    home.reads("payroll.csv, line 3: ")
+    look(home, "batch")
+    assert len(company("home", "payments")["payments"]) == 1
+    chooses(home, company, *ROWS)
+    home.sees("Send 915\u202f000 sat to 3 payees?")
+    rows = rows_of(home, "tbody tr")
+    assert [row.partition("\n")[0] for row in rows] == list(STAFF)
+    assert all(address(name) in "".join(row.split()) for name, row in zip(STAFF, rows, strict=True))
+    home.tick("Fast", "radio")
+    home.idle()
+    look(home, "batch-review")
+    confirms(home, "home")
+    home.at("payment")
+    home.press("Overview")
+    home.reads("3 payees")
+    home.reads("Last payments")
+    look(home, "waiting")
+
+
+def test_a_treasurer_sees_first_what_waits_and_then_payees_and_coins(company, pages):
+    anna = pages("anna")
+    anna.reads("3 payees")
+    anna.reads("Last payments")
+    assert rows_of(anna, "main h2")[0] == "Open requests"
+    assert sorted(row[:8] for row in rows_of(anna, ".requests li")) == ["3 payees", "“Hosting"]
+    assert "Payments and batches are started on “home”" in anna.text
+    assert "Batch" not in anna.run("document.querySelector('nav').innerText")
+    look(anna, "treasurer-waiting")
+    anna.press("Coins")
+    anna.reads("Order 1036")
+    assert len(rows_of(anna, "tbody tr")) == 3 and "Held for a payment" in anna.text
+    look(anna, "coins")
+    anna.press("Payees")
+    anna.reads("Name from “home”")
+    assert "Order 1036" not in anna.text
+    refused = company.desk("anna")("draft-batch", wallet="savings", file="", file_name="")
+    assert refused["code"] == "not-in-dashboard"
+
+
+def test_an_approved_batch_is_not_paid_twice(company, pages):
+    anna, home = pages("anna"), pages("home")
+    [batch] = [one for one in company("home", "payments")["payments"] if len(one["outputs"]) == 3]
+    anna.press("Overview")
+    anna.reads("3 payees")
+    anna.run(
+        "[...document.querySelectorAll('.requests li')].find((row) => /^3/.test(row.innerText)).lastChild.click()"
+    )
+    anna.at("approval")
+    look(anna, "batch-approval")
+    confirms(anna, "anna")
+    anna.at("payment")
+    company("ben", "approve", batch["request_id"], "--yes", unlocks=True)
+    eventually(lambda: company("home", "payments", batch["id"])["payment"]["status"] == "broadcast")
+    home.press("Batch")
+    chooses(home, company, *reversed(ROWS))
+    home.sees("You sent this batch already")
+    look(home, "batch-repeat")
+    assert company.btcd("getrawmempool") == [batch["txid"]]
