@@ -12,6 +12,7 @@ from assent._client.members.boards import rescuer_of
 from assent._client.rescue.events import CoinsLeftOut
 from assent._client.rescue.remains import other_wallets, report_channel_wallets
 from assent._client.rescue.rescue import (
+    PhoneAccess,
     RescueRun,
     SignedRescue,
     finish_without_coordinator,
@@ -88,6 +89,25 @@ _BROADCAST_IT = "Signed. Broadcast this transaction with any wallet or block exp
     ),
 )
 @click.option(
+    "--door",
+    default="",
+    metavar="HOST:PORT",
+    help=(
+        "With --listen: also accept phones, which reach this device at this address. Without --certificate, "
+        "a proxy must terminate TLS and forward to 127.0.0.1:7712."
+    ),
+)
+@click.option(
+    "--certificate", type=_PATH, help="With --door: TLS certificate file for connections from phones."
+)
+@click.option("--key", type=_PATH, help="Private key file of the TLS certificate.")
+@click.option(
+    "--page",
+    default="",
+    metavar="URL",
+    help="With --door: URL of the phones' app, so that the link opens it (default: paste the link into the app).",
+)
+@click.option(
     "--out", type=_PATH, help="Write the unsigned PSBT to this file instead of requesting signatures."
 )
 @click.option(
@@ -111,6 +131,10 @@ def rescue(
     most: int,
     replace_payments: bool,
     listen: str,
+    door: str,
+    certificate: Path | None,
+    key: Path | None,
+    page: str,
     out: Path | None,
     psbt_file: Path | None,
     timeout: str,
@@ -126,7 +150,8 @@ def rescue(
 
     If no coordinator is available, add --listen and run it on a client or on a
     running node's device. Then start each node with `assent node run --rescue NAME=tcp://HOST:PORT`, giving the
-    name that this command prints, and the address of the listening device.
+    name that this command prints, and the address of the listening device. For a phone, add --door, and give its
+    owner the link that this command prints.
 
     If an external co-signer must sign too, first write the PSBT with --out and prepare it with `assent psbt
     export`. Have the co-signer add its nonces, and run this command again with --psbt. The co-signer then signs
@@ -140,6 +165,7 @@ def rescue(
     datadir = rescuer_of(call.locate("client"))
     timeout_s, progress = duration_s(timeout, "--timeout"), call.output.report
     _check_options(read_config(datadir).role, scan_file is not None or bool(coins), listen, out, psbt_file)
+    phones = _phone_access(datadir.network, listen, door, certificate, key, page)
     rescued = wallet_to_rescue(datadir, wallet)
     report_channel_wallets(datadir, rescued.name, progress)
     if psbt_file is not None:
@@ -166,7 +192,9 @@ def rescue(
         write_public(out, source.psbt, replace=False)
         call.output.give({"wallet": rescued.name, "psbt": str(out), **report.remains(sweep)}, str(out))
         return
-    result = sign_without_coordinator(datadir, call.unlock, rescued, source.psbt, listen, timeout_s, progress)
+    result = sign_without_coordinator(
+        datadir, call.unlock, rescued, source.psbt, listen, timeout_s, progress, phones
+    )
     if result.final is None:
         write_for_cosigner(call, result, source, None, Unusual.of(result.subject.spend, ()))
         return
@@ -206,6 +234,21 @@ def _check_options(role: str, has_coins: bool, listen: str, out: Path | None, ps
             "--psbt needs --listen, and excludes --coins, --coin and --out; with a coordinator, use `assent sign`",
             code="conflicting-options",
         )
+
+
+def _phone_access(
+    network: str, listen: str, door: str, certificate: Path | None, key: Path | None, page: str
+) -> PhoneAccess | None:
+    if not any((door, certificate, key, page)):
+        return None
+    if not (door and listen):
+        raise UsageError("a gateway for phones needs both --listen and --door", code="conflicting-options")
+    from assent._device.phone.gateway import gateway_address
+    from assent.cli.joining.phone_options import PhoneOptions
+    from cluster.features.pairing.protocol.gateway import GatewayLink
+
+    gateway = PhoneOptions(True, page, door, certificate, key).without_app()
+    return PhoneAccess(gateway_address(gateway, network), str(GatewayLink(gateway.page, gateway.where)))
 
 
 def _read_cosigner_reply(path: Path) -> PsbtFile:

@@ -6,12 +6,13 @@ import os
 import time
 from collections.abc import Callable, Sequence
 from types import TracebackType
-from typing import Self
+from typing import TYPE_CHECKING, Self
 
+from cluster.coordinator.awaited import peer_verdicts
 from cluster.coordinator.job import State
 from cluster.coordinator.rescue import RescueCoordinator
 from cluster.devices.client_views import NodeView, SigningView
-from cluster.io.transport import CoordinatorEndpoint, CoordinatorLinks
+from cluster.io.transport import BothLinks, CoordinatorEndpoint, CoordinatorLinks, Links
 from cluster.main.coordinator_features import COORDINATOR_FEATURES
 from cluster.process.driver import Driver, system_clock
 from cluster.protocol.keys.seed import Keys
@@ -22,10 +23,14 @@ from cluster.protocol.roster.roster import Roster, digest
 from cluster.protocol.wallets.backup import Backup
 from cluster.protocol.wallets.wallet import Wallet
 
+if TYPE_CHECKING:
+    from cluster.features.phone.gateway.address import GatewayAddress
+    from cluster.features.phone.gateway.rescue import RescueGateway
+
 __all__ = ["RescueConnection"]
 
 RESCUE_LINGER_S = 4.0
-"""How long to keep running after the emergency sweep is signed, so that every approver learns the outcome."""
+"""How long to keep running after the emergency sweep is signed, so that every approver and phone learns the outcome."""
 
 
 class _NoMemory:
@@ -53,14 +58,27 @@ class RescueConnection:
         self._endpoint = CoordinatorEndpoint(
             listen, keys.transport().secret, {peer.transport: peer.name for peer in connecting}
         )
+        self._gateway: RescueGateway | None = None
+        self._rescuer = keys.identity().public
         self._driver = self._new_driver()
         self.nodes: dict[bytes, NodeView] = {}
         self.subject: Subject | None = None
         """The request, for the shares that sign it."""
 
+    def open_gateway(self, address: GatewayAddress) -> None:
+        """Let phones connect too. Call this before `ask`. Raise ConfigError if the gateway cannot listen."""
+        from cluster.features.phone.gateway.rescue import RescueGateway
+
+        self._gateway = RescueGateway(address, self._rescuer, self.machine.roster, self.machine.board.history)
+        self._driver = self._new_driver()
+
     def _new_driver(self) -> Driver:
         connecting = (*self.machine.roster.nodes, *self.machine.roster.people)
-        links = CoordinatorLinks(self._endpoint, {peer.identity: peer.transport for peer in connecting})
+        links: Links = CoordinatorLinks(
+            self._endpoint, {peer.identity: peer.transport for peer in connecting}
+        )
+        if self._gateway is not None:
+            links = BothLinks(self._gateway.connections, links)
         return Driver(self.machine, _NoMemory(), links)
 
     def _go_on_with(self, successor: RescueCoordinator) -> None:
@@ -70,6 +88,8 @@ class RescueConnection:
             self._endpoint.revoke(peer.transport)
         for peer in new - old:
             self._endpoint.allow(peer.transport, peer.name)
+        if self._gateway is not None:
+            self._gateway.admit(successor.roster, successor.board.history)
         self.machine = successor
         self._driver = self._new_driver()
         self.nodes.clear()
@@ -83,6 +103,8 @@ class RescueConnection:
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
         self._endpoint.close()
+        if self._gateway is not None:
+            self._gateway.close()
 
     @property
     def where(self) -> str:
@@ -104,6 +126,7 @@ class RescueConnection:
         def over() -> bool:
             nonlocal successor
             self._update_nodes()
+            self._show_verdicts()
             look()
             if time.monotonic() - started > timeout_s or self.state == State.FINAL:
                 return True
@@ -117,7 +140,8 @@ class RescueConnection:
                 break
             self._go_on_with(successor)
             successor = None
-        if self.state == State.FINAL and self.machine.people.busy:
+        has_phones = self._gateway is not None and self._gateway.connections.present()
+        if self.state == State.FINAL and (self.machine.people.busy or has_phones):
             leaves_at = time.monotonic() + RESCUE_LINGER_S
             self._driver.run(until=lambda: time.monotonic() > leaves_at)
         return self.state != State.OPEN
@@ -135,6 +159,11 @@ class RescueConnection:
         """The state of the sweep's signing request: `open`, `cosigning`, `final`, `refused`, `expired` or `closed`."""
         job = self.machine.job
         return State.OPEN if job is None else job.state
+
+    def _show_verdicts(self) -> None:
+        if self._gateway is not None:
+            for phone in self._gateway.connections.present():
+                self._gateway.connections.show(phone, peer_verdicts(self.machine, phone))
 
     def _update_nodes(self) -> None:
         job = self.machine.signing.jobs.whole.get(self.machine.request_id)

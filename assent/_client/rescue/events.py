@@ -13,6 +13,7 @@ __all__ = [
     "ChannelsLeftOut",
     "CoinsDeferred",
     "CoinsLeftOut",
+    "PhonesInvited",
     "RescueBroadcast",
     "RescueListening",
     "RescueNotBroadcast",
@@ -80,6 +81,21 @@ class RescueListening(Event, frozen=True):
                 f"  assent requests {option}",
             ]
         return "\n".join(rows)
+
+
+class PhonesInvited(Event, frozen=True):
+    """Phones can join a rescue without a coordinator through `link`, unless that is empty."""
+
+    link: str
+
+    def describe(self) -> str:
+        """Return what a phone's owner must do."""
+        if not self.link:
+            return "if a phone must approve, stop this command and repeat it with --door HOST:PORT"
+        return (
+            'on a phone, unlock the app, and choose Settings, Devices, and "The first device has a new address"; '
+            f"paste this link, and approve before the app locks:\n  {self.link}"
+        )
 
 
 class ApprovalsNeeded(Event, frozen=True):

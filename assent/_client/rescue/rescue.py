@@ -6,6 +6,7 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING
 
 from assent._client.backend.sync_progress import SyncProgress
 from assent._client.events import SpendPrepared
@@ -21,7 +22,13 @@ from assent._client.payments.order import Order, output_of
 from assent._client.payments.plan import Plan
 from assent._client.payments.results import Outcome, PaymentInfo, payment_info
 from assent._client.rescue.coins import Group
-from assent._client.rescue.events import ApprovalsNeeded, RescueBroadcast, RescueListening, RescueNotBroadcast
+from assent._client.rescue.events import (
+    ApprovalsNeeded,
+    PhonesInvited,
+    RescueBroadcast,
+    RescueListening,
+    RescueNotBroadcast,
+)
 from assent._client.rescue.sweep import Part, RescuedWallet, RescueOrder, Sweep, sweep_of_wallet
 from assent._client.signing.errors import outcome_error
 from assent._client.signing.events import RequestSent
@@ -50,7 +57,11 @@ from cluster.protocol.roster.roster import Roster
 from cluster.protocol.wallets.wallet import Wallet
 from taproot import OutPoint
 
+if TYPE_CHECKING:
+    from cluster.features.phone.gateway.address import GatewayAddress
+
 __all__ = [
+    "PhoneAccess",
     "RescueRun",
     "SignedRescue",
     "finish_without_coordinator",
@@ -72,6 +83,14 @@ class SignedRescue:
     verdicts: tuple[NodeVerdict, ...]
     payment: PaymentInfo | None
     outcome: Outcome
+
+
+@dataclass(frozen=True, slots=True)
+class PhoneAccess:
+    """Where the gateway of a rescue listens, and the link that leads a phone there."""
+
+    address: GatewayAddress
+    link: str
 
 
 @dataclass(slots=True)
@@ -219,6 +238,7 @@ def sign_without_coordinator(
     listen: str,
     timeout_s: int,
     progress: Progress,
+    phones: PhoneAccess | None = None,
 ) -> SigningResult:
     """Have the nodes sign an emergency sweep of a wallet when no coordinator is available.
 
@@ -237,11 +257,14 @@ def sign_without_coordinator(
         raise ConfigError(f"{datadir.path}: this device is not in the wallet's roster", code="not-in-roster")
     nodes = _node_names(wallet, roster)
     with RescueConnection(rescued.backup, roster, wallet, keys, listen) as connection:
+        if phones is not None:
+            connection.open_gateway(phones.address)
         progress(
             RescueListening(
                 connection.where, config.name, nodes, tuple(person.name for person in roster.people)
             )
         )
+        progress(PhonesInvited("" if phones is None else phones.link))
         subject = connection.ask(psbt, _REQUEST_LIFE_S * 1000)
         progress(SpendPrepared(subject.spend))
         progress(ApprovalsNeeded(nodes))

@@ -6,7 +6,7 @@ Phones connect through a gateway, a server on this device that is configured und
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import wraps
 from pathlib import Path
 from typing import Any
@@ -86,6 +86,14 @@ class PhoneOptions:
                 "URL of the phone app, as published by `assent phone publish` (https://wallet.example/)",
                 err=True,
             )
+        return replace(self._gateway(page), serves_page=not page)
+
+    def without_app(self) -> GatewayConfig:
+        """Return the settings of a gateway for phones that have the app already. The app's URL is optional."""
+        self._check()
+        return self._gateway(self.page)
+
+    def _gateway(self, page: str) -> GatewayConfig:
         where = check_gateway_address(self.door or GatewayConfig().where)
         listen = GatewayConfig().listen  # the default, for use behind a TLS proxy
         port = where.rpartition(":")[2]
@@ -98,7 +106,6 @@ class PhoneOptions:
             address=where,
             certificate=None if self.certificate is None else self.certificate.absolute(),
             key=None if self.key is None else self.key.absolute(),
-            serves_page=not page,
             page=check_page(page) if page else "",
         )
         config.check()

@@ -110,7 +110,7 @@ class PhoneNode:
         self._journal = journal
         self.running = Running(self._build, roster, journal, world, self._anchor)
 
-    def _build(self, roster: Roster) -> Node:
+    def _build(self, roster: Roster, rescuer: bytes) -> Node:
         """Replay the records into a new node. That needs no seed, and an unlocked share stays unlocked."""
         self._vault.take_back()  # the new node must not find the old one's nonces
         self._vault = LentVault(locked, self.sealing_key)
@@ -127,6 +127,7 @@ class PhoneNode:
             judge=judge,
             records=records,
             features=FEATURES,
+            rescuers=[rescuer] if rescuer else [],
             anchored=_anchored(journal),
         )
         if self._previous is not None:

@@ -50,7 +50,7 @@ class PhonePerson:
         self.sealing_key = seed.keys(roster.network).sealing_key()
         self.running = Running(self._build, roster, journal, world)
 
-    def _build(self, roster: Roster) -> Person:
+    def _build(self, roster: Roster, rescuer: bytes) -> Person:
         records, me = self._journal.records, self.identity.public
         self.roster, self._polled_ms = roster, None
         self.person = Person(
@@ -60,7 +60,9 @@ class PhonePerson:
             roster_digest=digest(self._roster_exact),
             identity=self.identity,
             boot_id=self._world.random(16),
-            coordinators=[coordinator_of(self._journal, roster) or roster.coordinators[0].identity],
+            coordinators=[
+                rescuer or coordinator_of(self._journal, roster) or roster.coordinators[0].identity
+            ],
             board=Board.of(records, me) or Board(roster.first, me),
         )
         self._freezes.restore(self.person, self._world.now().wall_ms)

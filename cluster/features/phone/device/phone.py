@@ -77,6 +77,7 @@ class Phone(PhoneSetup):
             "door": device.door,
             "admission": bool(self.journal.things.get(ADMISSION)),
             "first_device": self._first_device_name(),
+            "rescuer": self._rescuer_name(),
             "may": self._may(device.role),
             "paper": self.paper.state,
             "unused": not is_done and is_key_unused(self.journal),
@@ -153,7 +154,7 @@ class Phone(PhoneSetup):
         from cluster.features.phone.device.members import follow
 
         running = self._need_running()
-        if running.running.coordinator:
+        if running.running.coordinator and not running.running.rescuer:
             await follow(running, self._world, need_device(self.journal).door)
         return {}
 
@@ -210,11 +211,19 @@ class Phone(PhoneSetup):
         return {"upgrades": offered_upgrades(running.node, wallet, self._ready)}
 
     async def move(self, link: str, secret: bytes) -> Facts:
-        """Switch to the coordinator address in `link`. The passkey is required, as backups will be uploaded there."""
+        """Switch to the coordinator address in `link`. The passkey is required, as backups will be uploaded there.
+
+        If a member leads a rescue at that address, it may ask only for a rescue, and only until the phone locks.
+        """
         from cluster.features.phone.device.members import gateway_coordinator
+        from cluster.features.phone.device.rescuing import rescuer_at
 
         self._unsealed(secret).wipe()
         where, running = GatewayLink.read(link).where, self._running
+        if running is not None and (rescuer := await rescuer_at(running, self._world, where)):
+            self._world.connect(where)
+            await running.running.restart(rescuer)
+            return {"door": where}
         things = keep_device(replace(need_device(self.journal), door=where))
         if running is not None:
             things[COORDINATOR] = await gateway_coordinator(running, self._world, where)
@@ -271,6 +280,10 @@ class Phone(PhoneSetup):
         name = roster.name_of(key).rpartition("-coordinator")[0] if key else ""
         return name if any(node.name == name for node in roster.nodes) else ""
 
+    def _rescuer_name(self) -> str:
+        running = self._running
+        return running.roster.name_of(running.running.rescuer) if running and running.running.rescuer else ""
+
     def _may(self, role: str) -> Facts:
         """Return what the first device allows this phone, as far as its refusals have shown."""
         is_barred = self._paying is not None and self._paying.is_barred
@@ -282,6 +295,11 @@ class Phone(PhoneSetup):
         return seed
 
     async def _call(self, path: str, message: bytes) -> bytes:
+        if rescuer := self._rescuer_name():
+            raise PeerError(
+                f"this phone is connected to {rescuer} for a rescue, and not to the first device",
+                code="first-device-unreachable",
+            )
         if not self._need_running().running.coordinator:
             raise PeerError(
                 "the first device was replaced; run `assent phone link` on the new one, and open its link here",

@@ -50,17 +50,19 @@ class Running:
 
     def __init__(
         self,
-        build: Callable[[Roster], Machine],
+        build: Callable[[Roster, bytes], Machine],
         roster: Roster,
         journal: Journal,
         world: PhoneHost,
         beside: Callable[[], dict[str, bytes]] = _nothing,
     ) -> None:
-        """Call `build` for the machine, now and whenever the roster changes.
+        """Call `build(roster, rescuer)` for the machine, now and whenever the roster changes.
 
         The key-value pairs that `beside()` returns are saved along with every batch of records.
         """
-        self._build, self._machine = build, build(roster)
+        self._build, self._machine = build, build(roster, b"")
+        self.rescuer = b""
+        """The identity key of the member that stands in for the coordinator in a rescue. It is never stored."""
         self.coordinator = coordinator_of(journal, roster)
         """The identity key of the gateway's coordinator. Once that is removed, this is empty and nothing is sent."""
         self._journal, self._world, self._extra_values = journal, world, beside
@@ -87,14 +89,18 @@ class Running:
                 await self._rebuild(roster)
             return reply
 
-    async def restart(self) -> None:
-        """Rebuild the machine from its records, for another coordinator."""
+    async def restart(self, rescuer: bytes = b"") -> None:
+        """Rebuild the machine from its records, for another coordinator, or for a member that leads a rescue."""
         async with self._lock:
             self._journal.check()
+            self.rescuer = rescuer
             await self._rebuild(self._machine.roster)
 
     async def _rebuild(self, roster: Roster) -> None:
-        self._machine, self.coordinator = self._build(roster), coordinator_of(self._journal, roster)
+        if not roster.role_of(self.rescuer):
+            self.rescuer = b""
+        self._machine = self._build(roster, self.rescuer)
+        self.coordinator = self.rescuer or coordinator_of(self._journal, roster)
         await self._carry_out(self._machine.start(self._world.now(), self._world.random(ENTROPY_BYTES)))
 
     async def receive(self, message: bytes) -> None:

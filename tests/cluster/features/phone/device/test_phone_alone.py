@@ -143,7 +143,7 @@ def test_nothing_leaves_before_it_is_on_the_disk_and_nothing_after_that_failed()
     journal = Journal(world, [], {})
     coordinator = CoordinatorEntry("home", b"c" * 32, bytes(32), "tcp://127.0.0.1:1")
     roster = Roster(1, "regtest", bytes(32), 1, (), (coordinator,), (), ())
-    running = Running(lambda _: machine, roster, journal, world, lambda: {"anchor": bytes([machine.steps])})
+    running = Running(lambda *_: machine, roster, journal, world, lambda: {"anchor": bytes([machine.steps])})
 
     async def go() -> None:
         await running.do(machine.tick)
