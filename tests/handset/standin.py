@@ -74,6 +74,7 @@ class Worker:
             "upgrades": lambda **_: {"upgrades": []},
             "holdings": lambda **_: {},
             "alarms": lambda: {"alarms": []},
+            "node-alarms": lambda **_: {"alarms": []},
             "payees": lambda **_: {"payees": []},
             "channels": lambda **_: {"wallets": []},
             "lightning": lambda **_: {"wallets": []},

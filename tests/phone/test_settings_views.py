@@ -361,6 +361,19 @@ def test_alarms_about_oracles_reach_home(handler):
         assert absent not in phone.text
 
 
+def test_the_first_devices_alarms_and_a_rescue_reach_home(handler, looked):
+    at = handler()
+    state = at.worker.acts["state"]
+    alarms = [{"code": "spent-unheard", "about": "home"}, {"code": "chain-went-back", "about": "home"}]
+    at.worker.acts["node-alarms"] = lambda **_: {"alarms": alarms}
+    at.worker.acts["state"] = lambda: state() | {"rescuer": "offline"}
+    at.phone.reload()
+    at.phone.reads("Money left the wallet, and home was never asked")
+    at.phone.reads("chain-went-back")
+    at.phone.reads("Connected to offline for a rescue")
+    looked(at.phone, "home-node-alarms")
+
+
 def test_a_new_wallet_is_approved_and_its_backup_asked_for(handler, looked):
     at = handler()
     world, phone, charter = at.world, at.phone, at.world.charter(1, "holidays")

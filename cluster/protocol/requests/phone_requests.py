@@ -15,6 +15,7 @@ from nacl.signing import VerifyKey
 from cluster.errors import AuthenticationError, PeerError, Refused, error_of, one_line
 from cluster.protocol.messages.codec import Identity, decode, encode
 from cluster.protocol.messages.types import Bytes16, Bytes32, Bytes64, Count
+from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
 from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.protocol.requests.invoice_payloads import InvoiceResult, InvoiceWishWithoutOwner, PayQuoted
 from cluster.protocol.requests.list_payloads import ListResult, ListWish
@@ -63,7 +64,7 @@ _REQUEST_DOMAIN, _REPLY_DOMAIN = b"assent/errand/v1\x00", b"assent/errand-answer
 _Harmless = (
     GetBooks | DraftBump | QuoteFees | LabelAddress | GetPrice | GetChannels
     | GetOverview | GetPayments | GetStanding | DraftTransfer | DraftCancel | GetToken | TakeAddress | GetLane
-    | InvoiceWishWithoutOwner | ListWish
+    | InvoiceWishWithoutOwner | ListWish | GetNodeAlarms
 )  # fmt: skip
 Wish = _Harmless | ConfirmDraft | PayQuoted
 
@@ -112,7 +113,7 @@ class Declined(Payload, frozen=True, tag="declined"):
 
 
 Result = (
-    Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown | ListResult
+    Declined | BooksPart | FeeQuotes | PriceShown | ChannelsShown | ListResult | NodeAlarms
     | Overview | PaymentList | Drafted | Accepted | Standing | Token | AddressTaken | LaneGiven | Failed | InvoiceResult
 )  # fmt: skip
 Wanted = TypeVar("Wanted", bound=Result)

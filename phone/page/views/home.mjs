@@ -11,6 +11,7 @@ import { channelBanners, channelsCard, channelWallets } from "./channels.mjs";
 import { deviceTroubles } from "./devices.mjs";
 import { activity, activityList } from "./history.mjs";
 import { memberNews } from "./members.mjs";
+import { nodeAlarmNotices, rescueNotice } from "./node-alarms.mjs";
 import { proposalBanner } from "./proposal.mjs";
 import { frozenBanner } from "./safety.mjs";
 import { keepCopy } from "./shares.mjs";
@@ -94,14 +95,16 @@ export async function home(app) {
       el("button", { type: "button", class: "to-settings link", onclick: () => app.go("settings") }, icon("settings"), t("settings.title")),
       held ? balance(app, held, await price(app)) : notice("wait", t(wallet ? "home.incomplete" : "home.no-wallet.lead")),
       el("div", { class: "banners" },
+        rescueNotice(app),
         alarms.map((one) => alarmBanner(app, one)),
+        await nodeAlarmNotices(app),
         [...pending, ...changes].map((one) => waitingBanner(app, one)),
         memberNews(app, members),
         status.wallets.map((one) => frozenBanner(app, status, one)),
         offlineBanner(app, held),
         deviceTroubles(app, status),
         channelBanners(app, lightning),
-        !app.state.desk && upkeep(app, members),
+        !app.state.desk && !app.state.rescuer && upkeep(app, members),
         paperBanner(app),
         app.newer && banner("info", t("update.title"), t("update.banner"), () => app.go("update"))),
       app.state.trips?.length > 0 && rows(await tripRows(app)),

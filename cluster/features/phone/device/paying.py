@@ -26,6 +26,7 @@ from cluster.protocol.messages.kinds import Request
 from cluster.protocol.records.journal import RequestRecord
 from cluster.protocol.records.log import Record
 from cluster.protocol.records.table import read
+from cluster.protocol.requests.alarm_payloads import GetNodeAlarms, NodeAlarms
 from cluster.protocol.requests.channel_payloads import ChannelsShown, GetChannels
 from cluster.protocol.requests.phone_requests import Wanted, Wish
 from cluster.protocol.requests.psbt_id import psbt_id
@@ -69,6 +70,7 @@ class Paying(Drafting):
         super().__init__(running, journal, world, carry)
         self._approvals = OwnApprovals(running, journal, world) if isinstance(running, PhoneNode) else None
         self._channels = KnownChannels()
+        self._node_alarms = NodeAlarms(())
         self.invoices = InvoiceActs(
             lambda name: called(name, self.running.wallets).public.network, self._ask_first
         )
@@ -133,6 +135,12 @@ class Paying(Drafting):
             _, shown = await self._first.ask(self.running.wallets[0], GetChannels(), ChannelsShown)
             self._channels.note(shown, self.world.now().wall_ms)
         return self._channels.facts()
+
+    async def node_alarms(self, *, fresh: bool) -> Facts:
+        """Return the alarms of the first device's node that were last fetched. With `fresh`, fetch them first."""
+        if fresh and self.running.wallets:
+            _, self._node_alarms = await self._first.ask(self.running.wallets[0], GetNodeAlarms(), NodeAlarms)
+        return {"alarms": [{"code": alarm.code, "about": alarm.about} for alarm in self._node_alarms.alarms]}
 
     async def pay(self, draft_id: str, seed: Seed) -> Facts:
         """Approve the draft that the owner reviewed, and have the first device carry it out.

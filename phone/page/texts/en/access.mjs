@@ -49,7 +49,7 @@ export default {
   "locked.opening.lead": "This takes a few seconds.",
 
   "moved.title": "Change the first device's address",
-  "moved.lead": "Do this only if you have moved or replaced your first device yourself.",
+  "moved.lead": "Do this only if you have moved or replaced your first device yourself, or have started a rescue.",
   "moved.warning": "Never use a link that somebody else sent you. A wrong address cuts this phone off, and reveals your wallet to a stranger.",
   "moved.now": "Current address",
   "moved.link": "Link with the new address",
